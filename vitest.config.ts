@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
-import { unitTests } from './test/tooling/unit-tests.ts'
+import { unitTests } from './test/support/tooling/unit-tests.ts'
 
 const unit = [...(await unitTests())]
 
@@ -20,7 +20,7 @@ export default defineConfig(({ mode }) => ({
     experimental: { viteModuleRunner: false, nodeLoader: false },
     testTimeout: 20_000,
     hookTimeout: 20_000,
-    reporters: ['default', './test/tooling/cases-reporter.ts'],
+    reporters: ['default', './test/support/tooling/cases-reporter.ts'],
     projects: [
       {
         extends: true,
@@ -30,9 +30,9 @@ export default defineConfig(({ mode }) => ({
         extends: true,
         test: {
           name: 'integration',
-          globalSetup: './test/tooling/test-files.ts',
+          globalSetup: './test/support/tooling/test-files.ts',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/deploy/**', ...unit],
+          exclude: ['test/e2e/deploy/**', ...unit],
         },
       },
     ],

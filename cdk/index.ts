@@ -1,9 +1,13 @@
-export type { ConsumerAlarmOptions } from './consumer-alarms.ts'
-export { EventBridgeDestination, type EventBridgeDestinationProps } from './event-bridge-destination.ts'
-export type { OutboxAlarmOptions } from './outbox-alarms.ts'
-export type { ITransactionalOutbox, OutboxBase } from './outbox-base.ts'
-export { OutboxConsumer, type OutboxConsumerProps } from './outbox-consumer.ts'
-export { OutboxDashboard } from './outbox-dashboard.ts'
-export type { DestinationProps, OutboxDestination, OutboxRoute } from './routes.ts'
-export { SqsDestination } from './sqs-destination.ts'
-export { type AddConsumerProps, TransactionalOutbox, type TransactionalOutboxProps } from './transactional-outbox.ts'
+export { OutboxConsumer, type OutboxConsumerProps } from './consumer/outbox-consumer.ts'
+export { EventBridgeDestination, type EventBridgeDestinationProps } from './destinations/event-bridge-destination.ts'
+export type { DestinationProps, OutboxDestination, OutboxRoute } from './destinations/routes.ts'
+export { SqsDestination } from './destinations/sqs-destination.ts'
+export type { ConsumerAlarmOptions } from './monitoring/consumer-alarms.ts'
+export type { OutboxAlarmOptions } from './monitoring/outbox-alarms.ts'
+export { OutboxDashboard } from './monitoring/outbox-dashboard.ts'
+export type { ITransactionalOutbox, OutboxBase } from './outbox/outbox-base.ts'
+export {
+  type AddConsumerProps,
+  TransactionalOutbox,
+  type TransactionalOutboxProps,
+} from './outbox/transactional-outbox.ts'

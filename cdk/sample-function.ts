@@ -5,7 +5,7 @@ import { Architecture, Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import type { Construct } from 'constructs'
-import { BUNDLING } from './bundled-function.ts'
+import { BUNDLING } from './outbox/bundled-function.ts'
 
 /** `cdk` runs the app in the folder of `cdk.json`. */
 const ROOT = process.cwd()

@@ -4,10 +4,10 @@ import { EventBus, type IEventBus, Rule } from 'aws-cdk-lib/aws-events'
 import { SqsQueue } from 'aws-cdk-lib/aws-events-targets'
 import type { Construct } from 'constructs'
 import { given } from '../src/options.ts'
-import { EventBridgeDestination } from './event-bridge-destination.ts'
-import { OutboxConsumer } from './outbox-consumer.ts'
+import { OutboxConsumer } from './consumer/outbox-consumer.ts'
+import { EventBridgeDestination } from './destinations/event-bridge-destination.ts'
+import { TransactionalOutbox } from './outbox/transactional-outbox.ts'
 import { createSampleFunction } from './sample-function.ts'
-import { TransactionalOutbox } from './transactional-outbox.ts'
 
 type SampleStackProps = StackProps & {
   readonly keepRelayed?: Duration

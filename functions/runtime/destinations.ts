@@ -1,9 +1,9 @@
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
+import { createSqsClient } from '../../src/aws/sqs-client.ts'
 import { invalidSetting } from '../../src/options.ts'
 import { createEventBridgePublisher } from '../../src/relay/event-bridge-publisher.ts'
 import { createSqsPublisher, type Publisher, type Route } from '../../src/relay/index.ts'
 import { CLIENT_SETTINGS, type DestinationSetting, type RouteSetting, VARIABLES } from '../../src/settings.ts'
-import { createSqsClient } from '../../src/sqs-client.ts'
 
 /**
  * For each kind of destination, a function that creates its publisher. It gets what `bind` of the destination in the

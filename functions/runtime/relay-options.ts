@@ -1,4 +1,4 @@
-import { createDynamoClient } from '../../src/dynamo-client.ts'
+import { createDynamoClient } from '../../src/aws/dynamo-client.ts'
 import type { RelayOptions } from '../../src/relay/index.ts'
 import { readRelaySettings } from '../../src/settings.ts'
 import { OUTBOX_SERVICE } from '../../src/telemetry.ts'

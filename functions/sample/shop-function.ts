@@ -1,5 +1,5 @@
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
-import { createDynamoClient } from '../../src/dynamo-client.ts'
+import { createDynamoClient } from '../../src/aws/dynamo-client.ts'
 import { required, VARIABLES } from '../../src/settings.ts'
 import { createInstruments } from '../runtime/instruments.ts'
 import { createShopConsumer } from './shop-consumer.ts'

@@ -25,7 +25,7 @@ import type {
   QueueFacts,
   TableFacts,
 } from '../ops/doctor/deployment.ts'
-import { readStatus } from '../ops/status.ts'
+import { readStatus } from '../ops/inspect/status.ts'
 import type { OutboxSystem } from '../ops/system.ts'
 import { VARIABLES } from '../settings.ts'
 

@@ -1,5 +1,5 @@
 import Table from 'cli-table3'
-import type { ScanEstimate } from '../ops/list-rows.ts'
+import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
 import type { Io } from './io.ts'
 
 /** Tables show only the first two parts of a UUID. Commands accept them. */

@@ -1,8 +1,8 @@
-import type { DeadLetters } from '../ops/dead-letters.ts'
+import type { DeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
 import type { Finding } from '../ops/doctor/deployment.ts'
-import type { RowSummary } from '../ops/row-summary.ts'
-import type { EventView } from '../ops/show-event.ts'
-import type { OutboxStatus, Pulse } from '../ops/status.ts'
+import type { RowSummary } from '../ops/inspect/row-summary.ts'
+import type { EventView } from '../ops/inspect/show-event.ts'
+import type { OutboxStatus, Pulse } from '../ops/inspect/status.ts'
 import type { HandlerResult } from './describe-state.ts'
 
 export type About = {

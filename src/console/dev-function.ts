@@ -1,10 +1,14 @@
-import { readDeadLetter } from '../ops/dead-letter.ts'
+import { readDeadLetter } from '../ops/dead-letters/read-copy.ts'
 import { type HandlerState, readHandlerStates } from '../ops/dynamo-ledger-rows.ts'
-import type { Invocation, Runner } from '../testing/function.ts'
-import type { SqsEvent } from '../testing/lambda-events.ts'
+import type { Invocation, Runner } from '../testing/lambda/function.ts'
+import type { SqsEvent } from '../testing/lambda/lambda-events.ts'
+import {
+  type ProcessFunction,
+  type ProcessFunctionOptions,
+  processFunction,
+} from '../testing/lambda/process-function.ts'
+import { judgeQueueResponse } from '../testing/lambda/queue-source.ts'
 import type { LocalAws } from '../testing/local-aws.ts'
-import { type ProcessFunction, type ProcessFunctionOptions, processFunction } from '../testing/process-function.ts'
-import { judgeQueueResponse } from '../testing/queue-source.ts'
 import type { HandlerRun } from './api.ts'
 import { describeState, type Ending } from './describe-state.ts'
 

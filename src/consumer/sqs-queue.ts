@@ -5,10 +5,10 @@ import {
   SendMessageCommand,
   type SQSClient,
 } from '@aws-sdk/client-sqs'
+import { createSqsClient } from '../aws/sqs-client.ts'
 import { errorName } from '../errors.ts'
 import { checkClient, checkOptions, checkQueuePair, checkQueueUrl, isFifo } from '../options.ts'
 import { fromEnvironment, VARIABLES } from '../settings.ts'
-import { createSqsClient } from '../sqs-client.ts'
 import type { ConsumerQueue, SqsAttribute, VisibilityOutcome } from './queue.ts'
 
 export type SqsQueueOptions = {

@@ -2,7 +2,7 @@ import { type AttributeValue, type DynamoDBClient, QueryCommand, ScanCommand } f
 import { type LedgerKey, type LedgerRow, parseLedgerRow } from '../ledger/ledger-row.ts'
 import { plainItem } from '../outbox/item-forms.ts'
 import { type Attributes, historyValue, type ItemUpdate, updateItem } from './dynamo-update.ts'
-import { type HistoryEntry, readHistory, withEntry } from './row-summary.ts'
+import { type HistoryEntry, readHistory, withEntry } from './inspect/row-summary.ts'
 
 /** What a handler has done with an event, and what operators have done. */
 export type HandlerState = LedgerRow & { readonly history: readonly HistoryEntry[] }

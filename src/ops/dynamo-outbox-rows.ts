@@ -14,7 +14,7 @@ import { OUTBOX_TABLE } from '../table/definition.ts'
 import { bodyOf, identify, keyOf, numberOf } from '../table/read-row.ts'
 import { itemKey, type RowKey, rowKey } from '../table/row.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../table/transitions.ts'
-import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from './row-summary.ts'
+import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from './inspect/row-summary.ts'
 import type { CheckedSystem } from './system.ts'
 
 /** An entry in the index `pending`, which contains all rows that are not relayed yet. */

@@ -2,7 +2,7 @@ import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import type { Event } from '../event/event.ts'
 import { KEEP_RELAYED_SECONDS, pendingShard, rowKey } from '../table/row.ts'
 import { type Attributes, historyValue, numberValue, updateItem } from './dynamo-update.ts'
-import { type HistoryEntry, type RowSummary, withEntry } from './row-summary.ts'
+import { type HistoryEntry, type RowSummary, withEntry } from './inspect/row-summary.ts'
 import type { CheckedSystem } from './system.ts'
 
 /** `changed`: the row has changed since it was read, so nothing was written. */

@@ -2,7 +2,7 @@ import { type AttributeValue, type DynamoDBClient, UpdateItemCommand } from '@aw
 import { errorName } from '../errors.ts'
 import { marshalItem } from '../outbox/item-forms.ts'
 import { itemKey, type RowKey } from '../table/row.ts'
-import type { HistoryEntry } from './row-summary.ts'
+import type { HistoryEntry } from './inspect/row-summary.ts'
 
 export type Attributes = Readonly<Record<string, AttributeValue>>
 

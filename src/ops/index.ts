@@ -1,11 +1,20 @@
 export type { DeployedOutbox } from '../deployed-names.ts'
+export { type ForgetOptions, type ForgetReport, forget } from './dead-letters/forget.ts'
 export {
   type DeadGroup,
   type DeadItem,
   type DeadLetters,
   listDeadLetters,
   type ProgressOptions,
-} from './dead-letters.ts'
+} from './dead-letters/list-dead-letters.ts'
+export {
+  discard,
+  type RedriveOptions,
+  type RedriveOutcome,
+  type RedriveSummary,
+  redrive,
+  type Selection,
+} from './dead-letters/redrive.ts'
 export { checkDeployment } from './doctor/check-deployment.ts'
 export type {
   AlarmFacts,
@@ -20,20 +29,11 @@ export type {
   TableFacts,
 } from './doctor/deployment.ts'
 export type { HandlerState } from './dynamo-ledger-rows.ts'
-export type { EventRef } from './find-event.ts'
-export { type ForgetOptions, type ForgetReport, forget } from './forget.ts'
-export { type ListOptions, listRows, type RowList, type ScanConsent, type ScanEstimate } from './list-rows.ts'
-export {
-  discard,
-  type RedriveOptions,
-  type RedriveOutcome,
-  type RedriveSummary,
-  redrive,
-  type Selection,
-} from './redrive.ts'
-export { type ReplayOptions, type ReplaySummary, replay } from './replay.ts'
-export type { HistoryEntry, OperatorAction, RowSummary } from './row-summary.ts'
-export { type EventView, type ShowOptions, showEvent } from './show-event.ts'
+export type { EventRef } from './inspect/find-event.ts'
+export { type ListOptions, listRows, type RowList, type ScanConsent, type ScanEstimate } from './inspect/list-rows.ts'
+export type { HistoryEntry, OperatorAction, RowSummary } from './inspect/row-summary.ts'
+export { type EventView, type ShowOptions, showEvent } from './inspect/show-event.ts'
+export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './inspect/status.ts'
+export { type ReplayOptions, type ReplaySummary, replay } from './replay/replay.ts'
 export type { QueueDepth } from './sqs-queues.ts'
-export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './status.ts'
 export type { ConsumerResources, OutboxSystem } from './system.ts'

@@ -9,7 +9,7 @@ import {
 } from '@aws-sdk/client-sqs'
 import { errorName } from '../errors.ts'
 import { isFifo } from '../options.ts'
-import { type Renamed, redriveEntry } from './dead-letter.ts'
+import { type Renamed, redriveEntry } from './dead-letters/read-copy.ts'
 
 /** A queue and its dead-letter queue, both FIFO or both standard. */
 export type DeadLetterQueue = {

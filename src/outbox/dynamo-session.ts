@@ -8,7 +8,7 @@ import {
   TransactWriteItemsCommand,
   type TransactWriteItemsInput,
 } from '@aws-sdk/client-dynamodb'
-import { createDynamoClient } from '../dynamo-client.ts'
+import { createDynamoClient } from '../aws/dynamo-client.ts'
 import { OutboxError } from '../errors.ts'
 import { SEQUENCE_DIGITS } from '../event/event.ts'
 import { checkClient, invalidSetting } from '../options.ts'

@@ -8,7 +8,8 @@ import { sendWaiting } from '../relay/waiting.ts'
 import { createTables } from '../table/dynamo-create-tables.ts'
 import { WAITING } from '../table/row.ts'
 import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from './clocks.ts'
-import { type Connections, createConnections } from './connect-sources.ts'
+import { type Engine, startDynamoEngine } from './dynamodb/dynamo-engine.ts'
+import { type Connections, createConnections } from './lambda/connect-sources.ts'
 import {
   type AppTables,
   connectionEnvironment,
@@ -18,11 +19,10 @@ import {
   deleteTables,
   type LocalAwsAddress,
   tableVariables,
-} from './connection.ts'
-import { type Engine, startDynamoEngine } from './dynamo-engine.ts'
-import { describeFailure } from './function.ts'
-import { createQueue, type LocalQueue, type LocalQueueInfo, type LocalQueueOptions } from './local-queue.ts'
-import { type SqsServer, startSqsServer } from './sqs-server.ts'
+} from './lambda/connection.ts'
+import { describeFailure } from './lambda/function.ts'
+import { createQueue, type LocalQueue, type LocalQueueInfo, type LocalQueueOptions } from './sqs/local-queue.ts'
+import { type SqsServer, startSqsServer } from './sqs/sqs-server.ts'
 import { createStarters, readDues, type Starters } from './start-parts.ts'
 import { type Source, type WaitOptions, waitFor, waitUntilIdle } from './wait.ts'
 

@@ -2,7 +2,7 @@ import { type AttributeValue, DeleteItemCommand, GetItemCommand, PutItemCommand 
 import { afterAll, beforeAll, describe } from 'vitest'
 import { createTables } from '../../src/table/dynamo-create-tables.ts'
 import type { RowKey } from '../../src/table/row.ts'
-import { createFakeDynamo } from '../../src/testing/fake-dynamo.ts'
+import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { startDynamo, type TestDynamo } from './dynamo.ts'
 
 type Item = Readonly<Record<string, AttributeValue>>

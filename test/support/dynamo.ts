@@ -1,5 +1,5 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { startDynamoEngine } from '../../src/testing/dynamo-engine.ts'
+import { startDynamoEngine } from '../../src/testing/dynamodb/dynamo-engine.ts'
 
 export type TestDynamo = {
   readonly endpoint: string

@@ -1,6 +1,6 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import type { FakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { abortable } from '../../src/testing/fake-client.ts'
-import type { FakeDynamo } from '../../src/testing/fake-dynamo.ts'
 
 type Command = { readonly constructor: { readonly name: string }; readonly input: object }
 type FailPart = Parameters<FakeDynamo['execute']>[2]

@@ -1,8 +1,8 @@
 import type { Clock } from '../../src/clock.ts'
 import { createDynamoStore, fromItem } from '../../src/ledger/dynamo-ledger.ts'
 import type { LedgerKey, LedgerRow } from '../../src/ledger/ledger-row.ts'
-import type { PartFault } from '../../src/testing/dynamo-writes.ts'
-import { createFakeDynamo } from '../../src/testing/fake-dynamo.ts'
+import type { PartFault } from '../../src/testing/dynamodb/dynamo-writes.ts'
+import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { fastClient } from './fast-client.ts'
 
 const FAULTS = {

@@ -6,7 +6,7 @@ import type { Route } from '../../src/relay/destinations.ts'
 import { createSqsPublisher } from '../../src/relay/sqs-publisher.ts'
 import { type RowNames, rowKey } from '../../src/table/row.ts'
 import { type LocalAws, startLocalAws } from '../../src/testing/local-aws.ts'
-import type { LocalQueueInfo } from '../../src/testing/local-queue.ts'
+import type { LocalQueueInfo } from '../../src/testing/sqs/local-queue.ts'
 
 export const silent = { info: () => {}, warn: () => {}, error: () => {} }
 

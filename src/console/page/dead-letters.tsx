@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import type { DeadGroup } from '../../ops/dead-letters.ts'
-import type { RedriveSummary } from '../../ops/redrive.ts'
+import type { DeadGroup } from '../../ops/dead-letters/list-dead-letters.ts'
+import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import { Act, Command, Failure, Time, useAbout } from './parts.tsx'
 import { act, useAnswer } from './server.ts'
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { createTableInput, type TableDefinition } from '../../../src/table/definition.ts'
-import { findEngine } from '../../../src/testing/dynamo-engine.ts'
+import { findEngine } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { freePort } from '../../support/free-port.ts'
 import type { Item } from './events.ts'
 

@@ -9,7 +9,7 @@ import { type Item, pendingRow, putRows, REGION, relayedRow, SOURCE, streamBatch
 import type { Part } from './figure.ts'
 import { startStub } from './stub.ts'
 
-const CHILD = join(import.meta.dirname, '../../integration/large-batch-child.ts')
+const CHILD = join(import.meta.dirname, '../../integration/pipeline/large-batch-child.ts')
 
 /**
  * Measures the memory that a relay needs for a batch of 6 MB, the largest that Lambda delivers. It runs in its own

@@ -3,7 +3,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { listen } from '../../../src/testing/dynamo-engine.ts'
+import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 
 type Counts = Readonly<Record<string, number>>
 

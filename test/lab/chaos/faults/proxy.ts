@@ -1,6 +1,6 @@
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import { buffer } from 'node:stream/consumers'
-import { listen } from '../../../../src/testing/dynamo-engine.ts'
+import { listen } from '../../../../src/testing/dynamodb/dynamo-engine.ts'
 
 export type Service = 'dynamo' | 'sqs'
 export type Json = Readonly<Record<string, unknown>>

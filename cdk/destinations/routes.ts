@@ -1,0 +1,110 @@
+import { type IResource, type Stack, Token } from 'aws-cdk-lib'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import { checkOptions, given, invalidSetting } from '../../src/options.ts'
+import type { DestinationSetting, RouteSetting } from '../../src/settings.ts'
+
+/** Where events are sent: a destination of this package, such as `SqsDestination`, or your own. */
+export type OutboxDestination = {
+  /**
+   * Called once for the relay and once for the sweeper. It grants the function the permissions to send, and returns the
+   * settings for its code: the `kind` of destination; a `name` of 1–64 characters; and any other texts, such as an
+   * address. The name is stored in rows, so never change it.
+   */
+  readonly bind: (sender: IFunction) => DestinationSetting
+}
+
+export type DestinationProps = {
+  /**
+   * The name of this destination, 1–64 characters. It is stored in rows, so never change it.
+   * @default - the id of the construct that gets the events
+   */
+  readonly name?: string
+}
+
+const NAME = { name: true } satisfies Record<keyof DestinationProps, true>
+
+/** A destination in this package: a queue, or another resource in the Region of the outbox. */
+export abstract class ResourceDestination<Resource extends IResource> implements OutboxDestination {
+  private readonly resource: Resource
+  private readonly name: string
+
+  constructor(resource: Resource, props: DestinationProps = {}, allowed: Readonly<Record<string, true>> = NAME) {
+    checkOptions(new.target.name, props, allowed)
+    this.resource = resource
+    this.name = props.name ?? resource.node.id
+  }
+
+  /** Grants a function the permissions to send. */
+  bind(sender: IFunction): DestinationSetting {
+    checkRegion(this.resource, sender)
+    const { kind, ...options } = this.connect(this.resource, sender)
+    return { kind, name: this.name, ...options }
+  }
+
+  /** Grants the permissions. Returns the `kind`, and the options of the publisher without `client` and `name`. */
+  protected abstract connect(resource: Resource, sender: IFunction): Readonly<Record<string, string>> & { kind: string }
+}
+
+/** Selects events and their destinations. If several routes match an event, it goes to all their destinations. */
+export type OutboxRoute = {
+  /** Only events of these sources. @default - all sources, and rows of other programs, which have no source */
+  readonly source?: string | readonly string[]
+  /** Only events of these types. @default - all types, and rows without a type */
+  readonly type?: string | readonly string[]
+  /** `[]`: these events are not sent. */
+  readonly to: OutboxDestination | readonly OutboxDestination[]
+}
+
+const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof OutboxRoute, true>
+
+/** Allows a function to send to the destinations of a route. Returns the route for the function's environment. */
+export function bindRoute(route: OutboxRoute, sender: IFunction): RouteSetting {
+  checkOptions('route', route, ROUTE)
+  const { source, type, to } = route
+  const destinations = [to].flat() as readonly OutboxDestination[]
+  return { ...given({ source, type }), to: destinations.map((destination) => destination.bind(sender)) }
+}
+
+/** Throws `INVALID_SETTING` if a destination is in another Region, because the relay sends only within its own. */
+function checkRegion(resource: IResource, sender: IFunction): void {
+  const [there, here] = [known(resource.env.region), known(sender.env.region)]
+  if (there === undefined || here === undefined || there === here) return
+  throw invalidSetting(
+    resource.node.path,
+    `is in another Region than the outbox (${here}). Send to an event bus in ${here}, and forward the events with a rule`,
+  )
+}
+
+/** Undefined if the value is known only at deployment. */
+export function known(text: string): string | undefined {
+  return Token.isUnresolved(text) ? undefined : text
+}
+
+/** Whether a resource is in another account or Region than a stack. False if that is not known yet. */
+export function isElsewhere({ env }: IResource, stack: Stack): boolean {
+  return [
+    [known(env.account), known(stack.account)],
+    [known(env.region), known(stack.region)],
+  ].some(([its, here]) => its !== undefined && here !== undefined && its !== here)
+}
+
+/** The bytes of a long address: the URL of a queue with an 80-character name. */
+const ADDRESS_BYTES = 140
+/** The most bytes that these parts of an address can have. */
+const PART_BYTES: Readonly<Record<string, number>> = {
+  'AWS::AccountId': 12,
+  'AWS::Partition': 16,
+  'AWS::Region': 16,
+  'AWS::URLSuffix': 24,
+}
+
+/** The size of a variable's value. Parts that are known only at deployment are estimated. */
+export function estimatedBytes(resolved: unknown): number {
+  if (typeof resolved === 'string') return Buffer.byteLength(resolved)
+  const { Ref: name = '', 'Fn::Join': join } = (resolved ?? {}) as {
+    readonly Ref?: string
+    readonly 'Fn::Join'?: readonly [string, readonly unknown[]]
+  }
+  if (join === undefined) return PART_BYTES[name] ?? ADDRESS_BYTES
+  return join[1].reduce((sum: number, part) => sum + estimatedBytes(part), 0)
+}

@@ -1,0 +1,69 @@
+import { Duration } from 'aws-cdk-lib'
+import { type IMetric, MathExpression, Metric, type MetricOptions, Stats } from 'aws-cdk-lib/aws-cloudwatch'
+import type { IEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
+import { given } from '../../src/options.ts'
+import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, metricDimensions } from '../../src/telemetry.ts'
+
+/** The dimensions of a metric: the service that counts, and its table. */
+type MetricOwner = { readonly service: string; readonly tableName: string }
+
+/** A metric of this package. Default: the sum over 5 minutes, or the maximum if it is a gauge. */
+export function ownMetric(owner: MetricOwner, key: MetricKey, options: MetricOptions = {}): Metric {
+  const { name } = METRICS[key]
+  return new Metric({
+    namespace: METRICS_NAMESPACE,
+    metricName: name,
+    dimensionsMap: { ...metricDimensions(owner.service, owner.tableName) },
+    statistic: isGauge(key) ? Stats.MAXIMUM : Stats.SUM,
+    period: Duration.minutes(5),
+    ...options,
+  })
+}
+
+/** A metric of an event source mapping. The mapping must have `EventCount` metrics enabled. */
+export function mappingMetric(mapping: IEventSourceMapping, metricName: string, options: MetricOptions = {}): Metric {
+  return new Metric({
+    namespace: 'AWS/Lambda',
+    metricName,
+    dimensionsMap: { EventSourceMappingUUID: mapping.eventSourceMappingId },
+    statistic: Stats.SUM,
+    period: Duration.minutes(5),
+    ...options,
+  })
+}
+
+/** Throttled reads and writes of a table, and throttled writes to its index. */
+export function throttlesOf(tableName: string, indexName?: string): readonly Metric[] {
+  return [
+    tableMetric('ReadThrottleEvents', { tableName, label: 'reads' }),
+    tableMetric('WriteThrottleEvents', { tableName, label: 'writes' }),
+    ...(indexName === undefined
+      ? []
+      : [tableMetric('WriteThrottleEvents', { tableName, indexName, label: 'writes to the index' })]),
+  ]
+}
+
+/** Writes that were throttled because one key is too busy. */
+export function busyKeyOf(tableName: string): Metric {
+  return tableMetric('WriteKeyRangeThroughputThrottleEvents', { tableName, label: 'writes to a busy key' })
+}
+
+type TableMetric = { readonly tableName: string; readonly indexName?: string; readonly label: string }
+
+function tableMetric(metricName: string, { tableName, indexName, label }: TableMetric): Metric {
+  return new Metric({
+    namespace: 'AWS/DynamoDB',
+    metricName,
+    dimensionsMap: { TableName: tableName, ...given({ GlobalSecondaryIndexName: indexName }) },
+    statistic: Stats.SUM,
+    period: Duration.minutes(5),
+    label,
+  })
+}
+
+/** Alarms on DynamoDB metrics always ignore missing data. So this replaces missing data with 0. */
+export function sumOf(metrics: readonly IMetric[]): MathExpression {
+  const using = Object.fromEntries(metrics.map((metric, index) => [`m${index}`, metric]))
+  const expression = Object.keys(using).map((id) => `FILL(${id}, 0)`)
+  return new MathExpression({ expression: expression.join(' + '), usingMetrics: using, period: Duration.minutes(5) })
+}

@@ -1,0 +1,97 @@
+import { Duration } from 'aws-cdk-lib'
+import { Stats, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
+import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
+import { checkOptions } from '../../src/options.ts'
+import { OUTBOX_TABLE } from '../../src/table/definition.ts'
+import type { OutboxBase } from '../outbox/outbox-base.ts'
+import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
+import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
+
+/** Settings for the alarms on events that wait too long or are dead, and on the sweeper. */
+export type OutboxAlarmOptions = AlarmOptions & {
+  /**
+   * The alarm goes off if an event has waited this long in the table.
+   * @default - 10 minutes. The sweeper delivers within 3
+   */
+  readonly oldestPending?: Duration
+}
+
+const OPTIONS = { topic: true, causes: true, oldestPending: true } satisfies Record<keyof OutboxAlarmOptions, true>
+
+type WatchedOutbox = {
+  readonly outbox: OutboxBase
+  readonly relay: IFunction
+  readonly sweeper: IFunction
+  readonly mapping: IEventSourceMapping
+  readonly scheduleName: string
+}
+
+/** 14.4 minutes: 1 % of the 24 hours that a stream keeps its records. */
+const ITERATOR_AGE_MS = 864_000
+
+/** Alarms on events that wait too long or are dead, and on a sweeper that does not run. */
+export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions) {
+  checkOptions('alarms', options, OPTIONS)
+  const { outbox, relay, sweeper, scheduleName } = watched
+  const oldest = options.oldestPending ?? Duration.minutes(10)
+  const effects: readonly AlarmSpec[] = [
+    {
+      id: 'OldestPending',
+      metric: outbox.metricOldestPending({ period: Duration.minutes(1) }),
+      threshold: oldest.toMilliseconds(),
+      datapoints: [3, 3],
+      // Only the sweeper measures the age. If it stops, SweeperNotRun goes off, and this alarm must not change.
+      missing: TreatMissingData.IGNORE,
+      meaning: `An event has waited in the table for ${oldest.toMinutes()} minutes. It is not lost. Perhaps a destination is down, the relay has stopped, or a permission or route is missing.`,
+      next: `dynamodb-outbox doctor; ${tailLogs(relay)}`,
+    },
+    ...deadLetterAlarms('DeadRows', {
+      added: outbox.metric('deadRows'),
+      there: outbox.metricDead({ period: QUARTER }),
+      meaning:
+        'A destination has refused events because of their content, or no route has matched them for an hour. They are in the outbox table, with the reason. Fix the cause, then redrive them.',
+      next: 'dynamodb-outbox dead-letters --handler relay',
+    }),
+    {
+      id: 'SweeperNotRun',
+      // The sweeper sends this metric after each run that has read the whole index.
+      metric: outbox.metricPending({ statistic: Stats.SAMPLE_COUNT, period: Duration.minutes(5) }),
+      threshold: 1,
+      below: true,
+      datapoints: [2, 2],
+      missing: TreatMissingData.BREACHING,
+      meaning:
+        'The sweeper has not run successfully for 10 minutes. Events that the relay misses are not delivered, and the alarm OldestPending does not work.',
+      next: `dynamodb-outbox doctor; aws scheduler get-schedule --name ${scheduleName} --query State; ${tailLogs(sweeper)}`,
+    },
+  ]
+  return { effects, causes: outboxCauses(watched) }
+}
+
+function outboxCauses({ outbox, relay, sweeper, mapping }: WatchedOutbox): readonly AlarmSpec[] {
+  const effect = 'The sweeper still delivers, up to 3 minutes late.'
+  const watched = { id: 'Relay', name: 'relay', effect }
+  return [
+    errorsAlarm(relay, watched),
+    mappingAlarm(mapping, watched),
+    {
+      id: 'IteratorAge',
+      metric: relay.metric('IteratorAge', { statistic: Stats.MAXIMUM, period: Duration.minutes(5) }),
+      threshold: ITERATOR_AGE_MS,
+      // Without events, the relay does not run. If it has stopped, OldestPending goes off.
+      missing: TreatMissingData.NOT_BREACHING,
+      meaning: `The relay is more than 14 minutes behind its stream. ${effect}`,
+      next: tailLogs(relay),
+    },
+    errorsAlarm(sweeper, {
+      id: 'Sweeper',
+      name: 'sweeper',
+      effect: 'Events that the relay misses may not be delivered.',
+    }),
+    throttledAlarm(outbox.table.tableName, OUTBOX_TABLE.index?.name, {
+      id: 'Table',
+      name: 'outbox table',
+      effect: 'Transactions that write events are retried, then fail. Stored events are not lost.',
+    }),
+  ]
+}

@@ -1,0 +1,171 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Duration, type RemovalPolicy, Stack } from 'aws-cdk-lib'
+import type { ISecurityGroup, IVpc, SubnetSelection } from 'aws-cdk-lib/aws-ec2'
+import { type IRole, PolicyStatement, Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
+import type { IKey } from 'aws-cdk-lib/aws-kms'
+import { Architecture, Code, Function as LambdaFunction, Runtime, RuntimeFamily, Tracing } from 'aws-cdk-lib/aws-lambda'
+import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aws-cdk-lib/aws-lambda-nodejs'
+import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
+import type { Construct } from 'constructs'
+import { given, invalidSetting } from '../../src/options.ts'
+import { ACTIONS, acknowledge } from '../grants.ts'
+import { keepOnceCreated } from '../tables.ts'
+
+/** Settings for the functions relay and sweeper. */
+export type FunctionOptions = {
+  /**
+   * For destinations with your own code: your file that exports `relay` and `sweeper`, created with `createFunctions`.
+   * The CDK bundles it with the `esbuild` that your app has installed.
+   * @default - the functions in this package
+   */
+  readonly entry?: string
+  /** Memory of each function, in MB. More memory also means more CPU. @default - 512 */
+  readonly memorySize?: number
+  /** Tracing with AWS X-Ray. @default - no traces */
+  readonly tracing?: Tracing
+  /** The lowest level that is logged. @default - INFO */
+  readonly logLevel?: 'INFO' | 'WARN' | 'ERROR'
+  /** How long logs are kept. @default - three months */
+  readonly logRetention?: RetentionDays
+  /** A VPC for both functions. It needs endpoints for DynamoDB and all destinations. @default - no VPC */
+  readonly vpc?: IVpc
+  /** The subnets in `vpc`. @default - the private ones */
+  readonly vpcSubnets?: SubnetSelection
+  /** The security groups in `vpc`. @default - one is created for each function */
+  readonly securityGroups?: ISecurityGroup[]
+  /**
+   * A role for both functions. Permissions are added, unless it was imported as immutable.
+   * @default - one is created for each function
+   */
+  readonly role?: IRole
+}
+
+export const FUNCTION_OPTIONS = {
+  entry: true,
+  memorySize: true,
+  tracing: true,
+  logLevel: true,
+  logRetention: true,
+  vpc: true,
+  vpcSubnets: true,
+  securityGroups: true,
+  role: true,
+} satisfies Record<keyof FunctionOptions, true>
+
+type BundledFunctionProps = {
+  /** The folder in `functions` with the bundle, or the export of the user's `entry`. */
+  readonly code: 'relay' | 'sweeper'
+  readonly description: string
+  readonly timeout: Duration
+  readonly environment: Record<string, string>
+  readonly reservedConcurrentExecutions: number | undefined
+  readonly removalPolicy: RemovalPolicy
+  readonly encryptionKey: IKey | undefined
+  readonly options: FunctionOptions
+}
+
+/** Older versions of the CDK have no `Runtime.NODEJS_24_X`. */
+const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS)
+
+/** Creates the relay or the sweeper, with its log group and role. It uses no managed policies. */
+export function createBundledFunction(scope: Construct, id: string, props: BundledFunctionProps): LambdaFunction {
+  const { code, description, timeout, environment, reservedConcurrentExecutions, options } = props
+  const { entry, tracing, vpc, vpcSubnets, securityGroups } = options
+  const logGroup = createLogGroup(scope, `${id}Logs`, props)
+  const role = options.role ?? createRole(scope, `${id}Role`, props)
+  logGroup.grantWrite(role)
+  if (vpc !== undefined) role.addToPrincipalPolicy(networkStatement())
+  const settings = {
+    description,
+    runtime: NODE_24,
+    architecture: Architecture.ARM_64,
+    // A batch is at most 6 MB and needs less than 256 MB of memory. The rest is for more CPU.
+    memorySize: options.memorySize ?? 512,
+    timeout,
+    environment: { ...environment, ...given({ POWERTOOLS_LOG_LEVEL: options.logLevel }) },
+    role,
+    logGroup,
+    ...given({ reservedConcurrentExecutions, tracing, vpc, vpcSubnets, securityGroups }),
+  }
+  return entry === undefined
+    ? new LambdaFunction(scope, id, { ...settings, code: Code.fromAsset(bundleFolder(code)), handler: 'index.handler' })
+    : new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
+}
+
+/** Bundles an ES module for Node 24, with the AWS SDK. */
+export const BUNDLING: BundlingOptions = {
+  format: OutputFormat.ESM,
+  target: 'node24',
+  // Prefers the ES modules of the SDK, so that esbuild can remove unused code.
+  mainFields: ['module', 'main'],
+  minify: true,
+  logLevel: LogLevel.WARNING,
+  bundleAwsSDK: true,
+  // CommonJS dependencies load Node's modules with `require`.
+  banner: "import{createRequire}from'node:module';const require=createRequire(import.meta.url);",
+}
+
+function createLogGroup(scope: Construct, id: string, props: BundledFunctionProps): LogGroup {
+  const { encryptionKey, removalPolicy, options } = props
+  if (encryptionKey !== undefined) allowLogs(scope, encryptionKey)
+  return new LogGroup(scope, id, {
+    retention: options.logRetention ?? RetentionDays.THREE_MONTHS,
+    removalPolicy: keepOnceCreated(removalPolicy),
+    ...given({ encryptionKey }),
+  })
+}
+
+/**
+ * CloudWatch Logs uses the key itself, so the key's policy must allow it. The CDK cannot change the policy of an
+ * imported key.
+ */
+function allowLogs(scope: Construct, key: IKey): void {
+  const { region, urlSuffix, partition, account } = Stack.of(scope)
+  key.addToResourcePolicy(
+    new PolicyStatement({
+      // In China it ends in amazonaws.com.cn.
+      principals: [new ServicePrincipal(`logs.${region}.${urlSuffix}`)],
+      actions: [...ACTIONS.writeKey],
+      resources: ['*'],
+      conditions: {
+        ArnLike: { 'kms:EncryptionContext:aws:logs:arn': `arn:${partition}:logs:${region}:${account}:log-group:*` },
+      },
+    }),
+  )
+}
+
+function createRole(scope: Construct, id: string, { description, options }: BundledFunctionProps): Role {
+  const role = new Role(scope, id, { assumedBy: new ServicePrincipal('lambda.amazonaws.com'), description })
+  const { vpc, tracing = Tracing.DISABLED } = options
+  if (vpc !== undefined || tracing !== Tracing.DISABLED)
+    acknowledge(role, 'Resource::*', 'AWS has no narrower resource for network interfaces and traces.')
+  return role
+}
+
+/** The statement cannot name the network interfaces, because Lambda creates them later. */
+function networkStatement(): PolicyStatement {
+  return new PolicyStatement({
+    actions: [
+      'ec2:AssignPrivateIpAddresses',
+      'ec2:CreateNetworkInterface',
+      'ec2:DeleteNetworkInterface',
+      'ec2:DescribeNetworkInterfaces',
+      'ec2:DescribeSubnets',
+      'ec2:UnassignPrivateIpAddresses',
+    ],
+    resources: ['*'],
+  })
+}
+
+/** The package has its bundles beside this code. In the repository, `npm run build` creates them. */
+function bundleFolder(name: string): string {
+  // `import.meta.dirname` is undefined in a CommonJS bundle.
+  const roots = [import.meta.dirname, join(process.cwd(), 'dist')].filter((root) => root !== undefined)
+  const folder = roots.map((root) => join(root, 'functions', name)).find((path) => existsSync(join(path, 'index.mjs')))
+  if (folder !== undefined) return folder
+  throw invalidSetting(
+    `functions/${name}`,
+    'is missing. If you bundle your CDK app, do not bundle dynamodb-outbox. In the repository, run `npm run build`',
+  )
+}

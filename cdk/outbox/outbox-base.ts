@@ -1,0 +1,97 @@
+import type { Metric, MetricOptions } from 'aws-cdk-lib/aws-cloudwatch'
+import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
+import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import { Construct } from 'constructs'
+import { VARIABLES } from '../../src/settings.ts'
+import { type MetricKey, OUTBOX_SERVICE } from '../../src/telemetry.ts'
+import { setEnvironment } from '../consumer/consumer-function.ts'
+import { ACTIONS, grantOnTable } from '../grants.ts'
+import { ownMetric } from '../monitoring/metrics.ts'
+
+/** An outbox in this app, or one that is already deployed. */
+export type ITransactionalOutbox = Construct & {
+  readonly table: ITable
+  /**
+   * Lets a Lambda function write events with `createOutbox()`. Grants the same as `grantEnqueue`, and sets
+   * `OUTBOX_TABLE`.
+   */
+  readonly addProducer: (handler: IFunction) => void
+  /**
+   * Lets the grantee write events: `dynamodb:ConditionCheckItem`, `GetItem`, `PutItem`, `Query` and `UpdateItem`. The
+   * grantee must be in the table's account.
+   */
+  readonly grantEnqueue: (grantee: IGrantable) => Grant
+  /**
+   * Lets the grantee read rows: `dynamodb:GetItem`, `BatchGetItem`, `Query`, `Scan` and `DescribeTable`, and `Query` on
+   * the index.
+   */
+  readonly grantRead: (grantee: IGrantable) => Grant
+  /** Lets the grantee redrive, discard and forget rows: the same as `grantRead`, and `dynamodb:UpdateItem`. */
+  readonly grantOperate: (grantee: IGrantable) => Grant
+  /** Returns a metric of relay and sweeper. */
+  readonly metric: (key: MetricKey, options?: MetricOptions) => Metric
+}
+
+/**
+ * Grants and metrics. They need only the table. Each grant includes the table's customer-managed key, if it has one.
+ */
+export abstract class OutboxBase extends Construct implements ITransactionalOutbox {
+  abstract readonly table: ITable
+
+  /** Lets a Lambda function write events with `createOutbox()`: grants the permissions and sets `OUTBOX_TABLE`. */
+  addProducer(handler: IFunction): void {
+    setEnvironment(this, handler, { [VARIABLES.outboxTable]: this.table.tableName })
+    this.grantEnqueue(handler)
+  }
+
+  /** Lets the grantee write events. */
+  grantEnqueue(grantee: IGrantable): Grant {
+    return grantOnTable(this.table, grantee, { actions: ACTIONS.enqueue, key: ACTIONS.writeKey })
+  }
+
+  /** Lets the grantee read events. */
+  grantRead(grantee: IGrantable): Grant {
+    return grantOnTable(this.table, grantee, { actions: ACTIONS.read, index: ACTIONS.index, key: ACTIONS.readKey })
+  }
+
+  /** Lets the grantee read, redrive, discard and forget events. */
+  grantOperate(grantee: IGrantable): Grant {
+    return grantOnTable(this.table, grantee, { actions: ACTIONS.operate, index: ACTIONS.index, key: ACTIONS.writeKey })
+  }
+
+  /** Returns a metric of the relay and the sweeper. */
+  metric(key: MetricKey, options?: MetricOptions): Metric {
+    return ownMetric({ service: OUTBOX_SERVICE, tableName: this.table.tableName }, key, options)
+  }
+
+  /** Age of the oldest pending row, in milliseconds. Updated every minute. */
+  metricOldestPending(options?: MetricOptions): Metric {
+    return this.metric('oldestPendingMs', options)
+  }
+
+  /** Number of pending rows. Counts at most 500 per shard. Updated every minute. */
+  metricPending(options?: MetricOptions): Metric {
+    return this.metric('pendingRows', options)
+  }
+
+  /** Number of dead rows. Updated every 15 minutes. */
+  metricDead(options?: MetricOptions): Metric {
+    return this.metric('deadRowsTotal', options)
+  }
+
+  /** Number of rows that all their destinations have accepted. */
+  metricRelayed(options?: MetricOptions): Metric {
+    return this.metric('relayed', options)
+  }
+}
+
+/** An outbox that is already deployed. */
+export class ImportedOutbox extends OutboxBase {
+  readonly table: ITable
+
+  constructor(scope: Construct, id: string, table: ITable) {
+    super(scope, id)
+    this.table = table
+  }
+}

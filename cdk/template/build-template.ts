@@ -1,0 +1,30 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { App } from 'aws-cdk-lib'
+import { TemplateStack } from './template-stack.ts'
+
+/** `node cdk/template/build-template.ts`: writes dist/functions/template.json, which `dynamodb-outbox template` copies. */
+const outdir = mkdtempSync(join(tmpdir(), 'outbox-template-'))
+process.once('exit', () => rmSync(outdir, { recursive: true, force: true }))
+const app = new App({
+  outdir,
+  context: { '@aws-cdk/aws-iam:minimizePolicies': true },
+  analyticsReporting: false,
+  treeMetadata: false,
+  builtinCloudFormationValidation: false,
+})
+const { stackName } = new TemplateStack(app, 'Outbox')
+const { template } = app.synth().getStackByName(stackName)
+
+type Resource = { readonly Properties: object; DependsOn?: readonly string[] }
+
+// The CDK adds dependencies that a reference already implies. cfn-lint warns about them.
+for (const resource of Object.values<Resource>(template.Resources)) {
+  const properties = JSON.stringify(resource.Properties)
+  const others = resource.DependsOn?.filter((id) => !properties.includes(`"${id}"`)) ?? []
+  if (others.length > 0) resource.DependsOn = others
+  else delete resource.DependsOn
+}
+// Indented by one space, because CloudFormation accepts only 51,200 bytes without a bucket.
+writeFileSync('dist/functions/template.json', `${JSON.stringify(template, null, 1)}\n`)

@@ -1,0 +1,151 @@
+import { OutboxError } from '../../errors.ts'
+import { checkOptions, invalidSetting } from '../../options.ts'
+import { eachAtOnce } from '../../pool.ts'
+import {
+  ALL_DEAD_SHARDS,
+  ALL_PENDING_SHARDS,
+  ALL_WAITING_SHARDS,
+  ROW_STATES,
+  type RowKey,
+  type RowState,
+} from '../../table/row.ts'
+import type { ProgressOptions } from '../dead-letters/list-dead-letters.ts'
+import { indexedRows, readSummaries, readTableSize, scanRows } from '../dynamo-outbox-rows.ts'
+import { type CheckedSystem, checkSystem, knownWorkerShards, type OutboxSystem } from '../system.ts'
+import type { RowSummary } from './row-summary.ts'
+
+export type ListOptions = ProgressOptions &
+  ScanConsent & {
+    /** Only rows in this state. */
+    readonly state: RowState
+    /** Most rows to return. Default: 1000. */
+    readonly limit?: number
+  }
+
+const OPTIONS = {
+  state: true,
+  limit: true,
+  onEstimate: true,
+  signal: true,
+  onProgress: true,
+} satisfies Record<keyof ListOptions, true>
+
+export type RowList = {
+  readonly rows: readonly RowSummary[]
+  /** Whether there may be more rows: the limit was reached, or the call was aborted. */
+  readonly more: boolean
+}
+
+const AT_ONCE = 8
+const DEFAULT_LIMIT = 1000
+
+/**
+ * Lists the rows of one state, without their data. Pending, waiting and dead rows come from the index, the longest due
+ * first. That takes one query per shard and one read per 100 rows. Rows of workers come from there too, if
+ * `workerSources` names their sources. Any other state needs a scan of the whole table, and `onEstimate` must agree to
+ * it.
+ *
+ * Throws `INVALID_SETTING`, `INVALID_USE` if it needs a scan and `onEstimate` is missing, and errors of the AWS SDK
+ * unchanged.
+ */
+export async function listRows(system: OutboxSystem, options: ListOptions): Promise<RowList> {
+  checkOptions('listRows', options, OPTIONS)
+  const { state, limit = DEFAULT_LIMIT } = options
+  if (!ROW_STATES.includes(state)) throw invalidSetting('state', `must be one of ${ROW_STATES.join(', ')}`)
+  if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
+  const checked = checkSystem('listRows', system)
+  const shards = shardsOf(checked, state)
+  if (shards.length > 0) return listShards(checked, { ...options, shards, limit })
+  const { rows, more } = await scanFor(checked, { ...options, limit, isWanted: (row) => row.state === state })
+  return { rows: [...rows].sort((a, b) => (a.created ?? 0) - (b.created ?? 0)), more }
+}
+
+/** The shards that contain all rows of a state. Empty if the index does not have them all. */
+function shardsOf(system: CheckedSystem, state: RowState): readonly string[] {
+  if (state === 'pending') return ALL_PENDING_SHARDS
+  if (state === 'dead') return ALL_DEAD_SHARDS
+  if (state === 'waiting') return ALL_WAITING_SHARDS
+  return state === 'worker' ? knownWorkerShards(system) : []
+}
+
+type ShardList = ListOptions & { readonly shards: readonly string[]; readonly limit: number }
+
+async function listShards(system: CheckedSystem, list: ShardList): Promise<RowList> {
+  const { state, shards, limit, signal, onProgress } = list
+  const found: (RowKey & { readonly due: number })[] = []
+  let cut = false
+  const readShard = async (shard: string): Promise<void> => {
+    if (signal?.aborted) return
+    let mine = 0
+    for await (const page of indexedRows(system, shard)) {
+      found.push(...page)
+      mine += page.length
+      onProgress?.(found.length)
+      // Rows come ordered by `due`, so the rest of this shard cannot be in the result.
+      if (mine > limit || signal?.aborted) break
+    }
+    cut ||= mine > limit
+  }
+  await eachAtOnce(shards, AT_ONCE, readShard)
+  const wanted = found.sort((a, b) => a.due - b.due).slice(0, limit)
+  const rows = await readSummaries(system, wanted)
+  return {
+    rows: rows.filter((row) => row.state === state).sort((a, b) => (a.due ?? 0) - (b.due ?? 0)),
+    more: cut || found.length > limit || signal?.aborted === true,
+  }
+}
+
+/** The size of a table, and the price of reading all of it. DynamoDB updates these figures every six hours. */
+export type ScanEstimate = { readonly rows: number; readonly bytes: number; readonly readUnits: number }
+
+export type ScanConsent = {
+  /**
+   * Called before the whole table is read, with the price of that. Return true to agree. Default: the table is never
+   * scanned.
+   */
+  readonly onEstimate?: (estimate: ScanEstimate) => boolean | Promise<boolean>
+}
+
+type Scan = ProgressOptions &
+  ScanConsent & {
+    readonly isWanted: (row: RowSummary) => boolean
+    /** The scan stops when it has found more rows than this. */
+    readonly limit: number
+  }
+
+const SEGMENTS = 8
+
+/**
+ * Reads the whole table, 8 segments at a time, if `onEstimate` agrees. `more`: it stopped before the end of the table.
+ * Throws `INVALID_USE` without `onEstimate`.
+ */
+export async function scanFor(
+  system: CheckedSystem,
+  { isWanted, limit, onEstimate, signal, onProgress }: Scan,
+): Promise<{ readonly rows: readonly RowSummary[]; readonly more: boolean }> {
+  if (system.outboxTable === undefined) return { rows: [], more: false }
+  if (onEstimate === undefined) throw new OutboxError('INVALID_USE', NEEDS_SCAN)
+  if (!(await onEstimate(estimateScan(await readTableSize(system))))) return { rows: [], more: true }
+  const rows: RowSummary[] = []
+  let seen = 0
+  const readSegment = async (index: number): Promise<boolean> => {
+    for await (const page of scanRows(system, { index, total: SEGMENTS })) {
+      if (rows.length > limit || signal?.aborted) return false
+      seen += page.length
+      rows.push(...page.filter(isWanted))
+      onProgress?.(seen)
+    }
+    return true
+  }
+  const whole = await Promise.all(Array.from({ length: SEGMENTS }, (_, index) => readSegment(index)))
+  return { rows: rows.slice(0, limit), more: whole.includes(false) || rows.length > limit }
+}
+
+/** A scan is eventually consistent, so 4 KB cost half a read unit. */
+export function estimateScan({ rows, bytes }: { readonly rows: number; readonly bytes: number }): ScanEstimate {
+  return { rows, bytes, readUnits: Math.ceil(bytes / 4096) / 2 }
+}
+
+const NEEDS_SCAN =
+  'No index contains these rows, so the whole table must be read. Set `onEstimate`: it gets the price and can agree. Or name ' +
+  'the event by its source and key.'

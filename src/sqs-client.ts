@@ -1,5 +1,0 @@
-import { SQSClient } from '@aws-sdk/client-sqs'
-import { CLIENT_SETTINGS } from './settings.ts'
-
-/** `md5: false`: TLS already protects the messages. So the SDK need not spend CPU time on comparing checksums. */
-export const createSqsClient = (): SQSClient => new SQSClient({ ...CLIENT_SETTINGS, md5: false })

@@ -1,0 +1,138 @@
+import { spawn } from 'node:child_process'
+import { createRequire } from 'node:module'
+import { createServer, type Server } from 'node:net'
+import { dirname, join } from 'node:path'
+import { OutboxError } from '../../errors.ts'
+
+export type Engine = {
+  readonly endpoint: string
+  /** Whether somebody else runs it. Then the tables must be deleted at the end. */
+  readonly external: boolean
+  readonly stop: () => Promise<void>
+}
+
+const HOST = '127.0.0.1'
+const START_TRIES = 3
+const ANSWER_MS = 5000
+
+/**
+ * A small process that starts the engine, and kills it when its own standard input closes. That happens on `stop`, and
+ * also if this process crashes.
+ */
+const SUPERVISOR = `
+const [file, ...args] = process.argv.slice(1)
+const engine = require('node:child_process').spawn(file, args, { stdio: ['ignore', 'ignore', 'inherit'] })
+engine.on('error', (error) => { console.error(String(error)); process.exit() })
+engine.on('exit', () => process.exit())
+process.on('exit', () => engine.kill('SIGKILL'))
+process.stdin.on('close', () => process.exit()).resume()
+`
+
+/**
+ * Starts a DynamoDB engine in memory, on a free port of 127.0.0.1. If there is an endpoint, it uses that and starts
+ * nothing. Throws `ENGINE_MISSING` if no engine is installed, or if the endpoint does not answer.
+ */
+export async function startDynamoEngine(endpoint = process.env.DYNAMODB_ENDPOINT): Promise<Engine> {
+  if (endpoint) return externalEngine(endpoint)
+  const binary = findEngine()
+  for (let tries = 1; ; tries += 1) {
+    // Another process may take the port before the engine uses it. Then the engine ends at once.
+    const started = await start(binary, await freePort())
+    if (typeof started !== 'string') return started
+    if (tries === START_TRIES)
+      throw new OutboxError('ENGINE_MISSING', `The DynamoDB engine ${binary} did not start: ${started}`)
+  }
+}
+
+async function externalEngine(endpoint: string): Promise<Engine> {
+  try {
+    // Any answer is fine, also an error.
+    await fetch(endpoint, { signal: AbortSignal.timeout(ANSWER_MS) })
+  } catch (cause) {
+    throw new OutboxError(
+      'ENGINE_MISSING',
+      `No DynamoDB answers at ${endpoint}. Start one there, or set dynamoEndpoint or DYNAMODB_ENDPOINT to its URL, such as ` +
+        'http://127.0.0.1:8000. Without an endpoint, dynoxide is used.',
+      { cause },
+    )
+  }
+  return { endpoint, external: true, stop: async () => {} }
+}
+
+/** Returns the engine when it listens. If it ends before that, returns its output. */
+async function start(binary: string, port: number): Promise<Engine | string> {
+  const command = [binary, 'serve', '--host', HOST, '--port', String(port)]
+  const child = spawn(process.execPath, ['--input-type=commonjs', '-e', SUPERVISOR, ...command], {
+    // NODE_OPTIONS, such as a debugger, are meant for the tests.
+    env: { ...process.env, NODE_OPTIONS: '' },
+    stdio: ['pipe', 'ignore', 'pipe'],
+    windowsHide: true,
+  })
+  // The engine writes to this pipe too, so it closes when both processes have ended.
+  const ended = new Promise<void>((resolve) => child.once('close', () => resolve()))
+  let said = ''
+  const listening = new Promise<true>((resolve) => {
+    child.stderr.setEncoding('utf8').on('data', (text: string) => {
+      said += text
+      if (said.includes('listening on http')) resolve(true)
+    })
+  })
+  if ((await Promise.race([listening, ended])) !== true) return said.trim()
+  // Keeps reading, because the engine would block on a full pipe.
+  child.stderr.removeAllListeners('data').resume()
+  const stop = async (): Promise<void> => {
+    child.stdin.end()
+    await ended
+  }
+  return { endpoint: `http://${HOST}:${port}`, external: false, stop }
+}
+
+/** The package and file of the engine, by Node's names for platform and architecture. */
+export function engineFor(platform: string, arch: string): { readonly package: string; readonly file: string } {
+  return { package: `@dynoxide/${platform}-${arch}`, file: platform === 'win32' ? 'dynoxide.exe' : 'dynoxide' }
+}
+
+/**
+ * Finds the engine's binary, starting from this package and from the current project. It belongs to a dependency of
+ * `dynoxide`, which some package managers show only to `dynoxide`.
+ */
+export function findEngine(folders = [import.meta.dirname, process.cwd()]): string {
+  const engine = engineFor(process.platform, process.arch)
+  // `import.meta.dirname` is undefined in a CommonJS bundle.
+  for (const base of folders.filter((folder) => folder !== undefined).map((folder) => join(folder, 'package.json'))) {
+    const launcher = findManifest(base, 'dynoxide')
+    const manifest = findManifest(launcher ?? base, engine.package)
+    if (manifest !== undefined) return join(dirname(manifest), engine.file)
+  }
+  throw new OutboxError(
+    'ENGINE_MISSING',
+    `No DynamoDB engine is installed for ${process.platform} ${process.arch}. Run npm install --save-dev dynoxide. Or start any ` +
+      'DynamoDB, for example docker run -p 127.0.0.1:8000:8000 amazon/dynamodb-local, and set DYNAMODB_ENDPOINT=http://127.0.0.1:8000.',
+  )
+}
+
+function findManifest(base: string, name: string): string | undefined {
+  try {
+    return createRequire(base).resolve(`${name}/package.json`)
+  } catch {
+    return undefined
+  }
+}
+
+async function freePort(): Promise<number> {
+  const server = createServer()
+  const port = await listen(server)
+  await new Promise((resolve) => server.close(resolve))
+  return port
+}
+
+/** Lets a server listen on a free port of 127.0.0.1. Returns the port. */
+export function listen(server: Server): Promise<number> {
+  return new Promise((resolve, reject) => {
+    server.once('error', reject)
+    server.listen(0, '127.0.0.1', () => {
+      const address = server.address()
+      if (typeof address === 'object' && address !== null) resolve(address.port)
+    })
+  })
+}

@@ -1,0 +1,190 @@
+import type { AttributeValue, CreateTableInput, KeySchemaElement, Projection } from '@aws-sdk/client-dynamodb'
+import { itemSize } from '../../outbox/check-transaction.ts'
+import { type DynamoItem, invalid, orderOf, valueText } from './dynamo-values.ts'
+
+/** An eventually consistent read returns an item that is at most this old, in ms. */
+export const MAX_LAG_MS = 1000
+const MAX_ITEM_BYTES = 409_600
+const MAX_KEY_BYTES = { HASH: 2048, RANGE: 1024 }
+
+/** The item at one key, with its last change. */
+export type Slot = {
+  readonly key: string
+  /** The value of the sort key. */
+  readonly sort: AttributeValue | undefined
+  item: DynamoItem | undefined
+  /** The item before the last change. Eventually consistent reads can still return it. */
+  before: DynamoItem | undefined
+  changedAt: number
+  /** The write of a running transaction. A Query can see it from `visibleAt` on. Other writes conflict with it. */
+  pending:
+    | { readonly item: DynamoItem | undefined; readonly visibleAt: number; readonly done: Promise<void> }
+    | undefined
+}
+
+/** A table, or one of its indexes. */
+export type Source = {
+  readonly partition: string
+  readonly sort: string | undefined
+  /** The projected attributes. Undefined: all. */
+  readonly shows: ReadonlySet<string> | undefined
+  /** The slots of each partition. In an index, some may have left it. */
+  readonly partitions: Map<string, Set<Slot>>
+  /** The sorted slots of a partition, until a new one comes. Only for the table itself. */
+  readonly sorted: Map<string, readonly Slot[]>
+}
+
+export type ItemChange = {
+  readonly before: DynamoItem | undefined
+  readonly after: DynamoItem | undefined
+  readonly at: number
+}
+
+export type StoredTable = {
+  readonly input: CreateTableInput
+  readonly now: () => number
+  readonly slots: ReadonlyMap<string, Slot>
+  readonly base: Source
+  readonly indexes: ReadonlyMap<string, Source>
+  readonly keyNames: readonly string[]
+  /** Returns the slot of an item or key. Throws if the key is invalid. */
+  readonly slotOf: (item: DynamoItem) => Slot
+  /** Throws if DynamoDB would not store the item. */
+  readonly check: (item: DynamoItem) => void
+  /** Reports a change to the listeners. That happens before all reads can see it. */
+  readonly announce: (slot: Slot, after: DynamoItem | undefined) => void
+  readonly store: (slot: Slot, item: DynamoItem | undefined) => void
+  readonly onChange: (listener: (change: ItemChange) => void) => void
+}
+
+export function createStoredTable(input: CreateTableInput, now: () => number): StoredTable {
+  const slots = new Map<string, Slot>()
+  const listeners: ((change: ItemChange) => void)[] = []
+  const types = new Map(
+    input.AttributeDefinitions?.map(({ AttributeName, AttributeType }) => [AttributeName, AttributeType]),
+  )
+  const base = sourceOf(input.KeySchema)
+  const keyNames = namesOf(base)
+  const indexes = new Map(
+    [...(input.GlobalSecondaryIndexes ?? []), ...(input.LocalSecondaryIndexes ?? [])].map(
+      ({ IndexName = '', KeySchema, Projection }) => [IndexName, sourceOf(KeySchema, { keyNames, Projection })],
+    ),
+  )
+  const checkKey = (item: DynamoItem, { partition, sort }: Source): void => {
+    for (const [name, most] of [
+      [partition, MAX_KEY_BYTES.HASH],
+      [sort, MAX_KEY_BYTES.RANGE],
+    ] as const) {
+      const value = name === undefined ? undefined : item[name]
+      if (name === undefined || value === undefined) continue
+      const type = types.get(name) ?? 'S'
+      if (!(type in value))
+        throw invalid(`Type mismatch for key ${name} expected: ${type} actual: ${Object.keys(value)}`)
+      const size = value.S === undefined ? (value.B?.byteLength ?? 1) : Buffer.byteLength(value.S)
+      if (size === 0 || size > most) throw invalid(`The key ${name} must have 1–${most} bytes`)
+    }
+  }
+  const slotOf = (item: DynamoItem): Slot => {
+    if (keyNames.some((name) => item[name] === undefined))
+      throw invalid('One of the required keys was not given a value')
+    checkKey(item, base)
+    const key = keyText(item, keyNames)
+    const known = slots.get(key)
+    if (known !== undefined) return known
+    const slot = {
+      key,
+      sort: item[base.sort ?? ''],
+      item: undefined,
+      before: undefined,
+      changedAt: 0,
+      pending: undefined,
+    }
+    slots.set(key, slot)
+    place(base, slot, item)
+    return slot
+  }
+  return {
+    input,
+    now,
+    slots,
+    base,
+    indexes,
+    keyNames,
+    slotOf,
+    check: (item) => {
+      for (const index of indexes.values()) checkKey(item, index)
+      if (itemSize(item) > MAX_ITEM_BYTES) throw invalid('Item size has exceeded the maximum allowed size')
+      if (Object.values(item).some(({ SS, NS, BS }) => (SS ?? NS ?? BS)?.length === 0))
+        throw invalid('An attribute is an empty set')
+    },
+    announce: (slot, after) => {
+      if (after !== undefined) for (const index of indexes.values()) place(index, slot, after)
+      for (const listener of listeners) listener({ before: slot.item, after, at: now() })
+    },
+    store: (slot, item) => {
+      slot.before = slot.item
+      slot.item = item
+      slot.changedAt = now()
+    },
+    onChange: (listener) => void listeners.push(listener),
+  }
+}
+
+type OfIndex = { readonly keyNames: readonly string[]; readonly Projection: Projection | undefined }
+
+function sourceOf(schema: readonly KeySchemaElement[] = [], index?: OfIndex): Source {
+  const nameOf = (type: string) => schema.find(({ KeyType }) => KeyType === type)?.AttributeName
+  const keys = { partition: nameOf('HASH') ?? '', sort: nameOf('RANGE') }
+  const { keyNames = [], Projection } = index ?? {}
+  const isWhole = index === undefined || Projection?.ProjectionType === 'ALL'
+  const shows = new Set([...keyNames, ...namesOf(keys), ...(Projection?.NonKeyAttributes ?? [])])
+  return { ...keys, shows: isWhole ? undefined : shows, partitions: new Map(), sorted: new Map() }
+}
+
+function namesOf({ partition, sort }: Pick<Source, 'partition' | 'sort'>): string[] {
+  return sort === undefined ? [partition] : [partition, sort]
+}
+
+/** Adds a slot to a partition. An index contains only items that have all of its keys. */
+function place(source: Source, slot: Slot, item: DynamoItem): void {
+  if (!isIn(source, item)) return
+  const partition = valueText(item[source.partition] as AttributeValue)
+  const known = source.partitions.get(partition)
+  if (known === undefined) source.partitions.set(partition, new Set([slot]))
+  else known.add(slot)
+  source.sorted.delete(partition)
+}
+
+/** The slots of a partition. Those of the table are sorted. */
+export function slotsOf({ base, now }: StoredTable, source: Source, partition: string): readonly Slot[] {
+  const slots = source.partitions.get(partition) ?? new Set()
+  if (source !== base) {
+    // Removes slots that have left the index, once no read can return them any more.
+    for (const slot of slots) {
+      const { item, pending, changedAt } = slot
+      if (!pending && now() - changedAt > MAX_LAG_MS && !(item && isIn(source, item))) slots.delete(slot)
+    }
+    return [...slots]
+  }
+  const sorted = source.sorted.get(partition) ?? [...slots].sort((one, other) => orderOf(one.sort, other.sort))
+  source.sorted.set(partition, sorted)
+  return sorted
+}
+
+export function isIn(source: Source, item: DynamoItem): boolean {
+  return namesOf(source).every((name) => item[name] !== undefined)
+}
+
+export function keyText(item: DynamoItem, keyNames: readonly string[]): string {
+  return keyNames.map((name) => valueText(item[name] ?? { NULL: true })).join('\0')
+}
+
+/** Compares by the sort key, and then by the table's key, so that the order is always the same. */
+export function compareItems({ sort = '' }: Source, keyNames: readonly string[]) {
+  return (one: DynamoItem, other: DynamoItem): number => {
+    const order = orderOf(one[sort], other[sort])
+    if (order !== 0 && !Number.isNaN(order)) return order
+    const [first, second] = [keyText(one, keyNames), keyText(other, keyNames)]
+    return first < second ? -1 : first > second ? 1 : 0
+  }
+}

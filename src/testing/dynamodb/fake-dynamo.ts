@@ -1,0 +1,183 @@
+import {
+  type CreateTableInput,
+  DynamoDBClient,
+  type TableDescription,
+  type UpdateTimeToLiveInput,
+} from '@aws-sdk/client-dynamodb'
+import type { Clock } from '../../clock.ts'
+import { checkOptions } from '../../options.ts'
+import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../table/definition.ts'
+import { createManualClock } from '../clocks.ts'
+import { inMemory, type ServiceFault } from '../fake-client.ts'
+import { createReads } from './dynamo-reads.ts'
+import { createStoredTable, type ItemChange, type StoredTable } from './dynamo-table.ts'
+import { type DynamoItem, dynamoError, invalid } from './dynamo-values.ts'
+import { createWrites, type DynamoState, type FailPart, type PartFault, put } from './dynamo-writes.ts'
+
+export type FakeDynamoOptions = {
+  /** The clock to use. Default: one that stands still. */
+  readonly clock?: Pick<Clock, 'now' | 'sleep'>
+  /**
+   * Decides what DynamoDB does where it has a choice. Returns a number from 0 to less than 1. Default: always 0, the
+   * simplest behavior. With `Math.random`, transactions take a while and show their items one by one, indexes lag,
+   * pages are short, and a canceled transaction may report only one of its reasons.
+   */
+  readonly luck?: (...about: readonly (string | number)[]) => number
+  /**
+   * Returns an error for a whole request, such as an outage, a throttle or a missing permission. Called before the
+   * request runs.
+   */
+  readonly failRequest?: (action: string, input: object) => ServiceFault | undefined
+  /** Returns an error for a single statement or key of a batch. `part` counts from 0. */
+  readonly failPart?: (action: string, part: number) => PartFault | undefined
+}
+
+const OPTIONS = { clock: true, luck: true, failRequest: true, failPart: true } satisfies Record<
+  keyof FakeDynamoOptions,
+  true
+>
+
+/** Direct access to a table, without requests. */
+export type FakeTable = {
+  /** The committed item with this key. */
+  readonly get: (partition: string, sort?: string) => DynamoItem | undefined
+  readonly items: () => DynamoItem[]
+  /**
+   * Stores an item. With `transactionMs`, a transaction stores it that takes this long. A Query does not show it before
+   * the end.
+   */
+  readonly put: (item: DynamoItem, transactionMs?: number) => void
+  /** Deletes an item, like its time to live does. */
+  readonly delete: (partition: string, sort?: string) => void
+  /** Calls the listener for every change, in order, like a stream. */
+  readonly onChange: (listener: (change: ItemChange) => void) => void
+}
+
+export type FakeDynamo = {
+  /** A real client whose requests are answered in memory. It does not retry. */
+  readonly client: DynamoDBClient
+  /** The name of an outbox table. */
+  readonly outboxTable: string
+  /** The name of a ledger table. */
+  readonly ledgerTable: string
+  readonly createTable: (input: CreateTableInput) => FakeTable
+  /** Throws if the table does not exist. */
+  readonly table: (name: string) => FakeTable
+  /** Executes a request, such as `GetItem`, without the client. Rejects with the same errors. */
+  readonly execute: (action: string, input: object, failPart?: FailPart) => Promise<object>
+  /** All requests of the client, in order. */
+  readonly requests: readonly { readonly action: string; readonly input: object }[]
+}
+
+/**
+ * Creates a DynamoDB in memory, without a server. It has keys, indexes, conditions, updates, transactions and PartiQL
+ * writes, and refuses what DynamoDB refuses, except reserved words. With `luck`, it also does what a local engine never
+ * does: transactions conflict or are visible in part, and indexes lag. It does not support paths into attributes.
+ */
+export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
+  checkOptions('createFakeDynamo', options, OPTIONS)
+  const { clock = createManualClock(), luck = () => 0, failRequest, failPart } = options
+  const tables = new Map<string, StoredTable>()
+  const requests: { action: string; input: object }[] = []
+  const tableOf: DynamoState['tableOf'] = (name = '') => {
+    const table = tables.get(name)
+    if (table === undefined) throw dynamoError('ResourceNotFoundException', 'Requested resource not found')
+    return table
+  }
+  const state: DynamoState = { now: clock.now, sleep: clock.sleep, luck, tableOf }
+  const reads = createReads(state)
+  const writes = createWrites(state)
+  const definitions = createDefinitions(tables, state)
+  const actions: Readonly<Record<string, (input: never, failPart: FailPart) => object>> = {
+    GetItem: reads.get,
+    BatchGetItem: reads.batchGet,
+    Query: reads.query,
+    Scan: reads.scan,
+    TransactGetItems: reads.transactGet,
+    PutItem: writes.put,
+    UpdateItem: writes.update,
+    DeleteItem: writes.delete,
+    BatchWriteItem: writes.batchWrite,
+    TransactWriteItems: writes.transact,
+    BatchExecuteStatement: writes.statements,
+    ...definitions,
+  }
+  const execute: FakeDynamo['execute'] = async (action, input, fail = () => undefined) => {
+    const run = actions[action]
+    if (run === undefined) throw invalid(`This fake does not support ${action}`)
+    return run(input as never, fail)
+  }
+  const answer = async (action: string, input: object): Promise<ServiceFault | object> => {
+    requests.push({ action, input })
+    const failure = failRequest?.(action, input)
+    if (failure !== undefined) return failure
+    try {
+      return await execute(action, input, (part) => failPart?.(action, part))
+    } catch (error) {
+      const { name, message, ...members } = error as Error
+      return { code: name, message, ...members }
+    }
+  }
+  const client = new DynamoDBClient(inMemory('dynamodb', answer))
+  const table: FakeDynamo['table'] = (name) => {
+    const stored = tableOf(name)
+    const slotAt = (...values: readonly (string | undefined)[]) =>
+      stored.slotOf(Object.fromEntries(stored.keyNames.map((key, n) => [key, { S: values[n] ?? '' }])))
+    return {
+      get: (partition, sort) => slotAt(partition, sort).item,
+      items: () => [...stored.slots.values()].map(({ item }) => item).filter((item) => item !== undefined),
+      put: (item, transactionMs = 0) => {
+        stored.check(item)
+        const slot = stored.slotOf(item)
+        if (transactionMs > 0) {
+          void writes.putSlowly({ table: stored, slot, item }, { ms: transactionMs, visibleIn: transactionMs })
+          return
+        }
+        put(stored, slot, item)
+        slot.before = item
+      },
+      delete: (partition, sort) => put(stored, slotAt(partition, sort), undefined),
+      onChange: stored.onChange,
+    }
+  }
+  const createTable: FakeDynamo['createTable'] = (input) => {
+    definitions.CreateTable(input)
+    return table(input.TableName ?? '')
+  }
+  const [outboxTable, ledgerTable] = ['outbox', 'ledger']
+  createTable(createTableInput(outboxTable, OUTBOX_TABLE))
+  createTable(createTableInput(ledgerTable, LEDGER_TABLE))
+  return { client, outboxTable, ledgerTable, createTable, table, execute, requests }
+}
+
+/** Creates the actions that create and describe tables. */
+function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: DynamoState) {
+  type Named = { readonly TableName?: string | undefined }
+  const expiries = new Map<string, string | undefined>()
+  const describe = ({ TableName: name }: Named): { readonly Table: TableDescription } => {
+    const { input, slots } = tableOf(name)
+    const { KeySchema, AttributeDefinitions, GlobalSecondaryIndexes, StreamSpecification } = input
+    const ItemCount = [...slots.values()].filter(({ item }) => item !== undefined).length
+    const described = { KeySchema, AttributeDefinitions, GlobalSecondaryIndexes, StreamSpecification }
+    return {
+      Table: { TableName: name, TableStatus: 'ACTIVE', ItemCount, TableSizeBytes: 1000 * ItemCount, ...described },
+    }
+  }
+  return {
+    CreateTable: (input: CreateTableInput) => {
+      const { TableName = '' } = input
+      if (tables.has(TableName)) throw dynamoError('ResourceInUseException', `Table already exists: ${TableName}`)
+      tables.set(TableName, createStoredTable(input, now))
+      return { TableDescription: describe(input).Table }
+    },
+    DescribeTable: describe,
+    DescribeTimeToLive: ({ TableName = '' }: Named) => {
+      const AttributeName = expiries.get(tableOf(TableName).input.TableName ?? '')
+      return { TimeToLiveDescription: { TimeToLiveStatus: AttributeName ? 'ENABLED' : 'DISABLED', AttributeName } }
+    },
+    UpdateTimeToLive: ({ TableName = '', TimeToLiveSpecification }: UpdateTimeToLiveInput) => {
+      expiries.set(TableName, TimeToLiveSpecification?.AttributeName)
+      return { TimeToLiveSpecification }
+    },
+  }
+}

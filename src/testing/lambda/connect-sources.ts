@@ -1,0 +1,140 @@
+import { checkOptions, invalidSetting } from '../../options.ts'
+import type { LocalQueue, LocalQueueInfo } from '../sqs/local-queue.ts'
+import type { Source } from '../wait.ts'
+import { connectionEnvironment, type LocalAwsConnection, streamArnOf } from './connection.ts'
+import { checkFilter, type FilterPattern } from './event-filter.ts'
+import { createFunction, type FunctionOptions, inProcess, type LocalFunction, type Runner } from './function.ts'
+import { type LambdaHandler, LOCAL_REGION, type SqsEvent, type StreamEvent } from './lambda-events.ts'
+import type { ProcessFunction } from './process-function.ts'
+import { createQueueSource, type QueueSettings, type QueueSource } from './queue-source.ts'
+import { createSchedule, type Schedule, type ScheduledEvent } from './schedule.ts'
+import type { StreamSettings } from './stream-batches.ts'
+import { createStreamSource, openStream, type StreamSource } from './stream-source.ts'
+
+/** A handler that runs in this process, or in child processes. */
+export type FunctionCode<Event> = LambdaHandler<Event> | ProcessFunction
+
+export type StreamConnection = StreamSettings &
+  FunctionOptions & { readonly handler: FunctionCode<StreamEvent>; readonly table?: string }
+export type QueueConnection = QueueSettings &
+  FunctionOptions & { readonly handler: FunctionCode<SqsEvent>; readonly queue: string | LocalQueueInfo }
+export type ScheduleConnection = FunctionOptions & {
+  readonly handler: FunctionCode<ScheduledEvent>
+  readonly everyMs: number
+}
+
+export type Connections = {
+  /** Connects a function to the stream of a table. Default: the outbox table. */
+  readonly connectStream: (connection: StreamConnection) => Promise<StreamSource>
+  readonly connectQueue: (connection: QueueConnection) => QueueSource
+  readonly schedule: (connection: ScheduleConnection) => Schedule
+}
+
+const FUNCTION = {
+  name: true,
+  timeoutMs: true,
+  concurrency: true,
+  handler: true,
+} satisfies Record<keyof FunctionOptions | 'handler', true>
+const STREAM = {
+  batchSize: true,
+  windowMs: true,
+  filter: true,
+  parallelization: true,
+  maxRetries: true,
+  maxAgeMs: true,
+  bisect: true,
+  reportBatchItemFailures: true,
+  startingPosition: true,
+  onFailure: true,
+  faults: true,
+  ...FUNCTION,
+  table: true,
+} satisfies Record<keyof StreamConnection, true>
+const QUEUE = {
+  batchSize: true,
+  windowMs: true,
+  maxConcurrency: true,
+  reportBatchItemFailures: true,
+  filter: true,
+  ...FUNCTION,
+  queue: true,
+} satisfies Record<keyof QueueConnection, true>
+const SCHEDULE = { ...FUNCTION, everyMs: true } satisfies Record<keyof ScheduleConnection, true>
+
+type ConnectDependencies = {
+  readonly connection: LocalAwsConnection
+  readonly findQueue: (urlOrName: string) => LocalQueue
+  readonly onActivity: () => void
+  readonly onError: (functionName: string, error: unknown) => void
+  /** Registers a source, so that `idle` waits for it and `stop` stops it. */
+  readonly keep: <Kind extends Source>(source: Kind) => Kind
+}
+
+export function createConnections({
+  connection,
+  findQueue,
+  onActivity,
+  onError,
+  keep,
+}: ConnectDependencies): Connections {
+  const { dynamo, clock, address } = connection
+  const { scale } = address
+  const env = connectionEnvironment(address)
+
+  const build = <Event>(
+    settings: FunctionOptions & { readonly handler: FunctionCode<Event> },
+  ): LocalFunction<Event> => {
+    const { handler } = settings
+    const runner: Runner<Event> =
+      typeof handler === 'function' ? inProcess(handler, clock) : handler.createRunner(scale, env)
+    return createFunction(settings, { clock, runner, onError })
+  }
+
+  return {
+    connectStream: async (settings) => {
+      checkOptions('connectStream', settings, STREAM)
+      checkFilters(settings.filter)
+      const { table = connection.outboxTable, startingPosition = 'TRIM_HORIZON' } = settings
+      const streamArn = await streamArnOf(dynamo, table)
+      if (streamArn === undefined) throw invalidSetting('table', `${table} must have a stream`)
+      const reader = await openStream({ endpoint: address.dynamoEndpoint, streamArn, startingPosition })
+      return keep(
+        createStreamSource(settings, {
+          clock,
+          speed: scale.speed,
+          streamArn: inLocalRegion(streamArn),
+          reader,
+          function: build(settings),
+          onActivity,
+        }),
+      )
+    },
+    connectQueue: (settings) => {
+      checkOptions('connectQueue', settings, QUEUE)
+      checkFilters(settings.filter)
+      const target = findQueue(typeof settings.queue === 'string' ? settings.queue : settings.queue.url)
+      const built = build(settings)
+      if (built.timeoutMs > target.visibilityMs())
+        throw invalidSetting(
+          'timeoutMs',
+          `must be at most the visibility timeout of the queue, ${target.visibilityMs()} ms`,
+        )
+      return keep(createQueueSource(settings, { clock, queue: target, function: built, onActivity }))
+    },
+    schedule: (settings) => {
+      checkOptions('schedule', settings, SCHEDULE)
+      return keep(createSchedule(settings.everyMs, { clock, function: build(settings), onActivity }))
+    },
+  }
+}
+
+function checkFilters(filter: FilterPattern | readonly FilterPattern[] | undefined): void {
+  for (const pattern of (Array.isArray(filter) ? filter : [filter ?? {}]) as readonly FilterPattern[])
+    checkFilter(pattern)
+}
+
+/** Local engines write their own name instead of a Region. */
+function inLocalRegion(arn: string): string {
+  return arn.split(':').with(3, LOCAL_REGION).join(':')
+}

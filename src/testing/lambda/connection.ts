@@ -1,0 +1,110 @@
+import { CreateTableCommand, DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { SQSClient } from '@aws-sdk/client-sqs'
+import type { Clock } from '../../clock.ts'
+import { invalidSetting } from '../../options.ts'
+import { VARIABLES } from '../../settings.ts'
+import { scaledClock, type TimeScale } from '../clocks.ts'
+import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda-events.ts'
+
+/** What another process needs to connect to a local AWS. It can be sent as JSON. */
+export type LocalAwsAddress = {
+  readonly dynamoEndpoint: string
+  readonly sqsEndpoint: string
+  readonly outboxTable: string
+  readonly ledgerTable: string
+  readonly scale: TimeScale
+}
+
+export type LocalAwsConnection = {
+  readonly address: LocalAwsAddress
+  readonly dynamo: DynamoDBClient
+  readonly sqs: SQSClient
+  readonly outboxTable: string
+  readonly ledgerTable: string
+  readonly clock: Clock
+  readonly close: () => void
+}
+
+/** The variable with the address as JSON. Every process of a `processFunction` has it. */
+const ADDRESS_VARIABLE = 'LOCAL_AWS'
+
+/**
+ * Connects to a local AWS that another process has started. In a module that `processFunction` runs, you need no
+ * argument.
+ */
+export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironment()): LocalAwsConnection {
+  const { dynamoEndpoint, sqsEndpoint, outboxTable, ledgerTable, scale } = address
+  const credentials = { accessKeyId: 'local', secretAccessKey: 'local' }
+  const dynamo = new DynamoDBClient({ endpoint: dynamoEndpoint, region: LOCAL_REGION, credentials })
+  const sqs = new SQSClient({ endpoint: sqsEndpoint, region: LOCAL_REGION, credentials })
+  const close = (): void => {
+    dynamo.destroy()
+    sqs.destroy()
+  }
+  return { address, dynamo, sqs, outboxTable, ledgerTable, clock: scaledClock(scale), close }
+}
+
+/** Where consumers put their dead letters, if you give them no other queue. */
+export const DEAD_LETTER_QUEUE = 'dead-letters.fifo'
+
+/**
+ * The environment for another process: the address, and the variables of the AWS SDK, `createOutbox` and
+ * `createConsumer`.
+ */
+export function connectionEnvironment(address: LocalAwsAddress): Record<string, string> {
+  return {
+    [ADDRESS_VARIABLE]: JSON.stringify(address),
+    [VARIABLES.outboxTable]: address.outboxTable,
+    [VARIABLES.ledgerTable]: address.ledgerTable,
+    [VARIABLES.deadLetterQueueUrl]: `${address.sqsEndpoint}/${LOCAL_ACCOUNT}/${DEAD_LETTER_QUEUE}`,
+    AWS_ENDPOINT_URL_DYNAMODB: address.dynamoEndpoint,
+    AWS_ENDPOINT_URL_SQS: address.sqsEndpoint,
+    AWS_REGION: LOCAL_REGION,
+    AWS_ACCESS_KEY_ID: 'local',
+    AWS_SECRET_ACCESS_KEY: 'local',
+    // Nothing may reach the account that the shell is signed in to.
+    AWS_PROFILE: '',
+    AWS_SESSION_TOKEN: '',
+    AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: 'false',
+  }
+}
+
+function addressFromEnvironment(): LocalAwsAddress {
+  const text = process.env[ADDRESS_VARIABLE]
+  if (text === undefined)
+    throw invalidSetting(ADDRESS_VARIABLE, 'is not set. Pass the address, or start this process with processFunction')
+  return JSON.parse(text) as LocalAwsAddress
+}
+
+/** The tables of an app, each with the names of its partition key and, if there is one, its sort key. */
+export type AppTables = Readonly<Record<string, readonly string[]>>
+
+export async function createAppTables(client: DynamoDBClient, tables: AppTables): Promise<void> {
+  const create = ([TableName, keys]: [string, readonly string[]]) =>
+    client.send(
+      new CreateTableCommand({
+        TableName,
+        BillingMode: 'PAY_PER_REQUEST',
+        AttributeDefinitions: keys.map((AttributeName) => ({ AttributeName, AttributeType: 'S' })),
+        KeySchema: keys.map((AttributeName, n) => ({ AttributeName, KeyType: n === 0 ? 'HASH' : 'RANGE' })),
+      }),
+    )
+  await Promise.all(Object.entries(tables).map(create))
+}
+
+/** `SHOP_TABLE` for the table `shop`. */
+export function tableVariables(tables: AppTables): Record<string, string> {
+  return Object.fromEntries(
+    Object.keys(tables).map((name) => [`${name.toUpperCase().replace(/\W/g, '_')}_TABLE`, name]),
+  )
+}
+
+export async function deleteTables(client: DynamoDBClient, names: readonly string[]): Promise<void> {
+  await Promise.all(names.map((TableName) => client.send(new DeleteTableCommand({ TableName }))))
+}
+
+/** Undefined if the table has no stream. */
+export async function streamArnOf(client: DynamoDBClient, TableName: string): Promise<string | undefined> {
+  const { Table } = await client.send(new DescribeTableCommand({ TableName }))
+  return Table?.LatestStreamArn
+}

@@ -1,0 +1,246 @@
+import { createHash } from 'node:crypto'
+import { given } from '../../options.ts'
+
+/**
+ * The events that Lambda passes to functions. They are defined here, so that users do not need `@types/aws-lambda`.
+ * Handlers with those types accept them too.
+ */
+
+/** An attribute value in a stream record. Bytes are Base64 text, and numbers are text. */
+export type StreamAttribute =
+  | { S: string }
+  | { N: string }
+  | { B: string }
+  | { BOOL: boolean }
+  | { NULL: true }
+  | { SS: string[] }
+  | { NS: string[] }
+  | { BS: string[] }
+  | { L: StreamAttribute[] }
+  | { M: StreamImage }
+
+export type StreamImage = { [name: string]: StreamAttribute }
+
+export type StreamRecord = {
+  eventID: string
+  eventName: 'INSERT' | 'MODIFY' | 'REMOVE'
+  eventVersion: string
+  eventSource: 'aws:dynamodb'
+  awsRegion: string
+  eventSourceARN: string
+  dynamodb: {
+    /** In whole seconds since 1970. */
+    ApproximateCreationDateTime: number
+    Keys: StreamImage
+    NewImage?: StreamImage
+    OldImage?: StreamImage
+    /** 21–40 digits. Compare it as a BigInt. */
+    SequenceNumber: string
+    SizeBytes: number
+    StreamViewType: 'NEW_IMAGE' | 'OLD_IMAGE' | 'NEW_AND_OLD_IMAGES' | 'KEYS_ONLY'
+  }
+  /** Only if the time to live has deleted the item. */
+  userIdentity?: { type: string; principalId: string }
+}
+
+export type StreamEvent = { Records: StreamRecord[] }
+
+export type SqsMessageAttribute = {
+  dataType: string
+  stringValue?: string
+  binaryValue?: string
+  stringListValues: string[]
+  binaryListValues: string[]
+}
+
+export type SqsRecord = {
+  messageId: string
+  receiptHandle: string
+  body: string
+  attributes: {
+    ApproximateReceiveCount: string
+    /** In ms since 1970. */
+    SentTimestamp: string
+    SenderId: string
+    /** In ms since 1970. */
+    ApproximateFirstReceiveTimestamp: string
+    /** This and the next two: only in FIFO queues. */
+    MessageGroupId?: string
+    MessageDeduplicationId?: string
+    SequenceNumber?: string
+    DeadLetterQueueSourceArn?: string
+  }
+  messageAttributes: Record<string, SqsMessageAttribute>
+  md5OfBody: string
+  eventSource: 'aws:sqs'
+  eventSourceARN: string
+  awsRegion: string
+}
+
+export type SqsEvent = { Records: SqsRecord[] }
+
+/** The items of a batch that failed. */
+export type BatchResponse = { batchItemFailures: { itemIdentifier: string }[] }
+
+/** The part of Lambda's context that functions get here. */
+export type LambdaContext = {
+  readonly functionName: string
+  readonly awsRequestId: string
+  /** In ms of the local clock. 0 after the timeout. */
+  readonly getRemainingTimeInMillis: () => number
+}
+
+/**
+ * A Lambda handler. It must return a promise, because there is no callback. The type is a method, so that it also
+ * accepts handlers with the types of `@types/aws-lambda` or middy.
+ */
+export type LambdaHandler<Event> = {
+  handle(event: Event, context: LambdaContext, callback?: () => void): Promise<unknown> | unknown
+}['handle']
+
+export const LOCAL_REGION = 'us-east-1'
+export const LOCAL_ACCOUNT = '000000000000'
+
+export type StreamRecordOptions = {
+  /** Default: INSERT. */
+  readonly eventName?: StreamRecord['eventName']
+  /** The key attributes. Default: `pk` and `sk` of the image. */
+  readonly keys?: StreamImage
+  /** The item after the change. */
+  readonly newImage?: StreamImage
+  /** The item before the change. */
+  readonly oldImage?: StreamImage
+  /** Default: 1. Zeros are added in front. */
+  readonly sequence?: number | string
+  /**
+   * In ms since 1970. Rounded down to seconds, as DynamoDB does. Default: 2023-11-14T22:13:20Z, like
+   * `createManualClock`.
+   */
+  readonly createdAt?: number
+  /** Default: `us-east-1`. */
+  readonly region?: string
+  /** Default: the stream of a table `outbox`. */
+  readonly streamArn?: string
+  /** Whether the time to live has deleted the item. Default: false. */
+  readonly ttl?: boolean
+}
+
+/** Creates a record of a DynamoDB stream, as a Lambda function gets it. */
+export function streamRecord(options: StreamRecordOptions = {}): StreamRecord {
+  const {
+    eventName = 'INSERT',
+    newImage,
+    oldImage,
+    sequence = 1,
+    createdAt = 1_700_000_000_000,
+    region = LOCAL_REGION,
+  } = options
+  const {
+    keys = keysOf(newImage ?? oldImage ?? {}),
+    streamArn = tableStreamArn('outbox', region),
+    ttl = false,
+  } = options
+  const number = String(sequence).padStart(21, '0')
+  return {
+    eventID: createHash('md5').update(`${streamArn}${number}`).digest('hex'),
+    eventName,
+    eventVersion: '1.1',
+    eventSource: 'aws:dynamodb',
+    awsRegion: region,
+    eventSourceARN: streamArn,
+    dynamodb: {
+      ApproximateCreationDateTime: Math.floor(createdAt / 1000),
+      Keys: keys,
+      ...given({ NewImage: newImage, OldImage: oldImage }),
+      SequenceNumber: number,
+      SizeBytes: Buffer.byteLength(JSON.stringify({ keys, newImage, oldImage })),
+      StreamViewType: 'NEW_IMAGE',
+    },
+    ...(ttl ? { userIdentity: { type: 'Service', principalId: 'dynamodb.amazonaws.com' } } : {}),
+  }
+}
+
+export type SqsRecordOptions = {
+  /** Default: empty. */
+  readonly body?: string
+  /** Default: a UUID made of group, sequence and body. */
+  readonly messageId?: string
+  /** Default: made of the message id. */
+  readonly receiptHandle?: string
+  /** Only for a FIFO queue. */
+  readonly groupId?: string
+  /** Default: the message id. */
+  readonly deduplicationId?: string
+  /** Default: 1. */
+  readonly sequence?: number | string
+  /** Message attributes of the type String. */
+  readonly attributes?: Readonly<Record<string, string>>
+  /** Default: 1. */
+  readonly receiveCount?: number
+  /** In ms since 1970. */
+  readonly sentAt?: number
+  /** Default: `queue`, or `queue.fifo` with a group. */
+  readonly queueName?: string
+  /** Default: `us-east-1`. */
+  readonly region?: string
+}
+
+/** Creates an SQS record, as a Lambda function gets it. The default message id depends on group, sequence and body. */
+export function sqsRecord(options: SqsRecordOptions = {}): SqsRecord {
+  const {
+    body = '',
+    groupId,
+    sequence = 1,
+    receiveCount = 1,
+    sentAt = 1_700_000_000_000,
+    region = LOCAL_REGION,
+  } = options
+  const { queueName = groupId === undefined ? 'queue' : 'queue.fifo' } = options
+  const messageId = options.messageId ?? uuidOf(`${groupId} ${sequence} ${body}`)
+  return {
+    messageId,
+    receiptHandle: options.receiptHandle ?? `handle-${messageId}-${receiveCount}`,
+    body,
+    attributes: {
+      ApproximateReceiveCount: String(receiveCount),
+      SentTimestamp: String(sentAt),
+      SenderId: LOCAL_ACCOUNT,
+      ApproximateFirstReceiveTimestamp: String(sentAt),
+      ...(groupId === undefined
+        ? {}
+        : {
+            MessageGroupId: groupId,
+            MessageDeduplicationId: options.deduplicationId ?? messageId,
+            SequenceNumber: String(sequence).padStart(20, '0'),
+          }),
+    },
+    messageAttributes: Object.fromEntries(
+      Object.entries(options.attributes ?? {}).map(([name, value]) => [name, stringAttribute(value)]),
+    ),
+    md5OfBody: createHash('md5').update(body).digest('hex'),
+    eventSource: 'aws:sqs',
+    eventSourceARN: queueArn(queueName, region),
+    awsRegion: region,
+  }
+}
+
+function stringAttribute(value: string): SqsMessageAttribute {
+  return { dataType: 'String', stringValue: value, stringListValues: [], binaryListValues: [] }
+}
+
+export function queueArn(queueName: string, region = LOCAL_REGION): string {
+  return `arn:aws:sqs:${region}:${LOCAL_ACCOUNT}:${queueName}`
+}
+
+function tableStreamArn(tableName: string, region = LOCAL_REGION): string {
+  return `arn:aws:dynamodb:${region}:${LOCAL_ACCOUNT}:table/${tableName}/stream/2026-01-01T00:00:00.000`
+}
+
+function keysOf(image: StreamImage): StreamImage {
+  return Object.fromEntries(Object.entries(image).filter(([name]) => name === 'pk' || name === 'sk'))
+}
+
+function uuidOf(text: string): string {
+  const hex = createHash('sha256').update(text).digest('hex')
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20, 32)}`
+}

@@ -1,0 +1,227 @@
+import type { Clock } from '../../clock.ts'
+import type { FilterPattern } from './event-filter.ts'
+import type { InvokeOutcome, LocalFunction } from './function.ts'
+import type { StreamEvent, StreamRecord } from './lambda-events.ts'
+
+/** The settings of an event source mapping for a stream. The defaults are those of Lambda. */
+export type StreamSettings = {
+  /** 1–10,000. Default: 100. */
+  readonly batchSize?: number
+  /** How long to collect records for a batch, in ms of the local clock. Default: 0. */
+  readonly windowMs?: number
+  /** Records that match no pattern are skipped. Default: no filter. */
+  readonly filter?: FilterPattern | readonly FilterPattern[]
+  /** How many batches can run at the same time, 1–10. Records of one item stay in order. Default: 1. */
+  readonly parallelization?: number
+  /** After this many retries, the records of a failed batch are discarded. −1: no limit. Default: −1. */
+  readonly maxRetries?: number
+  /** Older records are discarded, in ms of the local clock. Default: no limit. */
+  readonly maxAgeMs?: number
+  /** Whether a failed batch is split into halves. Default: false. */
+  readonly bisect?: boolean
+  /** Whether the function returns the records that failed. Default: false. */
+  readonly reportBatchItemFailures?: boolean
+  /** Default: TRIM_HORIZON. */
+  readonly startingPosition?: 'TRIM_HORIZON' | 'LATEST'
+  /** Gets discarded records, like a failure destination. */
+  readonly onFailure?: (discarded: DiscardedRecords) => void
+  /** Changes the records that were read from the stream. A test can drop, repeat or shuffle them. */
+  readonly faults?: (records: StreamRecord[]) => StreamRecord[]
+}
+
+export type DiscardedRecords = {
+  readonly condition: 'RetryAttemptsExhausted' | 'MaximumRecordAgeExceeded'
+  readonly records: readonly StreamRecord[]
+}
+
+/** Passes records to a function, one batch after the other. */
+export type StreamLane = {
+  readonly push: (record: StreamRecord) => void
+  /** The number of records that are not done yet. */
+  readonly pending: () => number
+  readonly stop: () => Promise<void>
+}
+
+type LaneDependencies = {
+  readonly clock: Clock
+  readonly function: LocalFunction<StreamEvent>
+  readonly onActivity: () => void
+  readonly stopped: AbortSignal
+}
+
+/** Lambda's limit for the event of one invocation. */
+const MAX_PAYLOAD_BYTES = 6 * 1_048_576
+const FIRST_RETRY_MS = 100
+const LONGEST_RETRY_MS = 30_000
+
+/**
+ * Runs one batch at a time. The next one starts when this one has succeeded or was discarded. The delay between retries
+ * doubles from 100 ms to 30 s of the local clock. A throttled batch does not count as a retry.
+ */
+export function createStreamLane(
+  settings: StreamSettings,
+  { clock, function: target, onActivity, stopped }: LaneDependencies,
+): StreamLane {
+  const { batchSize = 100, windowMs = 0, maxRetries = -1, maxAgeMs = Number.POSITIVE_INFINITY } = settings
+  const { bisect = false, reportBatchItemFailures = false, onFailure = () => {} } = settings
+  const waiting: StreamRecord[] = []
+  let inFlight = 0
+  let running: Promise<void> | undefined
+
+  const judge = (records: readonly StreamRecord[], outcome: InvokeOutcome): StreamVerdict | 'throttled' => {
+    if (outcome.status === 'throttled') return 'throttled'
+    if (outcome.status !== 'ok') return { status: 'failure' }
+    return reportBatchItemFailures ? judgeStreamResponse(records, outcome.response) : { status: 'success' }
+  }
+
+  const dropExpired = (attempt: Attempt): Attempt => {
+    const isFresh = ({ dynamodb }: StreamRecord): boolean =>
+      clock.now() - dynamodb.ApproximateCreationDateTime * 1000 <= maxAgeMs
+    const fresh = attempt.records.filter(isFresh)
+    if (fresh.length === attempt.records.length) return attempt
+    const records = attempt.records.filter((record) => !isFresh(record))
+    onFailure({ condition: 'MaximumRecordAgeExceeded', records })
+    return { records: fresh, retries: attempt.retries }
+  }
+
+  const pause = (tries: number): Promise<void> =>
+    clock.sleep(Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** tries), stopped).catch(() => {})
+
+  /** Runs one attempt. Returns the attempts that must follow. */
+  const attemptOnce = async (given: Attempt): Promise<readonly Attempt[]> => {
+    const attempt = dropExpired(given)
+    if (attempt.records.length === 0) return []
+    const outcome = await target.invoke({ Records: [...attempt.records] })
+    onActivity()
+    const verdict = judge(attempt.records, outcome)
+    if (verdict === 'throttled') {
+      await pause(0)
+      return [attempt]
+    }
+    const next = nextStep(attempt, verdict, { maxRetries, bisect })
+    if (next.step === 'done') return []
+    if (next.step === 'discard') {
+      onFailure({ condition: 'RetryAttemptsExhausted', records: next.records })
+      return []
+    }
+    if (!next.split) await pause(attempt.retries)
+    return next.attempts
+  }
+
+  const runBatch = async (records: readonly StreamRecord[]): Promise<void> => {
+    let attempts: readonly Attempt[] = [{ records, retries: 0 }]
+    while (attempts.length > 0 && !stopped.aborted) {
+      const [first, ...later] = attempts as readonly [Attempt, ...Attempt[]]
+      attempts = [...(await attemptOnce(first)), ...later]
+      inFlight = attempts.reduce((sum, attempt) => sum + attempt.records.length, 0)
+    }
+    inFlight = 0
+  }
+
+  const drain = async (): Promise<void> => {
+    // Waits one turn, so that records that are pushed together are in one batch.
+    await null
+    while (waiting.length > 0 && !stopped.aborted) {
+      if (windowMs > 0 && waiting.length < batchSize) await clock.sleep(windowMs, stopped).catch(() => {})
+      const batch = takeBatch(waiting, batchSize)
+      inFlight = batch.length
+      await runBatch(batch)
+    }
+    running = undefined
+  }
+
+  return {
+    push: (record) => {
+      waiting.push(record)
+      running ??= drain()
+    },
+    pending: () => waiting.length + inFlight,
+    stop: async () => {
+      await running
+    },
+  }
+}
+
+/** Removes the next batch: at most `size` records and 6 MB, but at least one record. */
+function takeBatch(waiting: StreamRecord[], size: number): StreamRecord[] {
+  let bytes = 0
+  let count = 0
+  for (const record of waiting) {
+    bytes += Buffer.byteLength(JSON.stringify(record))
+    if (count === size || (count > 0 && bytes > MAX_PAYLOAD_BYTES)) break
+    count += 1
+  }
+  return waiting.splice(0, count)
+}
+
+/** What the response of a function means for a batch of stream records. */
+type StreamVerdict =
+  | { readonly status: 'success' }
+  | { readonly status: 'failure' }
+  /** All records from this sequence number on are retried, even if some of them succeeded. */
+  | { readonly status: 'partial'; readonly from: bigint }
+
+/**
+ * Lambda continues at the lowest sequence number that the function has returned. An invalid or unknown identifier fails
+ * the whole batch. No response, or an empty list, means success.
+ */
+export function judgeStreamResponse(batch: readonly StreamRecord[], response: unknown): StreamVerdict {
+  const items = failureItems(response)
+  if (items === undefined) return { status: 'failure' }
+  if (items.length === 0) return { status: 'success' }
+  const known = new Set(batch.map((record) => record.dynamodb.SequenceNumber))
+  if (!items.every((item) => known.has(item))) return { status: 'failure' }
+  const [from = 0n] = items.map(BigInt).sort((a, b) => (a < b ? -1 : 1))
+  return { status: 'partial', from }
+}
+
+/** The identifiers in a partial batch response of a stream or a queue. Undefined if the response is invalid. */
+export function failureItems(response: unknown): string[] | undefined {
+  if (typeof response !== 'object' || response === null)
+    return response === undefined || response === null || response === '' ? [] : undefined
+  const { batchItemFailures: items } = response as { batchItemFailures?: unknown }
+  if (items === undefined || items === null) return []
+  if (!Array.isArray(items)) return undefined
+  const identifiers = items.map((item: unknown) => (item as { itemIdentifier?: unknown } | null)?.itemIdentifier)
+  return identifiers.every((identifier) => typeof identifier === 'string' && identifier !== '')
+    ? (identifiers as string[])
+    : undefined
+}
+
+function recordsFrom(batch: readonly StreamRecord[], from: bigint): StreamRecord[] {
+  return batch.filter((record) => BigInt(record.dynamodb.SequenceNumber) >= from)
+}
+
+type Attempt = { readonly records: readonly StreamRecord[]; readonly retries: number }
+
+type RetryRules = {
+  /** −1: no limit. */
+  readonly maxRetries: number
+  readonly bisect: boolean
+}
+
+type NextStep =
+  | { readonly step: 'done' }
+  /** Try these one after the other. `split`: at once. Otherwise wait first. */
+  | { readonly step: 'retry'; readonly attempts: readonly Attempt[]; readonly split: boolean }
+  | { readonly step: 'discard'; readonly records: readonly StreamRecord[] }
+
+/**
+ * Decides what to do with a batch. With `bisect`, a failed batch is split into halves. A batch that has failed in part
+ * continues at the first failed record. Neither counts as a retry. AWS does not document whether such progress resets
+ * the number of retries. Here it does not, which is stricter.
+ */
+export function nextStep(attempt: Attempt, verdict: StreamVerdict, { maxRetries, bisect }: RetryRules): NextStep {
+  const { records, retries } = attempt
+  if (verdict.status === 'success') return { step: 'done' }
+  if (verdict.status === 'failure' && bisect && records.length > 1) {
+    const middle = Math.ceil(records.length / 2)
+    const attempts = [records.slice(0, middle), records.slice(middle)].map((half) => ({ records: half, retries }))
+    return { step: 'retry', attempts, split: true }
+  }
+  const rest = verdict.status === 'partial' ? recordsFrom(records, verdict.from) : records
+  if (bisect && rest.length < records.length)
+    return { step: 'retry', attempts: [{ records: rest, retries }], split: true }
+  if (maxRetries >= 0 && retries >= maxRetries) return { step: 'discard', records: rest }
+  return { step: 'retry', attempts: [{ records: rest, retries: retries + 1 }], split: false }
+}

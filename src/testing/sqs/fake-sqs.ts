@@ -1,0 +1,85 @@
+import { SQSClient } from '@aws-sdk/client-sqs'
+import type { Clock } from '../../clock.ts'
+import { checkOptions } from '../../options.ts'
+import { createManualClock } from '../clocks.ts'
+import { clientSettings } from '../fake-client.ts'
+import type { LocalQueue } from './local-queue.ts'
+import type { SqsFault, WireEntry } from './sqs-rules.ts'
+import { createSqsService, type SqsService } from './sqs-server.ts'
+
+export type FakeSqsOptions = {
+  /** The clock to use. Default: one that stands still. */
+  readonly clock?: Clock
+  /** The name of the queue. With `.fifo` at the end, it is a FIFO queue. Default: `queue.fifo`. */
+  readonly queueName?: string
+  /** The attributes of the queue, as in `CreateQueue`. */
+  readonly attributes?: Readonly<Record<string, string>>
+  /**
+   * Returns an error for a whole request, such as an outage, a throttle or a missing permission. Called before the
+   * request runs.
+   */
+  readonly failRequest?: (action: string) => SqsFault | undefined
+  /** Returns an error for a single message that is valid. */
+  readonly refuseEntry?: (entry: WireEntry) => SqsFault | undefined
+}
+
+const OPTIONS = {
+  clock: true,
+  queueName: true,
+  attributes: true,
+  failRequest: true,
+  refuseEntry: true,
+} satisfies Record<keyof FakeSqsOptions, true>
+
+export type FakeSqs = {
+  /** A real client whose requests are answered in memory. It does not retry. */
+  readonly client: SQSClient
+  readonly queueUrl: string
+  readonly deadLetterUrl: string
+  readonly queue: LocalQueue
+  readonly deadLetters: LocalQueue
+  /** All requests, in order. */
+  readonly requests: readonly { readonly action: string; readonly entries: number }[]
+}
+
+const ENDPOINT = 'http://sqs.invalid'
+
+/**
+ * Creates a queue and its dead-letter queue in memory, without a server. It is as strict as the SQS of `startLocalAws`,
+ * and it can also refuse valid requests.
+ */
+export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
+  checkOptions('createFakeSqs', options, OPTIONS)
+  const { clock = createManualClock(), queueName = 'queue.fifo', failRequest, refuseEntry } = options
+  const requests: { action: string; entries: number }[] = []
+  const { queues, respond } = createSqsService({
+    clock,
+    endpoint: ENDPOINT,
+    refuseRequest: (action, { Entries }) => {
+      requests.push({ action, entries: Entries?.length ?? 1 })
+      return failRequest?.(action)
+    },
+    refuseEntry,
+  })
+  const queue = queues.create(queueName, options.attributes)
+  const deadLetters = queues.create(queueName.replace(/(\.fifo)?$/, '-dead$1'))
+  return {
+    client: clientOf(respond),
+    queueUrl: queue.url,
+    deadLetterUrl: deadLetters.url,
+    queue,
+    deadLetters,
+    requests,
+  }
+}
+
+/** Uses a real client, so that the SDK validates and serializes requests as usual. */
+function clientOf(respond: SqsService['respond']): SQSClient {
+  type Request = { readonly headers: Record<string, string>; readonly body?: unknown }
+  const handle = async ({ headers, body }: Request) => {
+    const text = typeof body === 'string' ? body : new TextDecoder().decode(body as Uint8Array)
+    const { status, headers: answered, body: answer } = await respond({ headers, body: text })
+    return { response: { statusCode: status, headers: answered, body: Buffer.from(JSON.stringify(answer)) } }
+  }
+  return new SQSClient(clientSettings('sqs', handle))
+}

@@ -1,0 +1,285 @@
+import { CreateQueueCommand, type SQSClient } from '@aws-sdk/client-sqs'
+import type { Clock } from '../../clock.ts'
+import { sha256 } from '../../event/event.ts'
+import { checkOptions, invalidSetting } from '../../options.ts'
+import { LOCAL_ACCOUNT, queueArn } from '../lambda/lambda-events.ts'
+import {
+  createDeduplicationWindow,
+  createQueueState,
+  type HandleResult,
+  type QueueDepth,
+  type StoredMessage,
+} from './queue-state.ts'
+import type { QueueRules, WireEntry } from './sqs-rules.ts'
+
+export type LocalQueueOptions = {
+  /** Whether it is a FIFO queue. Then `.fifo` is added to the name. Default: true. */
+  readonly fifo?: boolean
+  /** How long a received message is hidden, in seconds. Default: 900. */
+  readonly visibilityTimeoutSeconds?: number
+  /** Also creates the dead-letter queue `<name>-dead`. Default: false. */
+  readonly deadLetter?: boolean
+  /** After this many receives, a message moves to the dead-letter queue. 1–1000. Default: 1000. */
+  readonly maxReceiveCount?: number
+  /** Other attributes of `CreateQueue`. */
+  readonly attributes?: Readonly<Record<string, string>>
+}
+
+export type LocalQueueInfo = {
+  readonly name: string
+  readonly url: string
+  readonly arn: string
+  readonly deadLetterUrl?: string
+  readonly deadLetterArn?: string
+}
+
+/** Direct access to a queue, without requests. */
+export type LocalQueue = {
+  readonly name: string
+  readonly url: string
+  readonly arn: string
+  readonly fifo: boolean
+  readonly rules: () => QueueRules
+  readonly visibilityMs: () => number
+  readonly attributes: () => Readonly<Record<string, string>>
+  readonly setAttributes: (attributes: Readonly<Record<string, string>>) => void
+  /** Adds a message without validation. Ignores it if its deduplication id was used in the last five minutes. */
+  readonly accept: (message: Omit<WireEntry, 'Id'>, moved?: MovedMessage) => AcceptedMessage
+  readonly receive: (max: number, visibilityMs?: number) => StoredMessage[]
+  readonly delete: (handle: string) => HandleResult
+  readonly changeVisibility: (handle: string, visibilityMs: number) => HandleResult
+  readonly depth: () => QueueDepth
+  /**
+   * When the next hidden message becomes visible, after `since`. Pass the time before your last `receive`. Otherwise
+   * you miss messages that became visible in between.
+   */
+  readonly nextVisibleAt: (since: number) => number | undefined
+  readonly purge: () => void
+  /** While true, `receive` returns no messages. */
+  readonly setOutage: (down: boolean) => void
+  /** Calls `listener` when there may be a message to receive. Returns a function that removes the listener. */
+  readonly onChange: (listener: () => void) => () => void
+}
+
+type MessageIds = Pick<StoredMessage, 'messageId' | 'sequenceNumber'>
+
+type AcceptedMessage = MessageIds & {
+  /** False for a duplicate. Then the ids are those of the first message. */
+  readonly isNew: boolean
+}
+
+/** A message keeps these values in the dead-letter queue. */
+type MovedMessage = Pick<StoredMessage, 'messageId' | 'deadLetterSource'>
+
+type QueueOptions = {
+  readonly name: string
+  readonly url: string
+  readonly arn: string
+  readonly attributes: Readonly<Record<string, string>>
+  readonly clock: Clock
+  /** Finds the dead-letter queue. */
+  readonly findByArn: (arn: string) => LocalQueue | undefined
+}
+
+/** The default attributes of SQS. */
+const DEFAULTS = {
+  DelaySeconds: '0',
+  MaximumMessageSize: '1048576',
+  MessageRetentionPeriod: '345600',
+  ReceiveMessageWaitTimeSeconds: '0',
+  VisibilityTimeout: '30',
+}
+const FIFO_DEFAULTS = {
+  FifoQueue: 'true',
+  ContentBasedDeduplication: 'false',
+  DeduplicationScope: 'queue',
+  FifoThroughputLimit: 'perQueue',
+}
+
+function createLocalQueue({ name, url, arn, attributes: initial, clock, findByArn }: QueueOptions): LocalQueue {
+  const fifo = name.endsWith('.fifo')
+  const state = createQueueState({ fifo })
+  const known = createDeduplicationWindow<MessageIds>()
+  const listeners = new Set<() => void>()
+  let attributes: Readonly<Record<string, string>> = {
+    QueueArn: arn,
+    ...DEFAULTS,
+    ...(fifo ? FIFO_DEFAULTS : {}),
+    ...initial,
+  }
+  let accepted = 0
+  let isDown = false
+
+  const changed = (): void => {
+    for (const listener of [...listeners]) listener()
+  }
+  const visibilityMs = (): number => Number(attributes['VisibilityTimeout']) * 1000
+
+  const accept: LocalQueue['accept'] = (message, moved) => {
+    const { MessageBody: body, MessageGroupId: groupId, MessageAttributes = {} } = message
+    const now = clock.now()
+    const deduplicationId = fifo ? (message.MessageDeduplicationId ?? sha256(body)) : undefined
+    const key = attributes['DeduplicationScope'] === 'messageGroup' ? `${groupId} ${deduplicationId}` : deduplicationId
+    const first = key === undefined ? undefined : known.get(key, now)
+    if (first !== undefined) return { ...first, isNew: false }
+    accepted += 1
+    const ids = {
+      messageId: moved?.messageId ?? clock.id(),
+      sequenceNumber: fifo ? String(accepted).padStart(20, '0') : undefined,
+    }
+    if (key !== undefined) known.set(key, ids, now)
+    state.add({
+      ...ids,
+      body,
+      attributes: MessageAttributes,
+      groupId,
+      deduplicationId,
+      deadLetterSource: moved?.deadLetterSource,
+      sentAt: now,
+      visibleAt: now + (message.DelaySeconds ?? Number(attributes['DelaySeconds'])) * 1000,
+      receiveCount: 0,
+    })
+    changed()
+    return { ...ids, isNew: true }
+  }
+
+  /** The message id becomes the deduplication id, so that the dead-letter queue drops no message as a duplicate. */
+  const moveTo = (target: LocalQueue, { messageId, body, attributes: MessageAttributes, groupId }: StoredMessage) =>
+    target.accept(
+      { MessageBody: body, MessageAttributes, MessageGroupId: groupId, MessageDeduplicationId: messageId },
+      { messageId, deadLetterSource: arn },
+    )
+
+  const deadLetterRule = (): { maxReceiveCount: number; deadLetter: (message: StoredMessage) => void } | undefined => {
+    const policy = parsePolicy(attributes['RedrivePolicy'])
+    const target = policy && findByArn(policy.deadLetterTargetArn)
+    return (
+      target && {
+        maxReceiveCount: Number(policy.maxReceiveCount),
+        deadLetter: (message) => void moveTo(target, message),
+      }
+    )
+  }
+
+  return {
+    name,
+    url,
+    arn,
+    fifo,
+    visibilityMs,
+    accept,
+    rules: () => ({
+      fifo,
+      contentBased: attributes['ContentBasedDeduplication'] === 'true',
+      maxMessageBytes: Number(attributes['MaximumMessageSize']),
+    }),
+    attributes: () => attributes,
+    setAttributes: (more) => {
+      attributes = { ...attributes, ...more }
+    },
+    receive: (max, hidden = visibilityMs()) =>
+      isDown ? [] : state.receive({ max, now: clock.now(), visibilityMs: hidden, ...deadLetterRule() }),
+    delete: (handle) => {
+      const result = state.delete(handle, clock.now())
+      changed()
+      return result
+    },
+    changeVisibility: (handle, hiddenMs) => {
+      const result = state.changeVisibility(handle, hiddenMs, clock.now())
+      changed()
+      return result
+    },
+    depth: () => state.depth(clock.now()),
+    nextVisibleAt: state.nextVisibleAt,
+    purge: () => state.purge(),
+    setOutage: (down) => {
+      isDown = down
+      changed()
+    },
+    onChange: (listener) => {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+  }
+}
+
+/** The queues of an endpoint. `find` accepts a name, a URL or an ARN. */
+export type QueueRegistry = {
+  readonly create: (name: string, attributes?: Readonly<Record<string, string>>) => LocalQueue
+  readonly find: (urlOrArn: string | undefined) => LocalQueue | undefined
+  readonly remove: (name: string) => void
+  readonly setOutage: (down: boolean) => void
+}
+
+export function createQueueRegistry(clock: Clock, endpoint = 'http://sqs.invalid'): QueueRegistry {
+  const queues = new Map<string, LocalQueue>()
+  const find = (urlOrArn = ''): LocalQueue | undefined => queues.get(urlOrArn.split(/[/:]/).at(-1) ?? '')
+  return {
+    find,
+    create: (name, attributes = {}) => {
+      const url = `${endpoint}/${LOCAL_ACCOUNT}/${name}`
+      const queue = createLocalQueue({ name, url, arn: queueArn(name), attributes, clock, findByArn: find })
+      queues.set(name, queue)
+      return queue
+    },
+    remove: (name) => void queues.delete(name),
+    setOutage: (down) => {
+      for (const queue of queues.values()) queue.setOutage(down)
+    },
+  }
+}
+
+type RedrivePolicy = { readonly deadLetterTargetArn: string; readonly maxReceiveCount: number | string }
+
+function parsePolicy(text: string | undefined): RedrivePolicy | undefined {
+  return text ? (JSON.parse(text) as RedrivePolicy) : undefined
+}
+
+/** SQS allows 80 characters, and `-dead.fifo` may be added. */
+const QUEUE_NAME = /^[\w-]{1,70}(\.fifo)?$/
+
+const OPTIONS = {
+  fifo: true,
+  deadLetter: true,
+  visibilityTimeoutSeconds: true,
+  maxReceiveCount: true,
+  attributes: true,
+} satisfies Record<keyof LocalQueueOptions, true>
+
+export async function createQueue(
+  sqs: SQSClient,
+  name: string,
+  settings: LocalQueueOptions = {},
+): Promise<LocalQueueInfo> {
+  const {
+    fifo = true,
+    deadLetter = false,
+    visibilityTimeoutSeconds = 900,
+    maxReceiveCount = 1000,
+    attributes = {},
+  } = settings
+  checkOptions('createQueue', settings, OPTIONS)
+  if (typeof name !== 'string' || !QUEUE_NAME.test(name))
+    throw invalidSetting('name', 'must be 1–70 letters, digits, "-" and "_", with or without ".fifo"')
+  const base = name.replace(/\.fifo$/, '')
+  const full = `${base}${fifo ? '.fifo' : ''}`
+  const common = {
+    VisibilityTimeout: String(visibilityTimeoutSeconds),
+    ...(fifo ? { FifoQueue: 'true' } : {}),
+    ...attributes,
+  }
+  const send = async (QueueName: string, Attributes: Record<string, string>): Promise<string> =>
+    (await sqs.send(new CreateQueueCommand({ QueueName, Attributes }))).QueueUrl ?? ''
+  if (!deadLetter) return { name: full, url: await send(full, common), arn: queueArn(full) }
+  const deadName = `${base}-dead${fifo ? '.fifo' : ''}`
+  const deadLetterUrl = await send(deadName, common)
+  const deadLetterArn = queueArn(deadName)
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: deadLetterArn, maxReceiveCount })
+  return {
+    name: full,
+    url: await send(full, { ...common, RedrivePolicy }),
+    arn: queueArn(full),
+    deadLetterUrl,
+    deadLetterArn,
+  }
+}

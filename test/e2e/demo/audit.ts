@@ -1,0 +1,88 @@
+import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb'
+import { decodeBody, type Event } from '../../../src/index.ts'
+import type { LocalAws } from '../../../src/testing/index.ts'
+import { SHOP_TABLE, SPEED } from './shop.ts'
+
+type Item = Readonly<Record<string, unknown>>
+type StoredEvent = { readonly event: Event; readonly created: number; readonly relayed: boolean }
+
+/** Everything that is stored at the end. */
+export type Books = Awaited<ReturnType<typeof readBooks>>
+
+export async function readBooks({ dynamo, outboxTable, ledgerTable }: LocalAws) {
+  const client = DynamoDBDocumentClient.from(dynamo)
+  const scan = async (TableName: string): Promise<Item[]> => {
+    const items: Item[] = []
+    for await (const { Items = [] } of paginateScan({ client }, { TableName, ConsistentRead: true }))
+      items.push(...Items)
+    return items
+  }
+  const events = (await scan(outboxTable)).flatMap((row): StoredEvent[] => {
+    const decoded = decodeBody(String(row['body']))
+    // The item of the order shows whether an unpaid order was canceled.
+    if (!decoded.ok || decoded.event.type === 'order.unpaid') return []
+    return [{ event: decoded.event, created: Number(row['created']), relayed: row['shard'] === undefined }]
+  })
+  return { events, shop: await scan(SHOP_TABLE), ledger: await scan(ledgerTable) }
+}
+
+/** How many rows of the ledger are dead. */
+export function countDead({ ledger }: Books): number {
+  return ledger.filter(({ status }) => status === 'dead').length
+}
+
+/**
+ * Counts from the stored data what was lost, doubled or out of order. `stocked` is the number of items in stock at the
+ * start.
+ */
+export function audit({ events, shop, ledger }: Books, stocked: number) {
+  const items = (prefix: string) => shop.filter(({ pk }) => String(pk).startsWith(`${prefix}#`))
+  const byOrder = (prefix: string) => new Map(items(prefix).map((item) => [item['orderId'], item]))
+  const [reservations, mails, shipments] = [byOrder('RESERVATION'), byOrder('MAIL'), byOrder('SHIPMENT')] as const
+  const effectOf = ({ event: { type, data } }: StoredEvent): Item | undefined => {
+    const effects = { 'order.placed': reservations, 'order.confirmation-requested': mails }[type] ?? shipments
+    return effects.get((data as { orderId?: unknown }).orderId)
+  }
+  const handledAt = (stored: StoredEvent): number => Number(effectOf(stored)?.['at'])
+  const sum = (effects: Iterable<Item>, key: string): number =>
+    [...effects].reduce((total, item) => total + Number(item[key]), 0)
+
+  const redriven = new Set(
+    ledger.filter(({ status, round }) => status === 'done' && Number(round) > 0).map(({ pk }) => pk),
+  )
+
+  const handled = events.filter(effectOf)
+  const atOnce = handled.filter(({ event }) => !redriven.has(event.id))
+  const latencies = atOnce.map((stored) => (handledAt(stored) - stored.created) / SPEED).sort((a, b) => a - b)
+  const latency = (share: number): number => Math.round(latencies[Math.floor(latencies.length * share)] ?? 0)
+  const reserved = [...reservations.values()].filter(({ outcome }) => outcome === 'reserved').length
+  const orders = items('ORDER').length
+  const having = (mark: string) => items('ORDER').filter((order) => order[mark] !== undefined).length
+  return {
+    orders,
+    paid: having('paid'),
+    canceled: having('canceled'),
+    events: events.length,
+    delivered: handled.filter(({ relayed }) => relayed).length,
+    // Each order has three events: two are written with it, and one says whether there was enough stock.
+    lost: events.length - handled.length + Math.max(0, 3 * orders - events.length),
+    doubled:
+      sum(shipments.values(), 'times') -
+      shipments.size +
+      Math.abs(stocked - sum(items('STOCK'), 'available') - reserved),
+    outOfOrder: countOutOfOrder(atOnce, handledAt),
+    redriven: redriven.size,
+    duplicatesSuppressed: sum(mails.values(), 'asked') - mails.size,
+    latencyP50Ms: latency(0.5),
+    latencyP99Ms: latency(0.99),
+  }
+}
+
+/** Events that were handled before one of their group with a lower number. */
+function countOutOfOrder(handled: readonly StoredEvent[], handledAt: (stored: StoredEvent) => number): number {
+  const ordered = handled.filter(({ event }) => event.group !== undefined)
+  const groups = [...Map.groupBy(ordered, ({ event }) => event.group).values()]
+  return groups
+    .map((group) => group.toSorted((a, b) => (a.event.sequence ?? 0) - (b.event.sequence ?? 0)).map(handledAt))
+    .reduce((sum, times) => sum + times.filter((at, n) => at < (times[n - 1] ?? 0)).length, 0)
+}

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { PurgeQueueCommand, SQSClient } from '@aws-sdk/client-sqs'
+import { SOURCE } from '../../../functions/sample/events.ts'
+import type { DeadGroup, OutboxStatus, RedriveSummary, ReplaySummary } from '../../../src/ops/index.ts'
+import { killRepeatedly, outbox } from './outbox-command.ts'
+import { follow } from './pages.ts'
+import {
+  deleteShopItem,
+  enableMapping,
+  expectEffects,
+  output,
+  putShopItem,
+  requestMails,
+  resourceId,
+} from './sample.ts'
+import { eventually } from './shell.ts'
+
+const MAILS = 100
+const HANDLER = 'shop/send-confirmation'
+const REDRIVE = ['redrive', '--all', '--yes', '--by', 'ann']
+/** Every mail of the order `bulk`, asked for that many times. */
+const mailsAsked = (times: number) => ({ bulk: Array(MAILS).fill(`MAIL ${times}`).join(', ') })
+
+type Listed = { readonly groups: readonly DeadGroup[]; readonly total: number }
+
+/** The functions give up 100 events, because their mails are blocked. */
+export async function dieAHundredTimes(): Promise<void> {
+  await putShopItem('BLOCKED#bulk')
+  const keys = Array.from({ length: MAILS }, (_, n) => `bulk-${n}`)
+  await requestMails('bulk', keys)
+  await eventually('the dead letters', async () => {
+    const { groups } = (await outbox<Listed>('dead-letters')).json
+    assert.deepEqual(
+      groups.map(({ handler, failure, count }) => ({ handler, failure, count })),
+      [{ handler: HANDLER, failure: 'the mail service refuses this address', count: MAILS }],
+    )
+  })
+  await deleteShopItem('BLOCKED#bulk')
+}
+
+/** The consumer stands still, and somebody purges its queue. Then docs/operate.md helps. */
+export async function repairPurgedQueue(shop: string): Promise<void> {
+  const [UUID, QueueUrl] = [await resourceId('OrdersMapping'), await output('OrdersQueue')]
+  await enableMapping(UUID, false)
+  await requestMails('purged', ['purged-1', 'purged-2', 'purged-3'])
+  await eventually('the events to be relayed', async () => {
+    const { pending, consumers } = (await outbox<OutboxStatus>('status')).json
+    return pending.count === 0 && consumers.some(({ queue }) => queue.visible === 3)
+  })
+  await new SQSClient().send(new PurgeQueueCommand({ QueueUrl }))
+  await enableMapping(UUID, true)
+  await follow('docs/operate.md#after-a-queue-was-purged', shop)
+  await expectEffects({ ...mailsAsked(2), purged: 'MAIL 1, MAIL 1, MAIL 1' })
+}
+
+export const killRedrives = (): Promise<string> => killRepeatedly(REDRIVE, 25)
+
+export async function redriveAll(): Promise<string> {
+  await eventually('the messages that killed commands have hidden', async () => {
+    const { consumers } = (await outbox<OutboxStatus>('status')).json
+    return consumers.every(({ deadLetters }) => deadLetters.inFlight === 0)
+  })
+  const { code, json } = await outbox<RedriveSummary>(...REDRIVE)
+  assert.deepEqual([code, json.kept, json.left, json.hidden], [0, 0, 0, 0])
+  await expectEffects(mailsAsked(1))
+  assert.equal((await outbox<Listed>('dead-letters')).json.total, 0)
+  return `${json.done} were left for the last run`
+}
+
+export async function replayAll(): Promise<string> {
+  const type = ['--source', SOURCE, '--type', 'order.confirmation-requested', '--handler', HANDLER]
+  const replay = ['replay', ...type, '--per-second', '1000', '--yes', '--by', 'ann']
+  const killed = await killRepeatedly(replay, 20)
+  const { code, json } = await outbox<ReplaySummary>(...replay)
+  assert.deepEqual([code, json.whole], [0, true])
+  await expectEffects(mailsAsked(2))
+  return `${json.replayed} events by the last run; ${killed}`
+}

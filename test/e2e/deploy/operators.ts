@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
+import { systemClock } from '../../../src/clock.ts'
+import { outbox } from './outbox-command.ts'
+import { follow } from './pages.ts'
+import { deleteShopItem, expectEffects, output, putShopItem, requestMails } from './sample.ts'
+import { eventually, type } from './shell.ts'
+
+/** The id that the pages print. */
+const ID = '3fa9c1d2-0000-4000-8000-000000000000'
+
+/** Makes the event of an order too long for the queue, when that takes only 1024 bytes. */
+const LONG = 'long'.repeat(200)
+
+/** Follows the pages for operators, each section when something is wrong that it is about. */
+export async function followPagesForOperators(shop: string): Promise<void> {
+  await followAboutDeadLetters(shop)
+  await followAboutDeadRows(shop)
+
+  const [table, ledger, relay] = [await output('OutboxTable'), await output('OrdersLedger'), await output('Relay')]
+  const names = { '<relay>': relay, '<outbox table>': table, '<ledger table>': ledger, '<table>': 'outbox' }
+  // These create the tables `outbox` and `ledger`. The runbook deletes the first one.
+  for (const page of ['own-resources', 'workers', 'several-stacks'])
+    await follow(`docs/${page}.md`, `${shop}/${page}`, { 'eu-central-1': process.env['AWS_REGION'] ?? '' })
+  await follow('docs/runbook.md', shop, names)
+  await type('aws dynamodb delete-table --table-name ledger')
+
+  const queues = [await output('OrdersQueue'), await output('OrdersDeadLetterQueue')]
+  await follow('docs/operate.md', shop, {
+    'shop-ledger,shop.fifo,shop-dead.fifo': [ledger, ...queues.map((url) => url.split('/').at(-1))].join(),
+    'shop-handlers': await output('ShopHandlers'),
+    '--outbox-table outbox --relay outbox-relay': `--outbox-table ${table} --relay ${relay}`,
+    'outbox-sweeper': await output('Sweeper'),
+  })
+  // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
+  await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
+}
+
+const expectDead = (total: number): Promise<void> =>
+  eventually(`${total} dead letters`, async () => {
+    assert.equal((await outbox<{ readonly total: number }>('dead-letters')).json.total, total)
+  })
+
+/** The mail for one order can never be sent. For another one, the cause is fixed. */
+async function followAboutDeadLetters(shop: string): Promise<void> {
+  for (const order of ['order/17', 'order/18']) await putShopItem(`BLOCKED#${order}`)
+  await requestMails('order/17', ['order/17'], { ...systemClock, id: () => ID })
+  await requestMails('order/18', ['order/18'])
+  await expectDead(2)
+  await deleteShopItem('BLOCKED#order/18')
+  await follow('docs/operate.md#retry-failed-events', shop)
+  await expectEffects({ 'order/18': 'MAIL 1' })
+  await expectDead(1)
+  await follow('docs/runbook.md#newdeadletters-deadletters', shop)
+  await expectDead(0)
+}
+
+/** The queue refuses a long event, until it takes messages of any length again. */
+async function followAboutDeadRows(shop: string): Promise<void> {
+  const QueueUrl = await output('OrdersQueue')
+  const limit = (MaximumMessageSize: string) =>
+    new SQSClient().send(new SetQueueAttributesCommand({ QueueUrl, Attributes: { MaximumMessageSize } }))
+  await limit('1024')
+  await requestMails(LONG, ['order/19'])
+  await expectDead(1)
+  await limit('1048576')
+  await follow('docs/runbook.md#newdeadrows-deadrows', shop)
+  await expectEffects({ [LONG]: 'MAIL 1' })
+}

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { readBlocks, readPages } from '../../support/pages.ts'
+import { ROOT, type, typeUntil } from './shell.ts'
+
+/** Each command that was typed, after its folder. */
+const typed = new Set<string>()
+/** What a reader of a page writes differently. */
+type Names = Readonly<Record<string, string>>
+
+/**
+ * Does what a page or one of its sections says: writes every file, and types every command as it is printed, unless it was
+ * typed in this folder before.
+ */
+export async function follow(page: string, folder: string, names: Names = {}): Promise<void> {
+  await mkdir(folder, { recursive: true })
+  for (const block of await readBlocks(page)) {
+    if (block.kind === 'file') await writeFile(join(folder, block.name), block.text)
+    else await typeBlock(block.lines, folder, names)
+  }
+}
+
+async function typeBlock(lines: readonly string[], folder: string, names: Names): Promise<void> {
+  const variables = lines.filter((line) => line.startsWith('export '))
+  for (const line of lines) {
+    if (typed.has(`${folder} ${line}`)) continue
+    typed.add(`${folder} ${line}`)
+    const named = Object.entries(names).reduce((text, [printed, name]) => text.replaceAll(printed, name), line)
+    await typeLine([...variables, named].join('\n'), folder)
+  }
+}
+
+/** Types the only command of a page that begins like this. */
+export async function typeDocumented(page: string, start: string, folder: string): Promise<string> {
+  const lines = (await readBlocks(page)).flatMap((block) => (block.kind === 'commands' ? block.lines : []))
+  const [line = '', ...more] = lines.filter((one) => one.startsWith(start))
+  assert(line !== '' && more.length === 0, `${page} has one command that begins with ${start}`)
+  typed.add(`${folder} ${line}`)
+  return type(line, folder)
+}
+
+const EVENT = `{ source: 'shop', type: 'order.placed', data: { id: 'dev', orderId: 'dev', customerId: 'dev', item: 'tea' } }`
+const SEND = `node -e "require('dynamodb-outbox').createOutbox().transact({ events: [${EVENT}] })"`
+
+async function typeLine(line: string, folder: string): Promise<void> {
+  const [, name = ''] = /^npx dynamodb-outbox (\S+)/m.exec(line) ?? []
+  if (name === 'console') return typeUntil(line, /http:\S+/, folder)
+  // The reader sends an event on its page, or in the shell that it starts.
+  const send = line.endsWith(' -- bash') ? ` <<< ${JSON.stringify(SEND)}` : line.includes(' -- ') ? '' : ` -- ${SEND}`
+  if (name === 'dev') return typeUntil(line + send, /\w+\/[\w-]+ \(.*: done/, folder)
+  // These end with 1 if something needs attention.
+  const looks = /^(status|dead-letters|doctor)$/.test(name) && !line.includes('--yes')
+  // `logs tail` needs version 2 of the AWS CLI. The emulator has version 1.
+  const older = line.replace(/^aws logs tail (.*) --since 30m$/, 'aws logs filter-log-events --log-group-name $1')
+  await type(looks ? `${line} || [ $? = 1 ]` : older, folder)
+}
+
+/** What else CI runs. `npm run test:recipes` types the commands of CONTRIBUTING.md. */
+const OTHERS = ['.ci/run', '.github/workflows/aws.yml']
+const FIRST_STEPS = 'npm ci && npm run build'
+
+/** Every command of README and docs must have been typed. `npm run test:examples` types those of the examples. */
+export async function findNoOthers(): Promise<string> {
+  const known = new Set(Array.from(typed, (command) => command.replace(/^\S+ /, '')))
+  const others = (await Promise.all(OTHERS.map((file) => readFile(join(ROOT, file), 'utf8')))).join()
+  const pages = [...(await readPages()).keys()].filter((page) => page !== 'CONTRIBUTING.md')
+  const blocks = (await Promise.all(pages.map((page) => readBlocks(page)))).flat()
+  const lines = blocks.flatMap((block) => (block.kind === 'commands' ? block.lines : []))
+  const left = lines.filter((line) => !known.has(line) && !others.includes(line) && line !== FIRST_STEPS)
+  assert.deepEqual(left, [])
+  return `${lines.length} commands`
+}

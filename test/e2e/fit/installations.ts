@@ -1,0 +1,150 @@
+import { engineFor } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+
+/** Packages that a user may have, and the projects that use them. */
+export type Installation = {
+  readonly title: string
+  /** Installed together with this package, without any flags. */
+  readonly packages: readonly string[]
+  /** Set it if the packages have type declarations that do not compile. Default: all declarations are checked. */
+  readonly skipLibCheck?: boolean
+  readonly projects: readonly Project[]
+}
+
+export type Project = {
+  readonly module: 'CommonJS' | 'ES module'
+  readonly moduleResolution: 'node' | 'node16' | 'bundler'
+  /** What runs the app. */
+  readonly runner: string
+  /** The file in `app/` that becomes the project's `app.test.ts`. */
+  readonly source: 'app' | 'writer'
+  /** Added to this file. Calls the app in the way that is usual for the runner. */
+  readonly call?: string
+  /** More files, by name. */
+  readonly files?: Readonly<Record<string, object>>
+  /** Commands that run one after the other, after `tsc` has compiled everything to `out/`. */
+  readonly commands: readonly string[]
+}
+
+const NODE10 = { module: 'CommonJS', moduleResolution: 'node' } as const
+const COMMON = { module: 'CommonJS', moduleResolution: 'node16' } as const
+const ES = { module: 'ES module', moduleResolution: 'node16' } as const
+const BUNDLER = { module: 'ES module', moduleResolution: 'bundler' } as const
+
+const CALL = 'handleOneEvent()'
+const TEST = `test('an event is handled', () => ${CALL})`
+const NODE = { runner: 'Node', source: 'app', call: CALL, commands: ['node out/app.test.js'] } as const
+const CDK = { ...NODE, runner: 'CDK', commands: ['node out/stack.js', ...NODE.commands] }
+const WRITER = { ...NODE, source: 'writer', call: '' } as const
+const MIDDY = { ...NODE, call: `import middy from '@middy/core'\nhandleOneEvent((consumer) => middy(consumer))` }
+const NODE_TEST = {
+  ...NODE,
+  runner: 'node:test',
+  call: `import { test } from 'node:test'\n${TEST}`,
+  commands: ['node --test out/app.test.js'],
+}
+const VITEST = {
+  ...NODE,
+  runner: 'Vitest',
+  call: `import { test } from 'vitest'\n${TEST}`,
+  commands: ['vitest run app.test.ts'],
+}
+const ESBUILD = {
+  ...NODE,
+  runner: 'bundle',
+  commands: ['esbuild app.test.ts --bundle --platform=node --outfile=out/bundle.cjs', 'node out/bundle.cjs'],
+}
+
+const JEST = { ...NODE, call: `import { test } from '@jest/globals'\n${TEST}`, commands: ['jest'] }
+const TS_JEST = { ...JEST, runner: 'ts-jest', files: jestConfig('ts-jest') }
+const BABEL = {
+  ...JEST,
+  runner: 'Babel',
+  files: {
+    ...jestConfig('babel-jest'),
+    'babel.config.json': {
+      presets: [['@babel/preset-env', { targets: { node: 'current' } }], '@babel/preset-typescript'],
+    },
+  },
+}
+
+function jestConfig(transformer: string) {
+  return { 'jest.config.json': { testMatch: ['**/*.test.ts'], transform: { '\\.ts$': transformer } } }
+}
+
+function typescript(version: string): string[] {
+  return [`typescript@${version}`, '@types/node@22']
+}
+
+/** All packages that the app uses. The last one is the engine that the package `dynoxide` installs. */
+function aws(version: string): string[] {
+  const clients = ['client-dynamodb', 'lib-dynamodb', 'client-sqs', 'client-eventbridge']
+  return [...clients.map((name) => `@aws-sdk/${name}@${version}`), engineFor(process.platform, process.arch).package]
+}
+
+/** The slowest ones come first, so that both processors are busy until the end. */
+export const INSTALLATIONS: readonly Installation[] = [
+  {
+    title: 'CDK 2.200, AWS SDK 3.600, TypeScript 5.4',
+    packages: [...aws('3.600.0'), ...typescript('5.4'), 'aws-cdk-lib@2.200.0', 'constructs@10'],
+    projects: [
+      { ...NODE10, ...CDK },
+      { ...ES, ...CDK },
+    ],
+  },
+  {
+    title: 'newest CDK, TypeScript 5.9',
+    packages: [...aws('latest'), ...typescript('5.9'), 'aws-cdk-lib@latest', 'constructs@10'],
+    projects: [
+      { ...NODE10, ...CDK },
+      { ...ES, ...CDK },
+    ],
+  },
+  ...[29, 30].map((version) => ({
+    title: `Jest ${version}, TypeScript 5.9`,
+    packages: [
+      ...aws('latest'),
+      ...typescript('5.9'),
+      ...[`jest@${version}`, 'ts-jest@29', '@babel/core@7', '@babel/preset-env@7', '@babel/preset-typescript@7'],
+    ],
+    projects: [
+      { ...NODE10, ...TS_JEST },
+      { ...NODE10, ...BABEL },
+    ],
+  })),
+  {
+    title: 'Node 22, AWS SDK 3.888, TypeScript 5.4',
+    packages: [...aws('3.888.0'), ...typescript('5.4'), 'node@22'],
+    projects: [NODE10, COMMON, ES, BUNDLER].map((settings) => ({ ...settings, ...NODE })),
+  },
+  {
+    title: 'Node 24, TypeScript 5.9',
+    packages: [...aws('latest'), ...typescript('5.9'), 'node@24'],
+    projects: [NODE10, ES, BUNDLER].map((settings) => ({ ...settings, ...NODE })),
+  },
+  {
+    title: 'TypeScript 7, esbuild',
+    packages: [...aws('latest'), ...typescript('7'), 'esbuild'],
+    projects: [
+      { ...COMMON, ...NODE },
+      { ...BUNDLER, ...NODE },
+      { ...ES, ...NODE_TEST },
+      { ...BUNDLER, ...ESBUILD },
+    ],
+  },
+  {
+    title: 'Vitest, TypeScript 7',
+    packages: [...aws('latest'), ...typescript('7'), 'vitest'],
+    projects: [{ ...BUNDLER, ...VITEST }],
+  },
+  ...[5, 6, 7].map((version) => ({
+    title: `middy ${version}, TypeScript 7`,
+    packages: [...aws('latest'), ...typescript('7'), `@middy/core@${version}`, '@types/aws-lambda'],
+    skipLibCheck: true,
+    projects: [{ ...ES, ...MIDDY }],
+  })),
+  {
+    title: 'the DynamoDB client alone, to write events',
+    packages: ['@aws-sdk/client-dynamodb@latest', ...typescript('7')],
+    projects: [{ ...COMMON, ...WRITER }],
+  },
+]

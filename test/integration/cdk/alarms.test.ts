@@ -1,0 +1,142 @@
+import { Duration } from 'aws-cdk-lib'
+import { Match, type Template } from 'aws-cdk-lib/assertions'
+import { Topic } from 'aws-cdk-lib/aws-sns'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { type OutboxConsumerProps, TransactionalOutbox } from '../../../cdk/index.ts'
+import { METRICS, METRICS_NAMESPACE } from '../../../src/telemetry.ts'
+import { proves } from '../../support/cases.ts'
+import { type Resource, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
+
+const withCauses = (causes: boolean) =>
+  synthesise((stack) => {
+    const topic = new Topic(stack, 'Pager')
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { topic, causes } })
+    outbox.addConsumer('Orders', { handler: someFunction(stack), consumerName: 'shop' })
+  })
+
+let template: Template
+let byDefault: Readonly<Record<string, Resource>>
+let alarms: Readonly<Record<string, Resource>>
+beforeAll(() => {
+  template = withCauses(false)
+  byDefault = resourcesOf(template, 'AWS::CloudWatch::Alarm')
+  alarms = resourcesOf(withCauses(true), 'AWS::CloudWatch::Alarm')
+})
+
+type Dimensions = readonly { readonly Name: string; readonly Value: unknown }[]
+type Query = {
+  readonly Expression?: string
+  readonly MetricStat?: { readonly Metric: Readonly<Record<string, unknown>>; readonly Period: number }
+}
+
+const metricOf = (metric: Readonly<Record<string, unknown>>) => {
+  const dimensions = (metric['Dimensions'] as Dimensions).map(({ Name, Value }) => `${Name}=${textOf(Value)}`)
+  return `${metric['Namespace']} ${metric['MetricName']}{${dimensions.join(' ')}}`
+}
+
+/** `metric{dimensions} statistic comparison threshold, datapoints of periods of seconds, missing data`. */
+function conditionOf({ Properties: p }: Resource): string {
+  const queries = p['Metrics'] as readonly Query[] | undefined
+  const of = queries?.map(({ Expression, MetricStat }) => Expression ?? metricOf(MetricStat?.Metric ?? {})).join(', ')
+  const period = p['Period'] ?? queries?.find(({ MetricStat }) => MetricStat)?.MetricStat?.Period
+  const comparison = p['ComparisonOperator'] === 'LessThanThreshold' ? '<' : '>='
+  return (
+    `${of ?? `${metricOf(p)} ${p['Statistic']}`} ${comparison} ${p['Threshold']}, ` +
+    `${p['DatapointsToAlarm']}/${p['EvaluationPeriods']} of ${period} s, missing ${p['TreatMissingData']}`
+  )
+}
+
+const conditions = (of: Readonly<Record<string, Resource>>) =>
+  Object.entries(of).map(([id, alarm]) => `${id.replace('Alarms', ' ')}: ${conditionOf(alarm)}\n`)
+
+describe('alarms', () => {
+  it('are on by default only for events that are late or dead', proves('oldest-pending-age'), async () => {
+    const effects = conditions(byDefault)
+    const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
+    expect(effects.length + causes.length).toBe(Object.keys(alarms).length)
+    const text = `By default:\n\n${effects.join('')}\nOnly with \`causes\`:\n\n${causes.join('')}`
+    await expect(text).toMatchFileSnapshot('alarms.txt')
+  })
+
+  it('notify you when they go off, and when they are over', () => {
+    for (const { Properties } of Object.values(alarms)) {
+      expect(textOf(Properties['AlarmActions'])).toBe('Pager')
+      expect(Properties['OKActions']).toEqual(Properties['AlarmActions'])
+    }
+  })
+
+  it('say what they mean and which command to run next, in at most 1,024 characters', () => {
+    for (const { Properties } of Object.values(alarms)) {
+      const text = textOf(Properties['AlarmDescription'])
+      expect(text).toMatch(/^[A-Z].+\. Next: (dynamodb-outbox [a-z-]+|aws [a-z]+ [a-z-]+)/)
+      // Names that are known only at deployment may be 100 characters longer than these.
+      expect(text.length).toBeLessThan(800)
+    }
+  })
+
+  it('notify the topic of the outbox, unless a consumer has its own topic or no alarms', () => {
+    const other = synthesise((stack) => {
+      const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { topic: new Topic(stack, 'Pager') } })
+      const consumer = (id: string, own: OutboxConsumerProps['alarms'] & {}) =>
+        outbox.addConsumer(id, { handler: someFunction(stack, `${id}Handler`), alarms: own })
+      outbox.addConsumer('Plain', { handler: someFunction(stack) })
+      consumer('Slow', { oldestMessage: Duration.hours(1) })
+      consumer('Team', { topic: new Topic(stack, 'TeamPager') })
+      consumer('Silent', false)
+    })
+    const notified = Object.entries(resourcesOf(other, 'AWS::CloudWatch::Alarm')).map(
+      ([id, { Properties }]) => `${id.replace(/Alarms.*/, '')} ${textOf(Properties['AlarmActions'])}`,
+    )
+    const expected = ['Outbox Pager', 'OutboxPlain Pager', 'OutboxSlow Pager', 'OutboxTeam TeamPager']
+    expect([...new Set(notified)].sort()).toEqual(expected)
+  })
+
+  it('notify nobody by default, and take your limits', () => {
+    const other = synthesise((stack) => {
+      const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { oldestPending: Duration.minutes(30) } })
+      outbox.addConsumer('Orders', { handler: someFunction(stack), alarms: { oldestMessage: Duration.hours(1) } })
+    })
+    const limits = { OldestPendingMs: 1_800_000, ApproximateAgeOfOldestMessage: 3600 }
+    for (const [MetricName, Threshold] of Object.entries(limits)) {
+      const alarm = { MetricName, Threshold, AlarmActions: Match.absent() }
+      other.hasResourceProperties('AWS::CloudWatch::Alarm', alarm)
+    }
+  })
+})
+
+type Widget = {
+  readonly x: number
+  readonly y: number
+  readonly properties: { readonly title: string; readonly metrics: readonly (readonly unknown[])[] }
+}
+
+describe('the dashboard', () => {
+  const widgets = (): readonly Widget[] => {
+    const [dashboard] = Object.values(resourcesOf(template, 'AWS::CloudWatch::Dashboard'))
+    return JSON.parse(textOf(dashboard?.Properties['DashboardBody'])).widgets
+  }
+
+  it('shows the way of the events from left to right', () => {
+    const columns = [0, 6, 12, 18].map((x) => widgets().filter((widget) => widget.x === x))
+    expect(columns.map((column) => column.map(({ properties }) => properties.title))).toEqual([
+      ['1 Rows: pending', '1 Rows: dead', '1 Table: throttled'],
+      ['2 Relay: events', '2 Relay: function'],
+      ['3 Destinations: entries', '3 Orders: queue', 'Orders: dead letters'],
+      ['Sweeper', '4 Orders: function', 'Orders: ledger throttled', 'Orders: outcomes'],
+    ])
+    for (const column of columns) expect(new Set(column.map(({ y }) => y)).size).toBe(column.length)
+  })
+
+  it('uses the metric names and dimensions that the functions send', () => {
+    const names = new Set(Object.values(METRICS).map(({ name }) => name as string))
+    const own = widgets()
+      .flatMap(({ properties }) => properties.metrics)
+      .filter(([namespace]) => namespace === METRICS_NAMESPACE)
+    expect(own.length).toBeGreaterThan(12)
+    for (const [, name, ...dimensions] of own) {
+      expect(names).toContain(name)
+      const text = dimensions.filter((part) => typeof part === 'string').join(' ')
+      expect(text).toMatch(/^Table OutboxTable service outbox$|^Table OutboxOrdersLedger service shop$/)
+    }
+  })
+})

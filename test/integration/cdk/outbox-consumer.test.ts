@@ -1,0 +1,136 @@
+import { Duration, Stack } from 'aws-cdk-lib'
+import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
+import { type IFunction, Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { OutboxConsumer, type OutboxConsumerProps, TransactionalOutbox } from '../../../cdk/index.ts'
+import { createApp, resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
+import { environmentOf } from './kit.ts'
+
+const withConsumer = (props: Partial<OutboxConsumerProps> = {}, timeout = Duration.seconds(3)) =>
+  synthesise((stack) => {
+    new OutboxConsumer(stack, 'Stock', { handler: someFunction(stack, 'Handler', { timeout }), ...props })
+  })
+const queueOf = (of: Template, name = 'StockQueue') => resourceOf(of, 'AWS::SQS::Queue', name)
+const mappingOf = (of: Template) => resourceOf(of, 'AWS::Lambda::EventSourceMapping', 'StockMapping')
+const KEPT = { DeletionPolicy: 'Retain', UpdateReplacePolicy: 'Retain' }
+/** Kept, but not after a failed creation: the next one would need their names. */
+const KEPT_ONCE_CREATED = { DeletionPolicy: 'RetainExceptOnCreate', UpdateReplacePolicy: 'Retain' }
+
+let template: Template
+beforeAll(() => {
+  template = withConsumer({}, Duration.minutes(5))
+})
+
+describe('OutboxConsumer', () => {
+  it.each(['StockQueue', 'StockDeadLetterQueue'])(
+    'creates an encrypted FIFO queue for high throughput that keeps messages for 14 days: %s',
+    (name) => {
+      const throughput = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
+      const more = { MessageRetentionPeriod: 1_209_600, SqsManagedSseEnabled: true }
+      expect(queueOf(template, name)).toMatchObject({
+        ...KEPT_ONCE_CREATED,
+        Properties: { FifoQueue: true, ...throughput, ...more },
+      })
+    },
+  )
+
+  it('hides messages for six times the timeout of the function, at least 30 minutes, and allows 1000 receives', () => {
+    const { Properties } = queueOf(template)
+    expect(Properties).toMatchObject({ VisibilityTimeout: 1800, RedrivePolicy: { maxReceiveCount: 1000 } })
+    const { deadLetterTargetArn } = Properties['RedrivePolicy'] as { deadLetterTargetArn: unknown }
+    expect(textOf(deadLetterTargetArn)).toBe('StockDeadLetterQueue.Arn')
+    expect(queueOf(withConsumer()).Properties['VisibilityTimeout']).toBe(1800)
+  })
+
+  it('creates standard queues with `fifo: false`', () => {
+    const standard = withConsumer({ fifo: false })
+    for (const name of ['StockQueue', 'StockDeadLetterQueue']) {
+      expect(queueOf(standard, name).Properties).not.toHaveProperty('FifoQueue')
+      expect(queueOf(standard, name).Properties).not.toHaveProperty('DeduplicationScope')
+    }
+  })
+
+  it('connects the queue to the function, with partial batch responses', () => {
+    const { Properties, DependsOn = [] } = mappingOf(template)
+    const FunctionResponseTypes = ['ReportBatchItemFailures']
+    expect(Properties).toMatchObject({
+      BatchSize: 10,
+      FunctionResponseTypes,
+      MetricsConfig: { Metrics: ['EventCount'] },
+    })
+    expect(Properties).not.toHaveProperty('ScalingConfig')
+    expect(textOf(Properties['EventSourceArn'])).toBe('StockQueue.Arn')
+    expect(DependsOn).toContainEqual(expect.stringMatching(/^HandlerServiceRoleDefaultPolicy/))
+  })
+
+  it('sets the environment of the function, and takes your settings', () => {
+    const queues = { QUEUE_URL: 'StockQueue', DEAD_LETTER_QUEUE_URL: 'StockDeadLetterQueue' }
+    expect(environmentOf(template, 'Handler')).toEqual({ ...queues, LEDGER_TABLE: 'StockLedger' })
+    const set = synthesise((stack) => {
+      const settings = { ledgerRetention: Duration.days(40), maxConcurrency: 20, batchSize: 5 }
+      const outbox = new TransactionalOutbox(stack, 'Outbox')
+      outbox.addConsumer('Stock', { handler: someFunction(stack), emitsEvents: true, ...settings })
+    })
+    expect(environmentOf(set, 'Handler')).toMatchObject({ OUTBOX_TABLE: 'OutboxTable', LEDGER_KEEP_DAYS: '40' })
+    expect(mappingOf(set).Properties).toMatchObject({ BatchSize: 5, ScalingConfig: { MaximumConcurrency: 20 } })
+  })
+
+  it('cannot set the environment of an alias, and warns you', () => {
+    const stack = new Stack(createApp(), 'Stack')
+    const alias = someFunction(stack).addAlias('live') as IFunction
+    const consumer = new OutboxConsumer(stack, 'Stock', { handler: alias })
+    const names = ['LEDGER_TABLE', 'QUEUE_URL', 'DEAD_LETTER_QUEUE_URL']
+    const warning = Match.stringLikeRegexp(`Set its environment variables yourself.*: ${names.join(', ')}`)
+    Annotations.fromStack(stack).hasWarning('/Stack/Stock', warning)
+    expect(Object.keys(consumer.environment)).toEqual(names)
+    // The timeout of the function is unknown here, so the longest possible one counts.
+    expect(queueOf(Template.fromStack(stack)).Properties['VisibilityTimeout']).toBe(5400)
+  })
+
+  it.each([undefined, 1])('needs a separate process for each invocation: %j at the same time', (most) => {
+    const synthesis = () =>
+      synthesise((stack) => {
+        const handler = someFunction(stack)
+        new OutboxConsumer(stack, 'Stock', { handler })
+        const instances = { capacityProviderArn: 'arn', ...(most && { perExecutionEnvironmentMaxConcurrency: most }) }
+        const config = { lambdaManagedInstancesCapacityProviderConfig: instances }
+        Object.assign(handler.node.defaultChild as object, { capacityProviderConfig: config })
+      })
+    if (most === 1) expect(synthesis).not.toThrow()
+    else expect(synthesis).toThrow('Set perExecutionEnvironmentMaxConcurrency to 1')
+  })
+
+  // replaced-properties.json has the keys.
+  it('creates a ledger table with a time to live, deletion protection and point-in-time recovery', () => {
+    const ledger = resourceOf(template, 'AWS::DynamoDB::GlobalTable', 'StockLedger')
+    const recovery = { PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true } }
+    expect(ledger).toMatchObject({
+      ...KEPT,
+      Properties: {
+        BillingMode: 'PAY_PER_REQUEST',
+        TimeToLiveSpecification: { AttributeName: 'expires', Enabled: true },
+        Replicas: [{ DeletionProtectionEnabled: true, ...recovery }],
+      },
+    })
+    expect(ledger.Properties).not.toHaveProperty('StreamSpecification')
+  })
+
+  it('uses your own queues and ledger as they are', () => {
+    const given = synthesise((stack) => {
+      const queue = (name: string) => Queue.fromQueueArn(stack, name, `arn:aws:sqs:eu-west-1:111122223333:${name}.fifo`)
+      const functionArn = 'arn:aws:lambda:eu-west-1:111122223333:function:handler'
+      new OutboxConsumer(stack, 'Stock', {
+        handler: LambdaFunction.fromFunctionAttributes(stack, 'Handler', { functionArn, sameEnvironment: true }),
+        queue: queue('own'),
+        deadLetterQueue: queue('own-dead'),
+        ledgerTable: TableV2.fromTableName(stack, 'OwnLedger', 'ledger'),
+      })
+    })
+    expect(resourcesOf(given, 'AWS::SQS::Queue')).toEqual({})
+    expect(resourcesOf(given, 'AWS::DynamoDB::GlobalTable')).toEqual({})
+    const EventSourceArn = 'arn:aws:sqs:eu-west-1:111122223333:own.fifo'
+    expect(mappingOf(given).Properties).toMatchObject({ EventSourceArn, FunctionName: 'handler' })
+  })
+})

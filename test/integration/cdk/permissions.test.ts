@@ -1,0 +1,142 @@
+import { globSync, readFileSync } from 'node:fs'
+import type { Template } from 'aws-cdk-lib/assertions'
+import { EventBus, type IEventBus } from 'aws-cdk-lib/aws-events'
+import { User } from 'aws-cdk-lib/aws-iam'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { ACTIONS } from '../../../cdk/grants.ts'
+import { EventBridgeDestination, OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
+import { permissionsOf, resourcesOf, someFunction, statementsIn, synthesise } from '../../support/cdk.ts'
+
+let template: Template
+beforeAll(() => {
+  template = synthesise((stack) => {
+    const outbox = new TransactionalOutbox(stack, 'Outbox')
+    const orders = outbox.addConsumer('Orders', { handler: someFunction(stack, 'OrdersHandler'), emitsEvents: true })
+    outbox.addRoute({ to: new EventBridgeDestination(new EventBus(stack, 'Bus') as IEventBus) })
+    new OutboxConsumer(stack, 'Parcels', { handler: someFunction(stack, 'ParcelsHandler'), fifo: false })
+    outbox.grantEnqueue(new User(stack, 'Writer'))
+    outbox.grantRead(new User(stack, 'Reader'))
+    outbox.grantOperate(new User(stack, 'Operator'))
+    orders.grantSend(new User(stack, 'Sender'))
+    orders.grantOperate(new User(stack, 'Redriver'))
+  })
+})
+
+const may = (name: string) => permissionsOf(template, `${name}DefaultPolicy`)
+
+const ROWS = 'dynamodb:BatchGetItem, dynamodb:GetItem, dynamodb:PartiQLUpdate, dynamodb:Query, dynamodb:UpdateItem'
+const SENDING = [
+  'Allow dynamodb:Query on OutboxTable.Arn/index/pending',
+  `Allow ${ROWS} on OutboxTable.Arn`,
+  'Allow events:DescribeEventBus, events:PutEvents on Bus.Arn',
+  'Allow sqs:SendMessage on OutboxOrdersQueue.Arn',
+]
+const LEDGER = 'dynamodb:BatchGetItem, dynamodb:PartiQLInsert, dynamodb:PartiQLUpdate, dynamodb:UpdateItem'
+const READING = 'dynamodb:BatchGetItem, dynamodb:DescribeTable, dynamodb:GetItem, dynamodb:Query, dynamodb:Scan'
+const CONSUME = 'sqs:ChangeMessageVisibility, sqs:DeleteMessage, sqs:GetQueueAttributes, sqs:ReceiveMessage'
+
+describe('permissions', () => {
+  it('relay and sweeper can read and mark rows, send events and write logs, and only the relay can read the stream', () => {
+    const stream = [
+      'Allow dynamodb:DescribeStream, dynamodb:GetRecords, dynamodb:GetShardIterator on OutboxTable.StreamArn',
+      'Allow dynamodb:ListStreams on OutboxTable.Arn/stream/*',
+    ]
+    const log = (name: string) => `Allow logs:CreateLogStream, logs:PutLogEvents on ${name}Logs.Arn`
+    expect(may('OutboxRelayRole')).toEqual([...SENDING, ...stream, log('OutboxRelay')].sort())
+    expect(may('OutboxSweeperRole')).toEqual([...SENDING, log('OutboxSweeper')].sort())
+  })
+
+  it('only the schedule of this account starts the sweeper', () => {
+    expect(may('OutboxSweeperScheduleRole')).toEqual(['Allow lambda:InvokeFunction on OutboxSweeper.Arn'])
+    const Condition = { StringEquals: { 'aws:SourceAccount': { Ref: 'AWS::AccountId' } } }
+    const Statement = [{ Principal: { Service: 'scheduler.amazonaws.com' }, Condition }]
+    template.hasResourceProperties('AWS::IAM::Role', { AssumeRolePolicyDocument: { Statement } })
+  })
+
+  it('a consumer uses its queues and its ledger, and the outbox only if it emits events', () => {
+    expect(may('OrdersHandlerServiceRole')).toEqual([
+      `Allow ${LEDGER} on OutboxOrdersLedger.Arn`,
+      'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
+      `Allow ${CONSUME} on OutboxOrdersQueue.Arn`,
+      'Allow sqs:SendMessage on OutboxOrdersDeadLetterQueue.Arn',
+    ])
+    expect(may('ParcelsHandlerServiceRole')).toEqual([
+      `Allow ${LEDGER} on ParcelsLedger.Arn`,
+      `Allow ${CONSUME} on ParcelsQueue.Arn`,
+      'Allow sqs:SendMessage on ParcelsDeadLetterQueue.Arn',
+    ])
+  })
+
+  it('writers, readers and operators get the permissions of their grant', () => {
+    expect(may('Writer')).toEqual([
+      'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
+    ])
+    expect(may('Reader')).toEqual([
+      `Allow ${READING} on OutboxTable.Arn`,
+      'Allow dynamodb:Query on OutboxTable.Arn/index/pending',
+    ])
+    expect(may('Operator')).toEqual([
+      `Allow ${READING}, dynamodb:UpdateItem on OutboxTable.Arn`,
+      'Allow dynamodb:Query on OutboxTable.Arn/index/pending',
+    ])
+    expect(may('Sender')).toEqual(['Allow sqs:SendMessage on OutboxOrdersQueue.Arn'])
+    expect(may('Redriver')).toEqual([
+      'Allow dynamodb:Query, dynamodb:UpdateItem on OutboxOrdersLedger.Arn',
+      `Allow ${CONSUME} on OutboxOrdersDeadLetterQueue.Arn`,
+      'Allow sqs:GetQueueAttributes, sqs:SendMessage on OutboxOrdersQueue.Arn',
+    ])
+  })
+
+  it('no permission has a wildcard, except for listing the streams of the table, as AWS documents it', () => {
+    const statements = Object.values(resourcesOf(template, 'AWS::IAM::Policy')).flatMap(statementsIn)
+    expect(statements.flatMap(({ Action }) => Action).filter((action) => action.includes('*'))).toEqual([])
+    const wild = statements.filter(({ Resource }) => JSON.stringify(Resource).includes('*'))
+    expect(wild.map(({ Action }) => Action)).toEqual(['dynamodb:ListStreams'])
+  })
+
+  it('all queues require TLS', () => {
+    const policies = Object.values(resourcesOf(template, 'AWS::SQS::QueuePolicy')).map(statementsIn)
+    expect(policies).toHaveLength(4)
+    const deny = { Effect: 'Deny', Condition: { Bool: { 'aws:SecureTransport': 'false' } } }
+    for (const statements of policies) expect(statements).toContainEqual(expect.objectContaining(deny))
+  })
+})
+
+/** The IAM actions of commands. Those of all others have the name of the command. */
+const NEEDED: Readonly<Record<string, readonly string[]>> = {
+  BatchExecuteStatement: ['dynamodb:PartiQLInsert', 'dynamodb:PartiQLUpdate'],
+  ChangeMessageVisibilityBatch: ['sqs:ChangeMessageVisibility'],
+  DeleteMessageBatch: ['sqs:DeleteMessage'],
+  SendMessageBatch: ['sqs:SendMessage'],
+  TransactGetItems: ['dynamodb:GetItem'],
+  // The outbox's own part of a transaction may be any of these, the ledger's is an Update.
+  TransactWriteItems: ['dynamodb:ConditionCheckItem', 'dynamodb:PutItem', 'dynamodb:UpdateItem'],
+}
+
+/** The prefixes of IAM actions that are not the name of the client. */
+const PREFIXES: Readonly<Record<string, string>> = { eventbridge: 'events' }
+
+const IMPORT = /^import \{([^}]*)\} from '@aws-sdk\/client-([\w-]+)'/gm
+
+function actionsCalledIn(folder: string): ReadonlySet<string> {
+  const files = globSync(`src/${folder}/**/*.ts`).filter((file) => !file.includes('create-tables'))
+  const imports = files.flatMap((file) => [...readFileSync(file, 'utf8').matchAll(IMPORT)])
+  const actions = imports.flatMap(([, names = '', client = '']) => {
+    const commands = names.match(/\w+(?=Command\b)/g) ?? []
+    return commands.flatMap((name) => NEEDED[name] ?? [`${PREFIXES[client] ?? client}:${name}`])
+  })
+  return new Set(actions)
+}
+
+describe('the grants', () => {
+  it.each<[string, readonly string[], readonly string[]]>([
+    ['outbox', [...ACTIONS.enqueue], []],
+    ['relay', SENDING.flatMap((line) => line.match(/\w+:\w+/g) ?? []), ['dynamodb:PartiQLInsert']],
+    ['ledger', [...ACTIONS.ledger.filter((action) => action !== 'dynamodb:UpdateItem')], []],
+    ['consumer', ['sqs:ChangeMessageVisibility', ...ACTIONS.send], []],
+    ['ops', [...ACTIONS.operate, ...ACTIONS.operateLedger, ...ACTIONS.receive, ...ACTIONS.depth, ...ACTIONS.send], []],
+  ])('src/%s has the permissions for the commands that it sends, and no others', (folder, granted, elsewhere) => {
+    const called = [...actionsCalledIn(folder)].filter((action) => !elsewhere.includes(action))
+    expect(called.sort()).toEqual([...new Set(granted)].sort())
+  })
+})

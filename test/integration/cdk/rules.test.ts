@@ -1,0 +1,258 @@
+import { Arn, Duration, Stack } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { AttributeType, type ITable, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
+import { type IQueue, Queue } from 'aws-cdk-lib/aws-sqs'
+import { describe, expect, it } from 'vitest'
+import {
+  OutboxConsumer,
+  type OutboxConsumerProps,
+  type OutboxRoute,
+  SqsDestination,
+  TransactionalOutbox,
+} from '../../../cdk/index.ts'
+import {
+  brokenRules,
+  CONSUMER_RULES,
+  type ConsumerFacts,
+  OUTBOX_RULES,
+  type OutboxFacts,
+  ROUTES_RULES,
+  type RoutesFacts,
+} from '../../../cdk/rules.ts'
+import { given } from '../../../src/options.ts'
+import { proves } from '../../support/cases.ts'
+import { createApp, someFunction } from '../../support/cdk.ts'
+
+const OUTBOX: OutboxFacts = {
+  tableGiven: false,
+  keyGiven: false,
+  streamKnown: false,
+  tableSettings: [],
+  keepRelayedSeconds: undefined,
+  batchingSeconds: 60,
+  reservedConcurrency: 1,
+  region: 'eu-central-1',
+  takeOverRegions: [],
+  elsewhere: false,
+}
+
+const QUEUE = { kind: 'sqs', name: 'orders', queueUrl: 'Queue' }
+const ROUTES: RoutesFacts = {
+  routes: [{ to: [QUEUE] }],
+  environmentBytes: 4096,
+}
+const to = (...destinations: readonly (typeof QUEUE)[]): Partial<RoutesFacts> => ({ routes: [{ to: destinations }] })
+
+const CONSUMER: ConsumerFacts = {
+  tableGiven: false,
+  keyGiven: true,
+  region: 'eu-central-1',
+  fifo: true,
+  queueGiven: false,
+  queueSettings: [],
+  deadLetterFifo: undefined,
+  visibilitySeconds: 900,
+  timeoutSeconds: 150,
+  retentionSeconds: 14 * 86_400,
+  deadLetterRetentionSeconds: 14 * 86_400,
+  ledgerDays: 30,
+  maxConcurrency: undefined,
+  batchSize: 10,
+  otherConsumer: undefined,
+  elsewhere: [],
+}
+
+it('settings that work together break no rule', () => {
+  expect(brokenRules(OUTBOX, OUTBOX_RULES)).toEqual([])
+  expect(brokenRules(ROUTES, ROUTES_RULES)).toEqual([])
+  for (const facts of [{}, { ledgerDays: 28, maxConcurrency: 2 }, { visibilitySeconds: 150 }])
+    expect(brokenRules({ ...CONSUMER, ...facts }, CONSUMER_RULES)).toEqual([])
+})
+
+/** Each breaks one rule. Its message says what to do. */
+describe('settings that cannot work are refused', () => {
+  it.each<[string, Partial<OutboxFacts>, RegExp]>([
+    ['a table without its stream', { tableGiven: true }, /Import the table with `TableV2.fromTableAttributes/],
+    ['a key without a Region', { keyGiven: true, region: undefined }, /Set `env: \{ region \}` on the stack/],
+    [
+      'settings of a given table',
+      { tableGiven: true, streamKnown: true, tableSettings: ['tableName'] },
+      /Set it where/,
+    ],
+    ['rows kept for a minute', { keepRelayedSeconds: 60 }, /1 to 365 days, but is 60 seconds/],
+    ['rows kept for two years', { keepRelayedSeconds: 2 * 31_536_000 }, /1 to 365 days/],
+    ['a relay that waits too long', { batchingSeconds: 61 }, /at most 60 seconds, but is 61/],
+    ['a relay that never runs', { reservedConcurrency: 0 }, /at least 1/],
+    ['taking over the own Region', { takeOverRegions: ['eu-central-1'] }, /only other Regions/],
+    ['a table in another Region', { elsewhere: true }, /import its replica/],
+  ])('outbox: %s', (_, facts, message) => {
+    expect(brokenRules({ ...OUTBOX, ...facts }, OUTBOX_RULES)).toEqual([expect.stringMatching(message)])
+  })
+
+  it.each<[string, Partial<RoutesFacts>, RegExp]>([
+    ['no route', { routes: [] }, /call addRoute or addConsumer/],
+    ['an empty list', { routes: [{ type: [], to: [QUEUE] }] }, /Leave the list out/],
+    ['a destination without a name', to({ ...QUEUE, name: '' }), /1 to 64 characters/],
+    ['a name of 65 characters', to({ ...QUEUE, name: 'n'.repeat(65) }), /1 to 64 characters/],
+    ['one name for two queues', to(QUEUE, { ...QUEUE, queueUrl: 'Other' }), /a different `name`/],
+    ['more environment than Lambda has', { environmentBytes: 4097 }, /about 4097 bytes .* allows 4096/],
+  ])('routes: %s', (_, facts, message) => {
+    expect(brokenRules({ ...ROUTES, ...facts }, ROUTES_RULES)).toEqual([expect.stringMatching(message)])
+  })
+
+  it.each<[string, Partial<ConsumerFacts>, RegExp]>([
+    ['a key without a Region', { region: undefined }, /Set `env: \{ region \}` on the stack/],
+    ['a queue without its dead-letter queue', { queueGiven: true }, /set deadLetterQueue too/],
+    [
+      'settings of a given queue',
+      { queueGiven: true, deadLetterFifo: true, queueSettings: ['visibilityTimeout'] },
+      /visibilityTimeout cannot change an existing queue/,
+    ],
+    ['a standard dead-letter queue', { deadLetterFifo: false }, /must be a FIFO queue/],
+    ['a FIFO dead-letter queue of a standard queue', { fifo: false, deadLetterFifo: true }, /must be a standard queue/],
+    ['a ledger shorter than both queues', { ledgerDays: 27 }, /is 27 days.* for 28 days.*Increase ledgerRetention/],
+    ['half a day of ledger', { ledgerDays: 28.5 }, /whole days/],
+    ['visibility below the timeout', { visibilitySeconds: 149 }, /149 seconds, but .* timeout of 150/],
+    ['visibility over 12 hours', { visibilitySeconds: 43_201 }, /at most 12 hours/],
+    ['a concurrency of 1', { maxConcurrency: 1 }, /2 to 1000, but is 1\./],
+    ['a concurrency of 2.5', { maxConcurrency: 2.5 }, /2 to 1000, but is 2.5/],
+    ['a batch of 11', { batchSize: 11 }, /1 to 10, but is 11/],
+    ['a function that serves another consumer', { otherConsumer: 'Stack/Other' }, /already serves Stack\/Other/],
+    ['an outbox in another account', { elsewhere: ['outbox'] }, /^outbox must be in the account and Region/],
+  ])('consumer: %s', (_, facts, message) => {
+    expect(brokenRules({ ...CONSUMER, ...facts }, CONSUMER_RULES)).toEqual([expect.stringMatching(message)])
+  })
+})
+
+const ENV = { account: '111111111111', region: 'eu-west-1' }
+const newStack = (env = {}) => new Stack(createApp(), 'Stack', { env })
+const newQueue = (stack: Stack, id: string) => new Queue(stack, id, { fifo: true })
+
+/** These show that the constructs check the rules with the right facts. */
+describe('OutboxConsumer refuses', () => {
+  const construct = (props: Partial<OutboxConsumerProps>, stack = newStack()) => {
+    new OutboxConsumer(stack, 'Stock', { handler: someFunction(stack), ...props })
+  }
+
+  it.each<[string, (stack: Stack) => Partial<OutboxConsumerProps>, RegExp]>([
+    [
+      'a dead-letter queue of another kind',
+      (stack) => ({ deadLetterQueue: new Queue(stack, 'Q') }),
+      /must be a FIFO queue/,
+    ],
+    ['a short visibility timeout', () => ({ visibilityTimeout: Duration.seconds(2) }), /function's timeout of 3/],
+    ['a concurrency of 1', () => ({ maxConcurrency: 1 }), /maxConcurrency/],
+    ['a queue without its dead-letter queue', (stack) => ({ queue: newQueue(stack, 'Q') }), /set deadLetterQueue too/],
+  ])('%s', (_, props, message) => {
+    const stack = newStack()
+    const text = expect.stringMatching(new RegExp(`^Stack/Stock: .*${message.source}`))
+    const refused = expect.objectContaining({ code: 'INVALID_SETTING', message: text })
+    expect(() => construct(props(stack), stack)).toThrow(refused)
+  })
+
+  it('a ledger that forgets events before both queues do', proves('ledger-retention'), () => {
+    const short = { ledgerRetention: Duration.days(27) }
+    expect(() => construct(short)).toThrow(/is 27 days, but .* for 28 days/)
+    construct({ ledgerRetention: Duration.days(18), retentionPeriod: Duration.days(4) })
+  })
+
+  it('a function that serves another consumer', () => {
+    const stack = newStack()
+    const handler = someFunction(stack)
+    new OutboxConsumer(stack, 'One', { handler })
+    expect(() => new OutboxConsumer(stack, 'Two', { handler })).toThrow(/already serves Stack\/One/)
+  })
+
+  it('a function that writes to two outboxes', () => {
+    const stack = newStack()
+    const handler = someFunction(stack)
+    const [one, two] = [new TransactionalOutbox(stack, 'One'), new TransactionalOutbox(stack, 'Two')]
+    one.addConsumer('Stock', { handler, emitsEvents: true })
+    one.addProducer(handler)
+    expect(() => two.addProducer(handler)).toThrow(/Stack\/Two: the function already writes to another outbox/)
+  })
+
+  it('an outbox or a ledger in another account or Region', () => {
+    const constructWith = (place: string) => {
+      const stack = newStack(ENV)
+      const table = TableV2.fromTableAttributes(stack, 'Table', { tableArn: `arn:aws:dynamodb:${place}:table/t` })
+      const outbox = TransactionalOutbox.fromOutboxAttributes(stack, 'Outbox', { table })
+      construct({ outbox, ledgerTable: table }, stack)
+    }
+    constructWith('eu-west-1:111111111111')
+    for (const place of ['eu-west-1:222222222222', 'us-east-1:111111111111'])
+      expect(() => constructWith(place)).toThrow(/outbox and ledgerTable must be in the account and Region/)
+  })
+})
+
+describe('TransactionalOutbox refuses', () => {
+  /** What is wrong with its routes, which is checked when the app is synthesized. */
+  const problemsOf = (stack: Stack, ...routes: readonly OutboxRoute[]) =>
+    new TransactionalOutbox(stack, 'Outbox', { routes }).node.validate()
+
+  it('an imported table without its stream, or with a name', () => {
+    const stack = newStack()
+    const props = { table: TableV2.fromTableName(stack, 'Table', 'outbox'), tableName: 'x' }
+    const wrong = /stream of the existing table is not known.*tableName cannot change/s
+    expect(() => new TransactionalOutbox(stack, 'Outbox', props)).toThrow(wrong)
+  })
+
+  it('the table of another Region, and a replica whose stream is not known', () => {
+    const primary = newStack(ENV)
+    const partitionKey = { name: 'pk', type: AttributeType.STRING }
+    const table = new TableV2(primary, 'Table', { partitionKey, replicas: [{ region: 'us-east-1' }] })
+    const elsewhere = new Stack(primary, 'Elsewhere', { env: { ...ENV, region: 'us-east-1' } })
+    expect(() => new TransactionalOutbox(elsewhere, 'Far', { table: table as ITable })).toThrow(/import its replica/)
+    const near = { table: table.replica('us-east-1') as ITable }
+    expect(() => new TransactionalOutbox(elsewhere, 'Near', near)).toThrow(/fromTableAttributes/)
+  })
+
+  it('misspelled properties', () => {
+    const stack = newStack()
+    const [queue, handler] = [newQueue(stack, 'Queue'), someFunction(stack)]
+    const misspelled: readonly [string, () => unknown][] = [
+      ['keepRelayd', () => new TransactionalOutbox(stack, 'A', { keepRelayd: 1 } as object)],
+      ['topics', () => new TransactionalOutbox(stack, 'B', { alarms: { topics: [] } as object })],
+      ['sources', () => new TransactionalOutbox(stack, 'C', { routes: [{ sources: 's', to: [] } as OutboxRoute] })],
+      ['batchsize', () => new TransactionalOutbox(stack, 'D').addConsumer('E', { handler, batchsize: 1 } as never)],
+      ['named', () => new SqsDestination(queue, { named: 'n' } as object)],
+    ]
+    for (const [name, construct] of misspelled)
+      expect(construct).toThrow(new RegExp(`"${name}" is not an option; allowed are`))
+  })
+
+  it('to be synthesized without a route', () => {
+    const stack = newStack()
+    new TransactionalOutbox(stack, 'Outbox')
+    expect(() => Template.fromStack(stack)).toThrow(/\[Stack\/Outbox\] The outbox has no route/)
+  })
+
+  it('two destinations with one name, and a queue in another Region', () => {
+    const to = (queue: IQueue, name?: string) => ({ to: new SqsDestination(queue, given({ name })) })
+    const stack = newStack(ENV)
+    const [a, b] = [newQueue(stack, 'A'), newQueue(stack, 'B')]
+    expect(problemsOf(stack, to(a), to(b, 'A'))).toEqual([expect.stringMatching(/Two destinations have the same name/)])
+    const far = Queue.fromQueueArn(stack, 'Far', 'arn:aws:sqs:us-east-1:111122223333:q.fifo')
+    expect(() => problemsOf(new Stack(stack, 'Other', { env: ENV }), to(far))).toThrow(
+      /Stack\/Far is in another Region than the outbox \(eu-west-1\)/,
+    )
+  })
+
+  it('routes that need more than the 4 KB of environment that Lambda allows', () => {
+    const withType = (characters: number) => {
+      const stack = newStack()
+      return problemsOf(stack, { type: 't'.repeat(characters), to: new SqsDestination(newQueue(stack, 'Queue')) })
+    }
+    // The names of the table and the queue are known only at deployment. They are estimated at 140 bytes each.
+    expect(withType(3_700)).toEqual([])
+    const tooLong = /need about 41\d\d bytes in the environment, but Lambda allows 4096/
+    expect(withType(3_800)).toEqual([expect.stringMatching(tooLong)])
+
+    const stack = newStack()
+    const to = Array.from({ length: 12 }, (_, n) => {
+      const queueArn = Arn.format({ service: 'sqs', resource: `team-${n}.fifo` }, stack)
+      return new SqsDestination(Queue.fromQueueArn(stack, `Team${n}`, queueArn))
+    })
+    expect(problemsOf(stack, { to }), 'twelve imported queues').toEqual([])
+  })
+})

@@ -1,0 +1,77 @@
+import { type App, Arn, Stack, Validations } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
+import { Vpc } from 'aws-cdk-lib/aws-ec2'
+import { Tracing } from 'aws-cdk-lib/aws-lambda'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { AwsSolutionsChecks } from 'cdk-nag'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { SampleStack } from '../../../cdk/sample-stack.ts'
+import { createApp, permissionsOf } from '../../support/cdk.ts'
+
+let app: App
+let template: Template
+beforeAll(() => {
+  // The deployment test bundles the functions of the sample. CloudFormation's own rules check the template.
+  app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: true })
+  template = Template.fromStack(new SampleStack(app, 'Sample'))
+}, 60_000)
+
+describe('the AwsSolutions checks of cdk-nag', () => {
+  const violationsOf = (of: App) => new AwsSolutionsChecks(of).validateScope(of).violations
+
+  it('find nothing in the sample, except for one finding that is acknowledged with its reason', () => {
+    expect(violationsOf(app)).toEqual([])
+    const metadata = app.node.findAll().flatMap(({ node }) => node.metadata)
+    const acknowledged = metadata.filter(({ type }) => type === Validations.ACKNOWLEDGED_RULES_METADATA_KEY)
+    const rule = expect.stringMatching(/AwsSolutions-IAM5\[Resource::<OutboxTable\w+\.Arn>\/stream\/\*\]$/)
+    const entries = acknowledged.map(({ data }) => Object.entries(data as Record<string, string>))
+    expect(entries).toEqual([[[rule, expect.stringMatching(/ListStreams/)]]])
+  })
+
+  it.each([{ account: '111111111111', region: 'eu-west-1' }, {}])(
+    'find nothing in an outbox with an imported table: %j',
+    (env) => {
+      const other = createApp()
+      const stack = new Stack(other, 'Stack', { env })
+      const tableArn = Arn.format({ service: 'dynamodb', resource: 'table', resourceName: 'outbox' }, stack)
+      const tableStreamArn = `${tableArn}/stream/2026-01-01T00:00:00.000`
+      const table = TableV2.fromTableAttributes(stack, 'Table', { tableArn, tableStreamArn })
+      const queue = Queue.fromQueueArn(stack, 'Queue', Arn.format({ service: 'sqs', resource: 'q.fifo' }, stack))
+      new TransactionalOutbox(stack, 'Outbox', { table, routes: [{ to: new SqsDestination(queue) }] })
+      expect(violationsOf(other)).toEqual([])
+    },
+  )
+
+  it('find nothing in an outbox with a network and traces', () => {
+    const other = createApp()
+    const stack = new Stack(other, 'Stack')
+    const vpc = Vpc.fromVpcAttributes(stack, 'Vpc', { vpcId: 'v', availabilityZones: ['a'], privateSubnetIds: ['s'] })
+    const queue = Queue.fromQueueArn(stack, 'Queue', Arn.format({ service: 'sqs', resource: 'q.fifo' }, stack))
+    const routes = [{ to: new SqsDestination(queue) }]
+    new TransactionalOutbox(stack, 'Outbox', { vpc, tracing: Tracing.ACTIVE, routes })
+    expect(violationsOf(other)).toEqual([])
+  })
+
+  it('find a queue without TLS and dead letters', () => {
+    const bare = createApp()
+    new Queue(new Stack(bare, 'Stack'), 'Queue')
+    const rules = violationsOf(bare).map(({ ruleName }) => ruleName)
+    expect(rules.sort()).toEqual(['AwsSolutions-SQS3', 'AwsSolutions-SQS4'])
+  })
+})
+
+it('the sample gives each function only the permissions that it needs', () => {
+  expect(permissionsOf(template, 'PlaceOrderRoleDefaultPolicy')).toEqual([
+    'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
+    'Allow dynamodb:PutItem on Shop.Arn',
+    'Allow logs:CreateLogStream, logs:PutLogEvents on PlaceOrderLogs.Arn',
+  ])
+  expect(permissionsOf(template, 'ShopHandlersRoleDefaultPolicy')).toContain(
+    'Allow dynamodb:GetItem, dynamodb:PutItem, dynamodb:UpdateItem on Shop.Arn',
+  )
+  expect(permissionsOf(template, 'ShippingHandlersRoleDefaultPolicy')).toContain(
+    'Allow dynamodb:UpdateItem on Shop.Arn',
+  )
+})

@@ -1,0 +1,51 @@
+import { execFileSync } from 'node:child_process'
+import { mkdtemp, readFile, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { unzipSync } from 'fflate'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { connectRoutes } from '../../../functions/runtime/destinations.ts'
+import { readRelaySettings, VARIABLES } from '../../../src/settings.ts'
+import { ensureBundles } from '../../support/cdk.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { readJson } from '../../support/pages.ts'
+
+const OUTPUTS = ['OutboxTable', 'WriterPolicy', 'ConsumerRole', 'ConsumerQueue', 'AlarmTopic']
+
+let parent: string
+beforeAll(async () => {
+  ensureBundles()
+  execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
+  parent = await mkdtemp(join(tmpdir(), 'outbox-template-'))
+}, 120_000)
+afterAll(() => rm(parent, { recursive: true, force: true }))
+
+it('`template` writes a template and the code of its functions, and replaces them only with --yes', async () => {
+  const out = join(parent, 'infra')
+  const files = ['template.json', 'relay.zip', 'sweeper.zip'].map((file) => join(out, file))
+  const written = { code: 0, out: `${files.join('\n')}\n`, err: '' }
+  expect(await runCommand(['template', '--out', out])).toEqual(written)
+  const template = await readFile(join(out, 'template.json'), 'utf8')
+  // CloudFormation takes no more without a bucket.
+  expect(template.length).toBeLessThan(51_200)
+  const { Parameters, Outputs } = JSON.parse(template)
+  expect(Object.keys(Parameters)).toEqual(['CodeBucket', 'CodeFolder'])
+  expect(Object.keys(Outputs)).toEqual(OUTPUTS)
+  for (const name of ['relay', 'sweeper']) {
+    const { 'index.mjs': code = new Uint8Array() } = unzipSync(await readFile(join(out, `${name}.zip`)))
+    expect(Buffer.from(code).equals(await readFile(`dist/functions/${name}/index.mjs`))).toBe(true)
+  }
+
+  const refused = { code: 2, out: '', err: expect.stringMatching(/template\.json exists\. Add --yes/) }
+  expect(await runCommand(['template', '--out', out])).toEqual(refused)
+  expect(await runCommand(['template', '--out', out, '--yes'])).toEqual(written)
+})
+
+it('docs/without-cdk.md describes all variables of the functions, and its routes are valid', async () => {
+  const page = await readFile('docs/without-cdk.md', 'utf8')
+  const outputs = page.match(/(?<=!ImportValue shop-outbox-|\$\{cf:shop-outbox\.|outputs\[")\w+/g)
+  expect(new Set(outputs)).toEqual(new Set(OUTPUTS.slice(0, 2)))
+  for (const variable of Object.values(VARIABLES)) expect(page).toContain(`\`${variable}\``)
+  const OUTBOX_ROUTES = JSON.stringify((await readJson('docs/without-cdk.md'))[0])
+  expect(connectRoutes(readRelaySettings({ OUTBOX_TABLE: 'outbox', OUTBOX_ROUTES }).routes)).toHaveLength(1)
+})

@@ -1,0 +1,159 @@
+import { createServer, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest'
+import { renderStatus } from '../../../src/cli/commands/status.ts'
+import { explainError } from '../../../src/cli/explain-error.ts'
+import { EXIT } from '../../../src/cli/io.ts'
+import { SYSTEMS_PATH } from '../../../src/deployed-names.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { awsError, networkError } from '../../support/faults.ts'
+import { freePort } from '../../support/free-port.ts'
+
+/** Answers every request to AWS in the same way. */
+let server: Server
+let answer: { readonly status: number; readonly body: object }
+beforeAll(async () => {
+  server = createServer((request, response) => {
+    request.resume().once('end', () => {
+      response.writeHead(answer.status, { 'content-type': 'application/x-amz-json-1.1' })
+      response.end(JSON.stringify(answer.body))
+    })
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+})
+afterAll(() => void server.close())
+
+type Environment = Readonly<Record<string, string | undefined>>
+const setEnvironment = (values: Environment) => {
+  for (const [name, value] of Object.entries(values)) vi.stubEnv(name, value)
+}
+beforeEach(() =>
+  setEnvironment({
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    AWS_REGION: 'eu-central-1',
+    AWS_ACCESS_KEY_ID: 'test',
+    AWS_SECRET_ACCESS_KEY: 'test',
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_CONFIG_FILE: '/dev/null',
+    AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+  }),
+)
+afterEach(() => vi.unstubAllEnvs())
+
+function refuse(type: string, message = 'no'): void {
+  answer = { status: 400, body: { __type: type, message } }
+}
+
+/** What a command says in its one line. */
+async function said(...argv: readonly string[]): Promise<string> {
+  const { code, out, err } = await runCommand(argv)
+  expect([code, out]).toEqual([EXIT.refused, ''])
+  expect(err).toMatch(/^error: [^\n]+\n$/)
+  return err
+}
+
+const DENIED =
+  'User: arn:aws:iam::1:user/ann is not authorized to perform: ssm:GetParametersByPath on resource: arn:aws:ssm:eu-central-1:1:parameter/dynamodb-outbox because no identity-based policy allows it'
+
+it.each<readonly string[]>([
+  ['status'],
+  ['dead-letters'],
+  ['show', 'shop', 'order/1'],
+  ['list', '--state', 'pending'],
+  ['redrive', '--all', '--yes'],
+  ['discard', '--all', '--reason', 'test', '--yes'],
+  ['forget', 'shop', 'order/1', '--yes'],
+  ['replay', '--source', 'shop', '--handler', 'a/b', '--yes'],
+  ['doctor', '--fix', '--yes'],
+  ['console', 'shop', 'order/1'],
+  ['install', '--yes'],
+])('%s names a missing permission, but not the user', async (...argv) => {
+  refuse('AccessDeniedException', DENIED)
+  const text = await said(...argv)
+  expect(text).toMatch(/Missing permission: ssm:GetParametersByPath on arn:aws:ssm\S+outbox\. Ask for it/)
+  expect(text).not.toContain('ann')
+})
+
+const NO_INDEX = 'The table does not have the specified index: pending'
+
+it.each<[string, RegExp, string?]>([
+  ['AccessDeniedException', /A permission is missing/],
+  ['ExpiredTokenException', /credentials have expired.*aws sso login/],
+  ['UnrecognizedClientException', /No AWS credentials/],
+  ['InvalidSignatureException', /No AWS credentials/],
+  ['RequestTimeTooSkewed', /clock of this machine/],
+  ['ResourceNotFoundException', /does not exist.*--system/],
+  ['ValidationException', /not a complete outbox table.*doctor/, NO_INDEX],
+  ['LimitExceededException', /LimitExceededException\./],
+])('explains a %s', async (type, says, message) => {
+  refuse(type, message)
+  expect(await said('list', '--state', 'dead', '--outbox-table', 'orders')).toMatch(says)
+})
+
+it.each<[string, Environment, RegExp]>([
+  ['no Region', { AWS_REGION: undefined, AWS_DEFAULT_REGION: undefined }, /Use --region, or set AWS_REGION/],
+  ['a wrong Region', { AWS_REGION: 'not a region' }, /Invalid Region/],
+  ['no credentials', { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined }, /No AWS credentials/],
+  ['a wrong endpoint', { AWS_ENDPOINT_URL: 'here' }, /AWS_ENDPOINT_URL/],
+])('explains %s', async (_, env, says) => {
+  refuse('InternalFailure')
+  setEnvironment({ ...env, AWS_PROFILE: undefined })
+  expect(await said('status')).toMatch(says)
+})
+
+it('explains an endpoint that refuses the connection', async () => {
+  vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${await freePort()}`)
+  expect(await said('status')).toMatch(/AWS does not answer\. Check the network, the Region and AWS_ENDPOINT_URL/)
+})
+
+it.each<[string, unknown, RegExp]>([
+  ['an unknown host', Object.assign(networkError(), { code: 'ENOTFOUND' }), /Region/],
+  ['an untrusted certificate', { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' }, /NODE_EXTRA_CA_CERTS/],
+  ['missing credentials of a profile', awsError('CredentialsProviderError'), /no AWS credentials/i],
+  ['a thrown null', null, /^Error\./],
+])('explains %s', (_, error, text) => {
+  expect(explainError(error)).toMatch(text)
+})
+
+it('names the deployed systems if there are several, or if yours does not exist', async () => {
+  const of = (name: string) => ({
+    Name: `${SYSTEMS_PATH}${name}`,
+    Value: JSON.stringify({ kind: 'outbox', outboxTable: `${name}-table`, relay: 'relay', sweeper: 'sweeper' }),
+  })
+  answer = { status: 200, body: { Parameters: [] } }
+  expect(await said('status')).toMatch(/No outbox is deployed in this account and Region.*--outbox-table/)
+  answer = { status: 200, body: { Parameters: [of('Shop/Outbox'), of('Mail/Outbox')] } }
+  expect(await said('status')).toMatch(/several outboxes.*--system to one of: Shop\/Outbox, Mail\/Outbox/)
+  expect(await said('status', '--system', 'Show')).toMatch(/no outbox Show in this account.*Shop\/Outbox, Mail\/Outbox/)
+  expect(await said('status', '--consumer', 'shop')).toContain('name=ledger')
+  expect(await said('doctor', '--relay', 'relay')).toContain('Name the outbox table too')
+})
+
+it('status shows which queue it cannot read, and the missing permission', () => {
+  const depth = (name: string, unread: string) => {
+    return { queueUrl: `https://sqs.eu-west-1.amazonaws.com/1/${name.repeat(9)}.fifo`, visible: 0, inFlight: 0, unread }
+  }
+  const queues = { queue: depth('orders', 'AccessDenied'), deadLetters: depth('dead', 'QueueDoesNotExist') }
+  const none = { count: 0, capped: false }
+  const status = {
+    at: 0,
+    pending: none,
+    waiting: none,
+    workers: [],
+    dead: none,
+    sweepers: [],
+    consumers: [{ name: 'shop', ...queues }],
+  }
+  const text = renderStatus(status, 'outbox', 80)
+  expect(Math.max(...text.split('\n').map(({ length }) => length))).toBeLessThanOrEqual(80)
+  const words = text.replaceAll(/\s+/g, ' ')
+  expect(words).toMatch(/orders\.fifo cannot be read \(missing permission: sqs:GetQueueAttributes\)/)
+  expect(words).toMatch(/dead\.fifo cannot be read \(QueueDoesNotExist\)/)
+  expect(words).toMatch(/shop │ \? │ \? │ \? │ \? │/)
+})
+
+it('says which Node.js it needs', async () => {
+  const old = vi.spyOn(process, 'version', 'get').mockReturnValue('v20.19.0')
+  expect(await said('status')).toContain('needs Node.js 22 or newer, but this is v20.19.0')
+  old.mockRestore()
+})

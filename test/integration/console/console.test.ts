@@ -1,0 +1,122 @@
+import { request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { type RunningConsole, serveConsole } from '../../../src/console/serve.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { type Operated, openOperated } from '../../support/operated.ts'
+
+const EVENT = { source: 'shop', type: 'order.placed', key: 'order/1', group: 'customer-1', data: { item: 'tea' } }
+
+let operated: Operated
+let consoles: { readonly dev: RunningConsole; readonly deployed: RunningConsole }
+beforeAll(async () => {
+  operated = await openOperated()
+  const { system, aws } = operated
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  const options = {
+    system,
+    page: new URL('../../../src/console/page/', import.meta.url),
+    explain: (error: unknown) => String(error),
+  }
+  const about = { title: 'shop', options: '' } as const
+  const dev = {
+    runs: () => [],
+    send: async (event: typeof EVENT) => void (await outbox.transact({ events: [event] })),
+    retry: async () => {},
+  }
+  consoles = {
+    dev: await serveConsole({ ...options, about: { ...about, mode: 'dev' }, dev: dev as never }),
+    // On a port of its own, because that of the first one is taken.
+    deployed: await serveConsole({ ...options, about: { ...about, mode: 'console' } }),
+  }
+  await operated.die({ n: 2 }, 'shop/ship', 'The truck is full')
+})
+afterAll(async () => {
+  await Promise.all([consoles.dev.stop(), consoles.deployed.stop()])
+  await operated.aws.stop()
+})
+
+type Sent = {
+  readonly to?: RunningConsole
+  readonly body?: object
+  readonly headers?: Record<string, string | undefined>
+}
+
+/** As the page does it, but for the headers that are given; undefined leaves one out. */
+async function ask(path: string, { to = consoles.dev, body, headers = {} }: Sent = {}) {
+  const { host, hostname, port, origin, hash } = new URL(to.url())
+  const all = { host, origin, authorization: `Bearer ${hash.slice(1)}`, ...headers }
+  const kept = Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
+  const answer = await new Promise<import('node:http').IncomingMessage>((resolve, reject) => {
+    const method = body === undefined ? 'GET' : 'POST'
+    const asked = request({ hostname, port, path, method, headers: kept as Record<string, string> }, resolve)
+    asked.on('error', reject).end(body && JSON.stringify(body))
+  })
+  const said = await text(answer)
+  const isJson = answer.headers['content-type']?.startsWith('application/json')
+  return { status: answer.statusCode, headers: answer.headers, body: isJson ? JSON.parse(said) : said }
+}
+
+it.each([
+  ['a foreign Host', { host: 'evil.example' }, 403],
+  ['localhost, which is another name', { host: 'localhost' }, 403],
+  ['a foreign Origin', { origin: 'http://evil.example' }, 403],
+  ['no Origin', { origin: undefined }, 403],
+  ['no token', { authorization: undefined }, 401],
+  ['a wrong token', { authorization: 'Bearer x' }, 401],
+])('refuses an action with %s', async (_, headers, status) => {
+  expect(await ask('/api/send', { body: EVENT, headers })).toMatchObject({ status })
+  expect((await ask('/api/events')).body.events).toEqual([])
+})
+
+it('returns data only with the token, and other sites cannot read or frame the page', async () => {
+  const refused = await ask('/api/status', { headers: { authorization: undefined } })
+  expect(refused).toMatchObject({ status: 401, body: { error: expect.stringContaining('Open the address') } })
+  const { status, headers } = await ask('/events/1', { headers: { authorization: undefined, origin: undefined } })
+  expect(status).toBe(200)
+  expect(headers['content-security-policy']).toContain("default-src 'none'; script-src 'self'")
+  expect(headers).not.toHaveProperty('access-control-allow-origin')
+})
+
+it('only reads a deployed system', async () => {
+  const to = consoles.deployed
+  expect(await ask('/api/status', { to })).toMatchObject({ status: 200, body: { pending: { count: 0 } } })
+  for (const action of ['send', 'retry', 'redrive', 'discard'])
+    expect(await ask(`/api/${action}`, { to, body: { select: { all: true } } })).toMatchObject({ status: 404 })
+})
+
+it('shows an event, and its data only if asked', async () => {
+  expect(await ask('/api/send', { body: EVENT })).toMatchObject({ status: 200 })
+  const { events } = (await ask('/api/events?find=placed')).body
+  expect(events).toMatchObject([{ type: 'order.placed', key: /^customer-1 \d+$/, state: 'pending' }])
+  const path = `/api/event?id=${events[0].id}`
+  expect((await ask(path)).body).not.toHaveProperty('body')
+  expect(JSON.parse((await ask(`${path}&data=yes`)).body.body).data).toEqual({ item: 'tea' })
+  expect((await ask('/api/event?source=shop&key=order/1')).body.id).toBe(events[0].id)
+  expect((await ask('/api/events?find=shop%20order/1', { to: consoles.deployed })).body.events).toHaveLength(1)
+  expect(await ask('/api/event?source=shop&key=none')).toMatchObject({ status: 404 })
+})
+
+it('redrives the dead letters of one cause after a dry run, and reports a wrong request', async () => {
+  const { groups } = (await ask('/api/dead-letters')).body
+  expect(groups).toMatchObject([{ handler: 'shop/ship', failure: 'The truck is full', count: 1 }])
+  const select = { handler: 'shop/ship', failure: 'The truck is full' }
+  expect((await ask('/api/redrive', { body: { select, dryRun: true } })).body).toMatchObject({ planned: 1, done: 0 })
+  expect(await ask('/api/discard', { body: { select } })).toMatchObject({ status: 400, body: { error: /reason/ } })
+  expect((await ask('/api/redrive', { body: { select } })).body).toMatchObject({ done: 1 })
+})
+
+it.each([
+  [[], "missing required argument 'file'"],
+  [['gone.ts'], 'There is no file gone.ts'],
+  [['src'], 'There is no file src'],
+  [['package.json', '--table', 'shop'], '--table must be name=partitionKey'],
+  [['package.json', '--table', 'shop=pk', 'npm', 'start'], 'Put -- between the tables and the command of your app'],
+  [['package.json', '--port', '99999'], '--port must be a whole number'],
+])('dev %j reports an error before it starts anything', async (argv, message) => {
+  expect(await runCommand(['dev', ...argv])).toMatchObject({
+    code: EXIT.refused,
+    err: expect.stringContaining(message),
+  })
+})

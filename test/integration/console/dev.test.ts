@@ -1,0 +1,62 @@
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, it } from 'vitest'
+import { startDev } from '../../../src/console/dev.ts'
+import { watchSources } from '../../../src/console/watch-sources.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'dev-'))
+afterAll(() => rmSync(folder, { recursive: true }))
+const [entry, app, called] = [join(folder, 'handler.mjs'), join(folder, 'app.mjs'), join(folder, 'called')]
+const source = (path: string) => `'${new URL(`../../../src/${path}`, import.meta.url)}'`
+
+writeFileSync(
+  app,
+  `import { createOutbox } from ${source('index.ts')}
+   await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: 1 }] })`,
+)
+const PRODUCER = `import { writeFileSync } from 'node:fs'
+  export const handler = () => writeFileSync(${JSON.stringify(called)}, '')`
+const consumer = (handle: string) => `import { createConsumer, on } from ${source('consumer/index.ts')}
+  const ship = on('order.placed', 'ship', ${handle}, { maxAttempts: 2, backoff: { firstSeconds: 1 } })
+  export const handler = createConsumer({ name: 'shipping', handlers: [ship] })`
+const SAVE = `(_, { commit }) => commit([{ Put: { TableName: 'shipments', Item: { id: '1' } } }])`
+const FAIL = `() => { throw new Error('full') }`
+const FAIL_ONCE = `(_, { attempt }) => { if (attempt === 1) throw new Error('full') }`
+const FAIL_LATER = `() => void setTimeout(() => { throw new Error('late') }, 300)`
+const FAIL_AFTER_COMMIT = `async (_, { commit }) => { await commit([]); throw new Error('late') }`
+
+it.each([
+  ['a producer, and does not call it', PRODUCER, 'This file creates no consumer, so its handler is not called. Name'],
+  ['a wrong import', consumer(FAIL).replace('consumer/index', 'index'), 'Import createConsumer, on and permanentError'],
+  ['a misspelled type', consumer(FAIL).replace('placed', 'palced'), 'No handler takes the type order.placed'],
+  ['a missing table', consumer(SAVE), '(table shipments)\nA table is missing. Start this command with --table'],
+  ['a missing await', consumer(FAIL_LATER), 'Is an await missing in your handler?'],
+  ['a crash', consumer('() => process.exit(3)'), 'its process crashed, will be retried'],
+  ['a last attempt', consumer(FAIL), 'gave up after 2 attempts: Error: full'],
+  ['a success without an earlier error', consumer(FAIL_ONCE), 'ms): done\n'],
+  ['an error after a commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
+])('dev reports %s', { timeout: 60_000 }, async (_, code, message) => {
+  writeFileSync(entry, code)
+  const printed: string[] = []
+  const print = (text: string): void => void printed.push(text)
+  const [page, command] = [new URL('file:///'), [process.execPath, app]]
+  const dev = await startDev({ entry, tables: {}, port: 0, command, print, page, explain: String })
+  const describe = (): string => `${message} in ${printed.join('')}`
+  try {
+    await waitFor(() => printed.join('').includes(message), { timeoutMs: 40_000, describe })
+  } finally {
+    await dev.stop()
+  }
+  expect(existsSync(called)).toBe(false)
+})
+
+it('does not load changed code after the end', async () => {
+  const clock = createManualClock()
+  const stop = watchSources(folder, clock, () => {})
+  await waitFor(() => clock.sleepers() > 0 || writeFileSync(entry, ''))
+  await stop()
+  expect(clock.sleepers()).toBe(0)
+})

@@ -1,0 +1,239 @@
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, on } from '../../../src/consumer/handler.ts'
+import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
+import { permanentError } from '../../../src/errors.ts'
+import type { Event } from '../../../src/event/event.ts'
+import { proves } from '../../support/cases.ts'
+import {
+  createConsumerKit,
+  FUNCTION_MS,
+  HELD_MS,
+  type KitOptions,
+  LEASE_MS,
+  START,
+} from '../../support/consumer-kit.ts'
+
+const never = new Promise<never>(() => {})
+const numberOf = (event: Event): number => (event.data as { n: number }).n
+
+type Act = (n: number, context: HandlerContext, clock: { advance: (ms: number) => Promise<void> }) => unknown
+
+/** A consumer whose handler does what is told for an event's number, and notes what it was called with. */
+function consumerOf(act: Act = () => undefined, options: Omit<KitOptions, 'handlers'> = {}) {
+  const runs: number[] = []
+  const attempts: number[] = []
+  let running = 0
+  let most = 0
+  const handle = async (event: Event, context: HandlerContext) => {
+    runs.push(numberOf(event))
+    attempts.push(context.attempt)
+    running += 1
+    most = Math.max(most, running)
+    try {
+      await act(numberOf(event), context, kit.clock)
+    } finally {
+      running -= 1
+    }
+  }
+  const kit = createConsumerKit({ ...options, handlers: [on('order.placed', 'reserve', handle)] })
+  return { ...kit, runs, attempts, most: () => most }
+}
+const group = (name: string, count: number, from = 1) =>
+  Array.from({ length: count }, (_, n) => ({ group: name, n: from + n }))
+
+describe('a batch', () => {
+  it('of ten messages of one group is handled in order, one at a time', async () => {
+    const { runs, most, ...kit } = consumerOf()
+    await kit.send(...group('a', 10))
+    expect(await kit.invoke()).toMatchObject({ received: 10, kept: 0 })
+    expect(runs).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
+    expect(most()).toBe(1)
+    expect(kit.left()).toBe(0)
+  })
+
+  it('of ten groups is handled at the same time, with only one request to the queue', async () => {
+    const { most, ...kit } = consumerOf(() => new Promise((resolve) => setImmediate(resolve)))
+    await kit.send(...Array.from({ length: 10 }, (_, n) => ({ group: `g${n}`, n })))
+    const sent = kit.sqs.requests.length
+    expect(await kit.invoke()).toMatchObject({ received: 10, kept: 0 })
+    expect(most()).toBe(10)
+    expect(kit.sqs.requests.slice(sent)).toEqual([{ action: 'ChangeMessageVisibilityBatch', entries: 10 }])
+  })
+
+  it(
+    'keeps the rest of a group after a failure, and finishes the other groups',
+    proves('one-failure-in-batch'),
+    async () => {
+      let broken = true
+      const { runs, ...kit } = consumerOf((n) => {
+        if (n === 2 && broken) throw new Error('broken')
+      })
+      await kit.send(...group('a', 4), ...group('b', 2, 11))
+      const { keptIds, records } = await kit.invoke()
+      expect(runs.toSorted((a, b) => a - b)).toEqual([1, 2, 11, 12])
+      expect(keptIds).toEqual(records.slice(1, 4).map(({ messageId }) => messageId))
+      // All of the group comes back together, when the failed one is due.
+      await kit.clock.advance(4999)
+      expect((await kit.invoke()).received).toBe(0)
+      broken = false
+      await kit.clock.advance(1)
+      expect(await kit.invoke()).toMatchObject({ received: 3, kept: 0 })
+      expect(runs.slice(-3)).toEqual([2, 3, 4])
+      expect(kit.counts.get('failed')).toBe(1)
+    },
+  )
+
+  it('of a standard queue keeps only the message that failed', async () => {
+    const fail = (n: number) => (n === 1 ? Promise.reject(new Error('broken')) : undefined)
+    const { runs, ...kit } = consumerOf(fail, { sqs: { queueName: 'queue' } })
+    await kit.send({ n: 1 }, { n: 2 }, { n: 3 })
+    expect(await kit.invoke()).toMatchObject({ received: 3, kept: 1 })
+    expect(runs.toSorted()).toEqual([1, 2, 3])
+  })
+
+  it('handles two copies of one event once', async () => {
+    for (const queueName of ['queue', 'queue.fifo']) {
+      const { runs, ...kit } = consumerOf(undefined, { sqs: { queueName } })
+      await kit.send({ n: 1 }, { n: 1 })
+      expect(await kit.invoke()).toMatchObject({ received: 2, kept: 0 })
+      expect(runs).toEqual([1])
+      expect(kit.counts.get('duplicatesSuppressed')).toBe(1)
+    }
+  })
+
+  it('gives back messages that it has no time for, and uses up no attempt', async () => {
+    const { runs, attempts, ...kit } = consumerOf((_, __, clock) => clock.advance(8000))
+    await kit.send(...group('a', 10))
+    // 30 s: after the first two runs of 8 s there are 14 s left, after the third 6 s.
+    expect(await kit.invoke()).toMatchObject({ received: 10, kept: 7 })
+    expect(await kit.invoke()).toMatchObject({ received: 7, kept: 4 })
+    expect(runs).toEqual([1, 2, 3, 4, 5, 6])
+    expect(new Set(attempts)).toEqual(new Set([1]))
+    await kit.drain()
+    expect(runs).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
+  })
+
+  it('does not handle a message whose receipt handle is refused, and keeps it with the later ones of its group', async () => {
+    const { runs, ...kit } = consumerOf()
+    await kit.send(...group('a', 2), { group: 'b', n: 9 })
+    const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
+      entries.map(({ receiptHandle }) => (receiptHandle === kit.handleOf(1) ? 'lost' : 'changed'))
+    const { keptIds, records } = await kit.invoke(
+      10,
+      kit.consumerWith({ queue: { ...kit.options.queue, setVisibility } }),
+    )
+    expect(runs).toEqual([9])
+    expect(keptIds).toEqual(records.slice(0, 2).map(({ messageId }) => messageId))
+  })
+})
+
+describe('a crash', () => {
+  it('during a handler leads to a retry within seconds after the lease', proves('timeout-mid-handler'), async () => {
+    let hang = true
+    const started = Promise.withResolvers<void>()
+    const { runs, attempts, ...kit } = consumerOf(() => {
+      started.resolve()
+      return hang ? never : undefined
+    })
+    await kit.send(...group('a', 2))
+    void kit.invoke()
+    await started.promise
+    await kit.clock.advance(HELD_MS - 1)
+    expect(await kit.invoke()).toMatchObject({ received: 0 })
+    hang = false
+    await kit.clock.advance(1)
+    // The one that ran is tried again by itself; the other one of its group follows at once.
+    expect(await kit.invoke()).toMatchObject({ received: 2, kept: 1 })
+    expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+    expect(runs).toEqual([1, 1, 2])
+    expect(attempts).toEqual([1, 1, 1])
+  })
+
+  it('makes all running events suspects: each runs alone, and the one that was received most often comes first', async () => {
+    let hang = true
+    const { runs, ...kit } = consumerOf(() => (hang ? never : undefined))
+    await kit.send({ group: 'a', n: 1 }, { group: 'b', n: 2 })
+    // Both run when their process dies, and their claims lapse.
+    void kit.invoke()
+    while (runs.length < 2) await new Promise((resolve) => setImmediate(resolve))
+    await kit.clock.advance(HELD_MS)
+    hang = false
+    // While the first one is hidden, the other one is received twice.
+    const [first] = kit.sqs.queue.receive(1)
+    kit.sqs.queue.receive(1, 0)
+    kit.sqs.queue.receive(1, 0)
+    kit.sqs.queue.changeVisibility(first?.handle ?? '', 0)
+    await kit.send({ group: 'c', n: 3 }, { group: 'a', n: 4 })
+    expect(await kit.invoke()).toMatchObject({ received: 4, kept: 3 })
+    expect(await kit.invoke()).toMatchObject({ received: 3, kept: 2 })
+    expect(await kit.invoke()).toMatchObject({ received: 2, kept: 0 })
+    expect(runs.slice(2, 4)).toEqual([2, 1])
+    expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
+  })
+
+  it('at the start of the consumer uses up no attempt', proves('consumer-cannot-start'), async () => {
+    const { runs, attempts, ...kit } = consumerOf()
+    await kit.send({ n: 1 })
+    for (let receives = 0; receives < 100; receives++) {
+      expect(kit.sqs.queue.receive(10)).toHaveLength(1)
+      await kit.clock.advance(900_000)
+    }
+    await kit.invoke()
+    expect([runs, attempts]).toEqual([[1], [1]])
+    expect(kit.deadLetters()).toEqual([])
+  })
+})
+
+describe('a running handler', () => {
+  it(
+    'is awaited even after its signal has aborted, and a second delivery waits for it too',
+    proves('signal-ignored', 'handler-outlives-visibility', 'duplicate-while-running'),
+    async () => {
+      const gate = Promise.withResolvers<void>()
+      const started = Promise.withResolvers<AbortSignal>()
+      const { runs, ...kit } = consumerOf((_, { signal }) => {
+        started.resolve(signal)
+        return gate.promise
+      })
+      await kit.send({ n: 1 })
+      let answered = false
+      const first = kit.invoke().finally(() => {
+        answered = true
+      })
+      const signal = await started.promise
+      await kit.clock.advance(FUNCTION_MS - 1001)
+      expect(signal.aborted).toBe(false)
+      await kit.clock.advance(1)
+      expect(signal.aborted).toBe(true)
+      // The queue hands it out again while it runs, as if its visibility had been too short.
+      kit.sqs.queue.changeVisibility(kit.handleOf(1), 0)
+      expect(await kit.invoke()).toMatchObject({ received: 1, kept: 1 })
+      expect(kit.comesBackAt()).toBe(START + LEASE_MS)
+      expect([answered, runs]).toEqual([false, [1]])
+      gate.resolve()
+      expect(await first).toMatchObject({ kept: 0 })
+      await kit.drain()
+      expect([runs, kit.deadLetters(), kit.left()]).toEqual([[1], [], 0])
+      expect(kit.row({ n: 1 }, 'reserve')).toMatchObject({ status: 'done', attempts: 0 })
+    },
+  )
+})
+
+describe('a permanent error', () => {
+  it(
+    'sends the event to the dead-letter queue at once, with a reason that is not logged',
+    proves('permanent-error'),
+    async () => {
+      const { runs, ...kit } = consumerOf(() => {
+        throw permanentError('unknown customer Jane Doe')
+      })
+      await kit.send({ group: 'a', n: 1 })
+      expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+      expect(runs).toEqual([1])
+      const reason = 'unknown customer Jane Doe'
+      const rerun = { round: 1, handlers: ['shop/reserve'], attempts: 1, reason }
+      expect(kit.deadLetters()).toMatchObject([{ group: 'a', rerun }])
+      expect(JSON.stringify(kit.lines)).not.toContain('Jane')
+    },
+  )
+})

@@ -1,0 +1,231 @@
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, on } from '../../../src/consumer/handler.ts'
+import { OutboxError } from '../../../src/errors.ts'
+import type { CommitOutcome } from '../../../src/outbox/commit.ts'
+import { proves } from '../../support/cases.ts'
+import { createConsumerKit, type FakeCommitter } from '../../support/consumer-kit.ts'
+
+const EVENT = { group: 'a', n: 1 } as const
+const cause = new Error('socket hang up')
+
+/** One event in the queue of a handler that commits. `script`: what becomes of its commits. */
+async function given(act: (context: HandlerContext) => unknown, ...script: FakeCommitter['script']) {
+  const state = { runs: 0 }
+  const handle = (_: unknown, context: HandlerContext) => {
+    state.runs++
+    return act(context)
+  }
+  const kit = createConsumerKit({ handlers: [on('order.placed', 'reserve', handle, { maxAttempts: 2 })] })
+  kit.committer.script.push(...script)
+  await kit.send(EVENT)
+  return { ...kit, state, row: () => kit.row(EVENT, 'reserve') }
+}
+
+describe('a commit', () => {
+  it.each<[outcome: CommitOutcome, code: string, message: string, details: object]>([
+    [
+      { status: 'condition-failed', index: 2, item: { left: 0 }, cause },
+      'CONDITION_FAILED',
+      'The condition of items[2] failed. Nothing was written.',
+      { index: 2, item: { left: 0 } },
+    ],
+    [
+      { status: 'condition-failed', index: 0, cause },
+      'CONDITION_FAILED',
+      'The condition of items[0] failed. Nothing was written.',
+      { index: 0 },
+    ],
+    [{ status: 'conflict', reason: 'Use another key' }, 'EVENT_CONFLICT', 'Nothing was written. Use another key.', {}],
+    [
+      { status: 'guard-failed', index: 0, item: { token: 'another', status: 'running' } },
+      'CLAIM_LOST',
+      'Another worker has taken over this event. Nothing was written.',
+      {},
+    ],
+    [
+      { status: 'busy', reason: 'TransactionConflict', cause },
+      'TRANSACTION_BUSY',
+      'DynamoDB refused the commit (TransactionConflict). Nothing was written. The event is retried later.',
+      { reason: 'TransactionConflict' },
+    ],
+    [
+      { status: 'unavailable', reason: 'AccessDeniedException', advice: '', cause },
+      'UNAVAILABLE',
+      'DynamoDB refused the commit (AccessDeniedException). Nothing was written. The event is retried later.',
+      { reason: 'AccessDeniedException' },
+    ],
+    [
+      { status: 'unknown', advice: '', cause },
+      'OUTCOME_UNKNOWN',
+      'DynamoDB did not answer the commit. If it was not written, the event is retried later.',
+      { reason: 'Error' },
+    ],
+  ])('that ends as %o throws an error that says so', async (outcome, code, message, details) => {
+    const errors: unknown[] = []
+    const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
+    await invoke()
+    expect(errors).toMatchObject([{ code, message, ...('cause' in outcome ? { cause } : {}) }])
+    expect((errors[0] as { details: object }).details).toEqual(details)
+  })
+
+  it(
+    'that fails for now makes the event wait, even if the handler ignores the error',
+    proves('swallowed-commit-failure'),
+    async () => {
+      const script: CommitOutcome[] = [
+        { status: 'busy', reason: 'TransactionConflict', cause },
+        { status: 'unavailable', reason: 'AccessDeniedException', advice: '', cause },
+        { status: 'unknown', advice: '', cause },
+        { status: 'guard-failed', index: 0, item: { token: 'another', status: 'alone' } },
+      ]
+      for (const rethrow of [false, true]) {
+        const { invoke, row, clock, comesBackAt, committer } = await given(
+          async ({ commit }) => {
+            await commit([]).catch((error) => (rethrow ? Promise.reject(error) : undefined))
+          },
+          ...script,
+        )
+        for (const _ of script) {
+          expect(await invoke()).toMatchObject({ kept: 1 })
+          expect(row()).toMatchObject({ status: 'failed', attempts: 0 })
+          await clock.advance((comesBackAt() ?? 0) - clock.now())
+        }
+        expect(await invoke()).toMatchObject({ kept: 0 })
+        expect(committer.requests).toHaveLength(1)
+      }
+    },
+  )
+
+  it('that is not allowed is reported in the log and in the ledger, with the table', async () => {
+    const arn = 'arn:aws:dynamodb:eu-west-1:123456789012:table/stock'
+    const denied = Object.assign(new Error(`not authorized to perform: dynamodb:PutItem on resource: ${arn} because`))
+    const Put = (TableName: string) => ({ Put: { TableName, Item: { id: 1 } } })
+    const outcome = { status: 'unavailable', reason: 'AccessDeniedException', advice: '' } as const
+    for (const [cause, table] of [
+      [denied, 'stock'],
+      [new Error('no table named'), 'orders, stock'],
+    ] as const) {
+      const kit = await given(({ commit }) => commit([Put('orders'), Put('stock')]), { ...outcome, cause })
+      await kit.invoke()
+      expect(kit.lines).toMatchObject([{ level: 'warn', fields: { reason: 'AccessDeniedException', table } }])
+      expect(kit.row()?.failure).toBe(`waits because of AccessDeniedException (table ${table})`)
+    }
+  })
+
+  it.each<[string, item: (token: unknown) => object, kept: number]>([
+    ['done by this very claim', (token) => ({ token, status: 'done' }), 0],
+    ['done by another one', () => ({ token: 'another', status: 'done' }), 1],
+    ['this claim’s, and not done', (token) => ({ token, status: 'failed' }), 1],
+  ])('that is refused because its row is %s: kept %#', async (_, item, kept) => {
+    const { invoke, committer, row } = await given(({ commit }) => {
+      committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
+      return commit([])
+    })
+    expect(await invoke()).toMatchObject({ kept })
+  })
+
+  it(
+    'that was written is final, even if the handler throws or the answer was lost',
+    proves('commit-landed-handler-throws'),
+    async () => {
+      const throwing = await given(async ({ commit }) => {
+        await commit([])
+        throw new Error('after all')
+      })
+      expect(await throwing.invoke()).toMatchObject({ kept: 0 })
+      expect([throwing.state.runs, throwing.counts.get('thrownAfterCommit')]).toEqual([1, 1])
+      for (const swallow of [false, true]) {
+        const { state, committer, row, invoke, drain, counts } = await given(
+          ({ commit }) => commit([]).catch((error) => (swallow ? undefined : Promise.reject(error))),
+          'lost-answer',
+        )
+        expect(await invoke()).toMatchObject({ kept: 0 })
+        await drain()
+        expect([state.runs, committer.requests.length, row()?.status]).toEqual([1, 1, 'done'])
+        expect(Object.fromEntries(counts)).toEqual({ handled: 1 })
+      }
+    },
+  )
+
+  it('can follow one that was refused, but need not', async () => {
+    const condition: CommitOutcome = { status: 'condition-failed', index: 0, cause }
+    const outage: CommitOutcome = { status: 'unavailable', reason: 'x', advice: '', cause }
+    for (const [refused, commits] of [
+      [condition, 2],
+      [outage, 2],
+      [condition, 1],
+    ] as const) {
+      const { invoke, state, committer } = await given(async ({ commit }) => {
+        await expect(commit([])).rejects.toThrow()
+        if (commits === 2) await commit([])
+      }, refused)
+      expect(await invoke()).toMatchObject({ kept: 0 })
+      expect([state.runs, committer.requests.length]).toEqual([1, commits - 1])
+    }
+  })
+
+  it('that was invalid is a failure, even if the handler returns', async () => {
+    const conflict: CommitOutcome = { status: 'conflict', reason: 'Use another key' }
+    const { drain, deadLetters } = await given(({ commit }) => commit([]).catch(() => {}), conflict, conflict)
+    await drain()
+    expect(deadLetters()).toMatchObject([{ rerun: { attempts: 2, reason: expect.stringContaining('another key') } }])
+  })
+
+  it.each(['UNAVAILABLE', 'PERMANENT'] as const)(
+    'that is refused with %s is an ordinary failure, if the handler returns',
+    async (code) => {
+      const { invoke, row, committer } = await given(({ commit }) => {
+        committer.script.push(Promise.reject(new OutboxError(code, 'refused')))
+        return commit([]).catch(() => {})
+      })
+      await invoke()
+      expect(row()).toMatchObject({ status: 'failed', attempts: 1 })
+    },
+  )
+
+  it('can succeed once in each handler, and no second one can run beside it, after it or after the handler', async () => {
+    const refused: unknown[] = []
+    const refuse = (commit: HandlerContext['commit']) => commit([]).catch((error) => refused.push(error))
+    const ended = Promise.withResolvers<void>()
+    let late: Promise<unknown> = Promise.resolve()
+    const { invoke, committer } = await given(async ({ commit }) => {
+      const first = commit([])
+      await refuse(commit)
+      await first
+      await refuse(commit)
+      late = ended.promise.then(() => refuse(commit))
+    })
+    expect(await invoke()).toMatchObject({ kept: 0 })
+    ended.resolve()
+    await late
+    expect(refused).toMatchObject([
+      { code: 'INVALID_USE', message: 'commit was called while another one is running; await the first one.' },
+      {
+        code: 'INVALID_USE',
+        message: 'commit was called again after it had succeeded; a handler can commit only once.',
+      },
+      {
+        code: 'INVALID_USE',
+        message: 'commit was called after its handler had ended; await all work inside the handler.',
+      },
+    ])
+    expect(committer.requests).toHaveLength(1)
+  })
+
+  it('is awaited, even if the handler did not await it', async () => {
+    const gate = Promise.withResolvers<void>()
+    const { invoke, committer, counts } = await given(({ commit }) => void commit([]), gate.promise)
+    const answer = invoke()
+    for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve))
+    gate.resolve()
+    expect(await answer).toMatchObject({ kept: 0 })
+    expect([committer.requests.length, counts.get('claimLost')]).toEqual([1, undefined])
+  })
+
+  it('can write events only with an outbox', async () => {
+    const event = { source: 's', type: 't', key: 'k', data: 1 }
+    const { drain, deadLetters } = await given(({ commit }) => commit([], { events: [event] }))
+    await drain()
+    expect(deadLetters()).toMatchObject([{ rerun: { reason: expect.stringContaining('outbox: createOutbox()') } }])
+  })
+})

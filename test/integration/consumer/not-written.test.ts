@@ -1,0 +1,40 @@
+import { expect, it } from 'vitest'
+import { notWritten } from '../../../src/consumer/run-handler.ts'
+import type { Ledger, LedgerWriteOutcome } from '../../../src/ledger/ledger.ts'
+import type { LedgerRow } from '../../../src/ledger/ledger-row.ts'
+import { silentTelemetry } from '../../../src/telemetry.ts'
+import { testClock } from '../../support/clock.ts'
+import { silent } from '../../support/pipeline.ts'
+
+const NOW = 1_800_000_000_000
+const claim = {
+  id: 'e',
+  name: 'c/h',
+  token: 'ours',
+  status: 'running',
+  lease: NOW + 30_000,
+  attempts: 2,
+  round: 1,
+} as const
+const lost = (fields: Partial<LedgerRow>): Unwritten => ({
+  status: 'stale',
+  entry: { ...claim, token: 'another', runs: 1, changed: NOW, due: 0, expires: NOW, ...fields },
+})
+type Unwritten = Exclude<LedgerWriteOutcome, { status: 'written' }>
+
+it.each<[string, Unwritten, seconds: number]>([
+  ['the ledger does not answer: when its lease is over', { status: 'unavailable', reason: 'x' }, 30],
+  ['another worker runs it: when that lease is over', lost({ lease: NOW + 60_000, due: NOW + 90_000 }), 60],
+  ['another worker’s lease is nearly over: in five seconds at the soonest', lost({ lease: NOW + 1 }), 5],
+  ['it has failed elsewhere: when it is due', lost({ status: 'failed', lease: NOW + 90_000, due: NOW + 20_000 }), 20],
+  ['its row is gone', { status: 'stale', entry: undefined }, 5],
+])('an event whose result could not be stored is retried, if %s', (_, outcome, seconds) => {
+  const due = NOW + seconds * 1000
+  const dependencies = {
+    telemetry: silentTelemetry,
+    logger: silent,
+    clock: testClock(NOW),
+    ledger: { tableName: 'ledger' } as Ledger,
+  }
+  expect(notWritten(dependencies, { eventId: 'e', claim, receiveCount: 1 }, outcome)).toEqual({ status: 'retry', due })
+})

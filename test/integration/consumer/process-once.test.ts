@@ -1,0 +1,122 @@
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, on } from '../../../src/consumer/handler.ts'
+import { processOnce } from '../../../src/consumer/process-once.ts'
+import { permanentError } from '../../../src/errors.ts'
+import { silentTelemetry } from '../../../src/telemetry.ts'
+import { createConsumerKit, START } from '../../support/consumer-kit.ts'
+
+const quiet = { info: () => {}, warn: () => {}, error: () => {} }
+
+/** `run` processes one event, the same each time unless `changes` says otherwise. */
+function setup() {
+  const { ledger, clock, store, committer } = createConsumerKit({ handlers: [on('t', 'h', () => {})] })
+  const options = { consumer: 'mail', handler: 'send', eventId: 'e1', clock, logger: quiet, telemetry: silentTelemetry }
+  const run = <Result>(work: (context: HandlerContext) => Result | Promise<Result>, changes: object = {}) =>
+    processOnce(ledger, { ...options, ...changes }, work)
+  return { run, clock, store, committer }
+}
+const fail = (error: unknown) => () => Promise.reject(error)
+
+describe('processOnce', () => {
+  it('runs once, and returns `duplicate` for later deliveries', async () => {
+    const { run } = setup()
+    expect(await run(() => 42)).toEqual({ status: 'handled', result: 42 })
+    expect(await run(() => 43)).toEqual({ status: 'duplicate' })
+  })
+
+  it('returns when to try again, and what was thrown', async () => {
+    const { run } = setup()
+    const error = new Error('broken')
+    const due = START + 5000
+    expect(await run(fail(error))).toEqual({ status: 'later', due, error })
+    expect(await run(() => 42)).toEqual({ status: 'later', due })
+  })
+
+  it('lets one of two processes run, and tells the other to wait until the lease ends', async () => {
+    const { run } = setup()
+    const gate = Promise.withResolvers<void>()
+    const first = run(() => gate.promise, { leaseSeconds: 10 })
+    await new Promise((resolve) => setImmediate(resolve))
+    expect(await run(() => 42)).toEqual({ status: 'later', due: START + 10_000 })
+    gate.resolve()
+    expect((await first).status).toBe('handled')
+  })
+
+  it('returns `exhausted` until `markDead` is called', async () => {
+    const { run } = setup()
+    const doomed = () => run(fail(permanentError('no such mailbox')))
+    expect(await doomed()).toMatchObject({ status: 'exhausted', reason: 'no such mailbox', attempts: 1 })
+    const second = await doomed()
+    if (second.status !== 'exhausted') throw new Error(second.status)
+    expect(await second.markDead()).toBe(true)
+    expect(await doomed()).toEqual({ status: 'dead' })
+  })
+
+  it('asks to run alone after a crash, if other events run in the process', async () => {
+    const { run, clock, store } = setup()
+    void run(() => new Promise(() => {}), { leaseSeconds: 1 })
+    while (store.all().length === 0) await new Promise((resolve) => setImmediate(resolve))
+    await clock.advance(1000)
+    expect(await run(() => 42, { alone: false })).toEqual({ status: 'suspect' })
+    expect(await run(() => 42)).toEqual({ status: 'handled', result: 42 })
+  })
+
+  it('runs nothing while the ledger does not answer', async () => {
+    const { run, store } = setup()
+    store.faults.push('outage')
+    expect(await run(() => expect.unreachable())).toEqual({ status: 'later', due: START + 5000 })
+  })
+
+  it('runs again for a later round, and after a failure on its own schedule', async () => {
+    const { run, clock } = setup()
+    expect((await run(() => 1)).status).toBe('handled')
+    const later = { round: 1, backoff: { firstSeconds: 7 } }
+    expect(await run(fail(new Error('broken')), later)).toMatchObject({ status: 'later', due: START + 7000 })
+    await clock.advance(7000)
+    expect(await run(({ attempt }) => attempt, later)).toEqual({ status: 'handled', result: 2 })
+  })
+
+  it('commits items and its result in one transaction, until shortly before its lease ends', async () => {
+    const { run, store, committer } = setup()
+    for (const leaseSeconds of [60, 2])
+      expect(await run(({ commit }) => commit([]), { eventId: `e${leaseSeconds}`, leaseSeconds })).toMatchObject({
+        status: 'handled',
+      })
+    expect(committer.requests.map(({ deadline }) => deadline)).toEqual([START + 59_000, START + 1600])
+    expect(store.all()).toMatchObject(Array(2).fill({ name: 'mail/send', status: 'done' }))
+  })
+
+  it.each([
+    [{ lease: 3 }, 'processOnce: "lease" is not an option; allowed are consumer, handler, eventId, round,'],
+    [{ consumer: 'a/b' }, 'consumer must be 1–64'],
+    [{ handler: '' }, 'handler must be 1–64'],
+    [{ eventId: '' }, 'eventId must be text of 1–1024 bytes.'],
+    [{ eventId: 'x'.repeat(1025) }, 'eventId must be text of 1–1024 bytes.'],
+    [{ eventId: 'é'.repeat(513) }, 'eventId must be text of 1–1024 bytes.'],
+    [{ eventId: 7 }, 'eventId must be text of 1–1024 bytes.'],
+    [{ round: Number.NaN }, 'round must be whole milliseconds since 1970.'],
+    [{ round: -1 }, 'round must be whole milliseconds since 1970.'],
+    [{ backoff: { firstSeconds: Number.NaN } }, 'backoff.firstSeconds must be'],
+    [{ maxAttempts: 0 }, 'maxAttempts must be a whole number'],
+    [{ leaseSeconds: 3601 }, 'leaseSeconds must be a whole number of seconds from 1 to 3600.'],
+  ])('refuses %j', async (changes, message) => {
+    await expect(setup().run(() => 1, changes)).rejects.toMatchObject({
+      code: 'INVALID_SETTING',
+      message: expect.stringContaining(message),
+    })
+  })
+
+  it('refuses a wrong ledger and a wrong function', async () => {
+    for (const alien of [undefined, {}])
+      await expect(processOnce(alien as never, {} as never, () => 1)).rejects.toThrow('ledger must be made by')
+    await expect(setup().run(1 as never)).rejects.toThrow('fn must be a function.')
+  })
+
+  it('accepts an id of 1,024 bytes, a round of 0 and all its options', async () => {
+    const { run, committer: outbox } = setup()
+    const { signal } = new AbortController()
+    const least = { round: 0, leaseSeconds: 1, maxAttempts: 1, backoff: { firstSeconds: 1 }, alone: true }
+    const all = { ...least, eventId: 'x'.repeat(1024), outbox, signal }
+    expect(await run((context) => context.signal === signal, all)).toEqual({ status: 'handled', result: true })
+  })
+})

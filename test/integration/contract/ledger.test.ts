@@ -1,0 +1,218 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { DEFAULT_BACKOFF } from '../../../src/backoff.ts'
+import type { ClaimRequest } from '../../../src/ledger/decide-claim.ts'
+import { createLedger, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
+import type { Claim, ClaimOutcome } from '../../../src/ledger/ledger.ts'
+import { type LedgerKey, NEVER } from '../../../src/ledger/ledger-row.ts'
+import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
+import { proves } from '../../support/cases.ts'
+import { testClock } from '../../support/clock.ts'
+
+const KEEP_SECONDS = 30 * 86_400
+const LEASE_MS = 60_000
+
+describeOnBoth('the ledger', 'ledgerTable', (open) => {
+  let table: OpenTable
+  let events = 0
+  beforeAll(async () => {
+    table = await open()
+  })
+
+  describe.each(['client', 'documentClient'])('through a %s', (kind) => {
+    const setup = async () => {
+      const clock = testClock()
+      const { client, tableName, get, remove } = table
+      // Marshalling options of a document client are not for the ledger's own rows.
+      const translate = {
+        marshallOptions: { convertTopLevelContainer: true },
+        unmarshallOptions: { wrapNumbers: true },
+      }
+      const choice = kind === 'client' ? { client } : { documentClient: DynamoDBDocumentClient.from(client, translate) }
+      const tested = {
+        ledger: createLedger({ ...choice, tableName, clock }),
+        clock,
+        read: async ({ id, name }: LedgerKey) => fromItem((await get({ pk: id, sk: name })) ?? {}),
+        remove: ({ id, name }: LedgerKey) => remove({ pk: id, sk: name }),
+      }
+      const key = { id: `e${++events}`, name: 'shop/reserve' }
+      const round = tested.clock.now() - 1000
+      const request = (fields: Partial<ClaimRequest> = {}): ClaimRequest => ({
+        ...key,
+        round,
+        lease: tested.clock.now() + LEASE_MS,
+        alone: false,
+        maxAttempts: 3,
+        backoff: DEFAULT_BACKOFF,
+        ...fields,
+      })
+      return { ...tested, key, round, request, claimed: async () => claimOf(await tested.ledger.claim(request())) }
+    }
+
+    it(
+      'gives the claim to one of many, and the others wait until its lease ends',
+      proves('duplicate-while-running'),
+      async () => {
+        const { ledger, request, clock, key, read } = await setup()
+        const outcomes = await Promise.all(Array.from({ length: 8 }, () => ledger.claim(request())))
+        expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
+        const until = clock.now() + LEASE_MS
+        expect(outcomes.filter(({ status }) => status !== 'claimed')).toEqual(
+          Array(7).fill({ status: 'deferred', until }),
+        )
+        expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
+      },
+    )
+
+    it('sets an expiry in seconds, counted from the claim', proves('ttl-unit'), async () => {
+      const { claimed, clock, key, read } = await setup()
+      const expires = Math.floor(clock.now() / 1000) + KEEP_SECONDS
+      await claimed()
+      expect((await read(key))?.expires).toBe(expires)
+    })
+
+    it('lets one of many take over an expired row that still exists', async () => {
+      const { ledger, request, claimed, clock } = await setup()
+      await ledger.complete(await claimed())
+      clock.advance(KEEP_SECONDS * 1000)
+      const outcomes = await Promise.all(Array.from({ length: 5 }, () => ledger.claim(request())))
+      const claims = outcomes.filter(({ status }) => status === 'claimed')
+      expect(claims).toMatchObject([{ claim: { status: 'running', attempts: 0 } }])
+    })
+
+    it('counts failures, waits until they are due, and keeps the reason', async () => {
+      const { ledger, request, claimed, clock, key, read } = await setup()
+      const due = clock.now() + 5000
+      expect(await ledger.fail(await claimed(), { attempts: 1, due, reason: 'no stock' })).toEqual({
+        status: 'written',
+      })
+      expect(await ledger.claim(request())).toEqual({ status: 'deferred', until: due })
+      clock.advance(5000)
+      expect(claimOf(await ledger.claim(request()))).toMatchObject({ status: 'running', attempts: 1 })
+      expect(await read(key)).toMatchObject({ failure: 'no stock', attempts: 1 })
+    })
+
+    it('uses up no attempt for a released claim', async () => {
+      const { ledger, request, claimed, clock } = await setup()
+      const due = clock.now() + 2000
+      expect(await ledger.release(await claimed(), { due, reason: 'busy' })).toEqual({ status: 'written' })
+      expect(await ledger.claim(request())).toEqual({ status: 'deferred', until: due })
+      clock.advance(2000)
+      expect(claimOf(await ledger.claim(request()))).toMatchObject({ attempts: 0 })
+    })
+
+    it('refuses every write of a process that has lost its claim', proves('late-worker'), async () => {
+      const { ledger, request, claimed, clock, key, read } = await setup()
+      const stale = await claimed()
+      clock.advance(LEASE_MS)
+      const owner = claimOf(await ledger.claim(request({ alone: true })))
+      const before = await read(key)
+      for (const outcome of [
+        await ledger.complete(stale),
+        await ledger.fail(stale, { attempts: 3, due: 0, reason: 'late' }),
+        await ledger.release(stale, { due: 0, reason: 'busy' }),
+      ]) {
+        expect(outcome).toMatchObject({ status: 'stale', entry: { token: owner.token, status: 'alone' } })
+      }
+      expect(await read(key)).toEqual(before)
+      expect(await ledger.complete(owner)).toEqual({ status: 'written' })
+    })
+
+    it('lets only one of many take over a claim whose lease has ended', async () => {
+      const { ledger, request, claimed, clock } = await setup()
+      await claimed()
+      clock.advance(LEASE_MS)
+      expect(await ledger.claim(request())).toEqual({ status: 'suspect' })
+      const outcomes = await Promise.all(Array.from({ length: 5 }, () => ledger.claim(request({ alone: true }))))
+      expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
+    })
+
+    it('returns the current row if a write is refused, or says that there is none', async () => {
+      const { ledger, claimed, key, remove } = await setup()
+      const claim = await claimed()
+      await ledger.complete(claim)
+      expect(await ledger.release(claim, { due: 0, reason: 'busy' })).toMatchObject({
+        status: 'stale',
+        entry: { status: 'done', token: claim.token },
+      })
+      await remove(key)
+      expect(await ledger.complete(claim)).toEqual({ status: 'stale', entry: undefined })
+    })
+
+    it('is done after it was completed, even if that was sent twice', async () => {
+      const { ledger, request, claimed } = await setup()
+      const claim = await claimed()
+      for (let sent = 0; sent < 2; sent++) expect(await ledger.complete(claim)).toEqual({ status: 'written' })
+      expect(await ledger.claim(request())).toEqual({ status: 'done' })
+    })
+
+    it(
+      'marks a row as dead only if it has not changed since its copy',
+      proves('crash-while-dead-lettering'),
+      async () => {
+        const { ledger, request, claimed, round } = await setup()
+        await ledger.fail(await claimed(), { attempts: 3, due: NEVER, reason: 'broken' })
+        const outcome = await ledger.claim(request())
+        if (outcome.status !== 'exhausted') throw new Error(`not exhausted but ${outcome.status}`)
+        expect(outcome.exhausted).toMatchObject({ attempts: 3, failure: 'broken', round })
+        expect(await ledger.markDead(outcome.exhausted)).toEqual({ status: 'written' })
+        expect(await ledger.markDead(outcome.exhausted)).toEqual({ status: 'written' })
+        expect(await ledger.claim(request())).toEqual({ status: 'dead' })
+        claimOf(await ledger.claim(request({ round: round + 1 })))
+        expect((await ledger.markDead(outcome.exhausted)).status).toBe('stale')
+      },
+    )
+
+    it(
+      'uses up an attempt for each crash while a handler ran alone, and none for other events',
+      proves('crashing-neighbor'),
+      async () => {
+        const { ledger, request, claimed, clock, key, read } = await setup()
+        await claimed()
+        const attempts: number[] = []
+        for (let outcome: ClaimOutcome; ; ) {
+          clock.advance(LEASE_MS + 300_000)
+          outcome = await ledger.claim(request({ alone: true }))
+          if (outcome.status !== 'claimed') {
+            expect(outcome).toMatchObject({ status: 'exhausted', exhausted: { attempts: 3, status: 'alone' } })
+            break
+          }
+          attempts.push(claimOf(outcome).attempts)
+        }
+        expect(attempts).toEqual([0, 1, 2])
+        expect(await read(key)).toMatchObject({ status: 'alone', attempts: 2 })
+      },
+    )
+  })
+})
+
+describe('createLedger', () => {
+  const client = new DynamoDBClient({ region: 'eu-west-1' })
+  const tableName = 'ledger'
+  const refused = (path: RegExp) =>
+    expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringMatching(path) })
+
+  it('refuses wrong options at once', () => {
+    for (const name of ['a"b', '"abc', 'abc"', 'ab', 'x'.repeat(256)]) {
+      expect(() => createLedger({ client, tableName: name })).toThrow(refused(/tableName must be 3–255/))
+    }
+    expect(() => createLedger({ client, tableName, keepDays: 0 })).toThrow(refused(/keepDays .* days from 1 to 3650/))
+    expect(() => createLedger({ client, tableName, ttl: 1 } as never)).toThrow(
+      refused(/createLedger: "ttl" is not an option/),
+    )
+    expect(() => createLedger({ client })).toThrow(refused(/tableName is missing/))
+  })
+
+  it('says in which form its commits accept items', () => {
+    expect(createLedger({ client, tableName }).committer.kind).toBe('client')
+    expect(createLedger({ documentClient: DynamoDBDocumentClient.from(client), tableName }).committer.kind).toBe(
+      'documentClient',
+    )
+  })
+})
+
+function claimOf(outcome: ClaimOutcome): Claim {
+  if (outcome.status !== 'claimed') throw new Error(`not claimed but ${outcome.status}`)
+  return outcome.claim
+}

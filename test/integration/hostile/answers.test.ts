@@ -1,0 +1,158 @@
+import { describe, expect, it } from 'vitest'
+import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
+import { isOutboxError } from '../../../src/errors.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import type { Publisher } from '../../../src/relay/destinations.ts'
+import { createEventBridgePublisher } from '../../../src/relay/event-bridge-publisher.ts'
+import { createRelay } from '../../../src/relay/relay.ts'
+import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
+import { createSweeper } from '../../../src/relay/sweeper.ts'
+import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { proves } from '../../support/cases.ts'
+import { testClock } from '../../support/clock.ts'
+import { orderedRow, REGION, unorderedRow } from '../../support/outbox-rows.ts'
+import { silent } from '../../support/pipeline.ts'
+import { SECRET, THROWN, textOf } from './hostile-things.ts'
+
+/** What happens if AWS returns nonsense, or if a client throws any value. */
+
+type Answer = (command: { readonly constructor: { readonly name: string } }) => unknown
+const clientOf = (answer: Answer): never =>
+  ({ send: async (command: never) => answer(command), config: { region: async () => REGION } }) as never
+const throws = (make: () => unknown) => () => {
+  throw make()
+}
+
+const LISTS = ['Successful', 'Failed', 'Entries', 'Responses', 'Items', 'UnprocessedKeys', 'Messages', 'Item', 'Count']
+const listsOf = (list: unknown) => Object.fromEntries(LISTS.map((name) => [name, list]))
+const NONSENSE: ReadonlyArray<readonly [title: string, answer: () => unknown]> = [
+  ...[undefined, null, SECRET, {}, []].map((answer) => [JSON.stringify(answer) ?? 'nothing', () => answer] as const),
+  ...[null, [], [null, null, null], ['0', '1', '2'], [{}, {}, {}], {}, 5].map(
+    (list) => [`${JSON.stringify(list)} for every list`, () => listsOf(list)] as const,
+  ),
+  ...THROWN.map(([title, make]) => [`an error that is ${title}`, throws(make)] as const),
+]
+
+const queueUrl = 'https://sqs.eu-west-1.amazonaws.com/123456789012/orders.fifo'
+const deadLetterQueueUrl = queueUrl.replace('orders', 'dead')
+const MESSAGES = [0, 1, 2].map((n) => ({
+  deduplicationId: `d${n}`,
+  groupId: `g${n}`,
+  body: '{}',
+  source: 's',
+  type: 't',
+}))
+const statusesOf = async (publisher: Publisher) => {
+  const outcomes = await publisher.publish(MESSAGES)
+  expect(textOf(outcomes)).not.toContain(SECRET)
+  return outcomes.map(({ status }) => status)
+}
+const FAILED = ['failed', 'failed', 'failed']
+
+describe.each(NONSENSE)('%s as an answer', (_, answer) => {
+  it('means that a destination accepted nothing', proves('entry-refused-in-200'), async () => {
+    expect(await statusesOf(createSqsPublisher({ client: clientOf(answer), queueUrl }))).toEqual(FAILED)
+    const isThere: Answer = (command) => (command.constructor.name === 'DescribeEventBusCommand' ? {} : answer())
+    for (const client of [clientOf(isThere), clientOf(answer)])
+      expect(await statusesOf(createEventBridgePublisher({ client, busName: 'bus' }))).toEqual(FAILED)
+  })
+
+  it('does not lose messages of a consumer', async () => {
+    const queue = createSqsQueue({ client: clientOf(answer), queueUrl, deadLetterQueueUrl })
+    const outcomes = await queue.setVisibility(
+      '',
+      ['a', 'b', 'c'].map((receiptHandle) => ({ receiptHandle, seconds: 1 })),
+    )
+    expect(outcomes).toHaveLength(3)
+    expect(outcomes).not.toContain('lost')
+    const copy = { body: '{}', groupId: 'g', deduplicationId: 'd', attributes: {} }
+    expect(textOf([await queue.deadLetter(copy)])).not.toContain(SECRET)
+  })
+
+  it('of the ledger table makes claims unavailable, unless it confirms them', async () => {
+    const ledger = createLedger({ client: clientOf(answer), tableName: 'ledger', clock: testClock() })
+    const backoff = { firstSeconds: 5, capSeconds: 300 }
+    const claim = { name: 'shop/rerun', round: 1, lease: 2e12, alone: false, maxAttempts: 8, backoff }
+    const outcomes = await Promise.all(Array.from({ length: 30 }, (_, n) => ledger.claim({ id: `e${n}`, ...claim })))
+    // An applied statement is answered with an empty object: three answers are for the first three of a request.
+    const claimed = outcomes.filter(({ status }) => status === 'claimed').length
+    expect(claimed).toBeLessThan(30)
+    expect(outcomes.filter(({ status }) => status === 'unavailable')).toHaveLength(30 - claimed)
+    expect(textOf(outcomes)).not.toContain(SECRET)
+  })
+
+  it('of the outbox table ends relay and sweeper, and they report only records that they got', async () => {
+    const images = [unorderedRow('k'), orderedRow('g', 1), unorderedRow('old', { created: 1 })]
+    const Records = images.map((image, n) =>
+      streamRecord({ newImage: image as never, sequence: n + 1, createdAt: testClock().now() }),
+    )
+    const publish = async (all: readonly unknown[]) => all.map(() => ({ status: 'accepted' as const }))
+    const to = { name: 'q', maxEntries: 10, maxBytes: 1e6, sizeOf: () => 1, publish }
+    const parts = { client: clientOf(answer), tableName: 'outbox', region: REGION, routes: [{ to }] }
+    const options = { ...parts, clock: testClock(), logger: silent }
+    const { batchItemFailures } = await createRelay(options)({ Records } as never)
+    const numbers = Records.map(({ dynamodb }) => dynamodb.SequenceNumber)
+    for (const { itemIdentifier } of batchItemFailures) expect(numbers).toContain(itemIdentifier)
+    const report = await createSweeper(options)().catch((error: unknown) => error)
+    if (report instanceof Error) expect(report).toMatchObject({ code: 'UNAVAILABLE' })
+    expect(String(report)).not.toContain(SECRET)
+  })
+
+  it('for the newest row of a group never leads to an event without a number', async () => {
+    const outbox = createOutbox({ client: clientOf(answer), tableName: 'outbox', region: REGION, clock: testClock() })
+    const auto = { source: 'shop', group: 'g', sequence: 'auto', type: 't', data: 1 } as const
+    const sent: unknown[] = []
+    const send = async (input: unknown) => sent.push(input)
+    const result = await outbox.transact({ events: [auto], send }).catch((error: unknown) => error)
+    if (sent.length === 0) expect(result).toMatchObject({ name: 'OutboxError' })
+    else expect(result).toMatchObject({ events: [{ sequence: expect.any(Number) }] })
+  })
+})
+
+const ids = (...all: readonly unknown[]) => all.map((Id) => ({ Id }))
+it.each<[title: string, answer: object, accepted: readonly number[]]>([
+  ['ids in another order', { Successful: ids('2', '0', '1') }, [0, 1, 2]],
+  ['ids twice', { Successful: ids('1', '1', '1') }, [1]],
+  ['ids that were never sent', { Successful: ids('7', '-1', '01', ' 0', 'g0') }, []],
+  ['ids that are numbers', { Successful: ids(0, 1) }, []],
+  ['an entry in both lists', { Successful: ids('0', '1'), Failed: [{ Id: '1', Code: 'InternalError' }] }, [0]],
+  ['a failure without a code', { Successful: ids('0'), Failed: ids('1', '2') }, [0]],
+])('an answer of SQS with %s is read entry by entry', proves('entry-refused-in-200'), async (_, answer, accepted) => {
+  const statuses = await statusesOf(createSqsPublisher({ client: clientOf(() => answer), queueUrl }))
+  expect(statuses).toEqual([0, 1, 2].map((n) => (accepted.includes(n) ? 'accepted' : 'failed')))
+})
+
+describe('a transaction', () => {
+  const event = { source: 'shop', key: SECRET.slice(0, 7), type: 't', data: { card: SECRET } }
+  /** The error of a transaction whose request fails like this. */
+  async function failureOf(make: () => unknown, reading: Answer = () => ({})): Promise<unknown> {
+    const outbox = createOutbox({ client: clientOf(reading), tableName: 'outbox', region: REGION, clock: testClock() })
+    const error: unknown = await outbox.transact({ events: [event], send: async () => throws(make)() }).then(
+      () => expect.unreachable('it did not fail'),
+      (thrown: unknown) => thrown,
+    )
+    expect(String(error)).not.toContain(SECRET)
+    return error
+  }
+
+  it.each(THROWN)('that throws %s has an unknown outcome', proves('commit-reported-as-error'), async (_, make) => {
+    for (const reading of [() => ({}), throws(make)])
+      expect(isOutboxError(await failureOf(make, reading), 'OUTCOME_UNKNOWN')).toBe(true)
+  })
+
+  const withCode = (Code: unknown, Item?: unknown) => [{ Code, Item }]
+  it.each<[code: string, reasons: readonly unknown[], message?: unknown]>([
+    ['TRANSACTION_BUSY', [undefined, null, { length: 1 }, [], [null], ['ConditionalCheckFailed']]],
+    ['TRANSACTION_BUSY', [[{ Code: 'None' }, { Code: 'None' }], withCode(5), withCode('constructor')]],
+    ['TRANSACTION_BUSY', [withCode('ConditionalCheckFailed', SECRET)]],
+    ['TRANSACTION_BUSY', [undefined], { reasons: [] }],
+    ['EVENT_CONFLICT', [withCode('ConditionalCheckFailed', { body: { S: 5 } })]],
+    ['INVALID_TRANSACTION', [undefined], 'reasons [ValidationError]'],
+  ])('that was canceled ends with %s for the reasons %j', async (code, reasons, message = 'x') => {
+    for (const CancellationReasons of reasons) {
+      const canceled = { name: 'TransactionCanceledException', CancellationReasons, message }
+      expect(await failureOf(() => Object.assign(new Error('x'), canceled))).toMatchObject({ code })
+    }
+  })
+})

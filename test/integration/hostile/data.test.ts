@@ -1,0 +1,74 @@
+import { expect, it } from 'vitest'
+import { jsonText } from '../../../src/event/json.ts'
+import { proves } from '../../support/cases.ts'
+import { fail, SECRET, untouchable } from './hostile-things.ts'
+
+/** A value that refers twice to the one below it, on each level: a few bytes here, 2^levels as text. */
+const doubling = (levels: number): unknown => {
+  const below = levels === 0 ? 'ha' : doubling(levels - 1)
+  return levels % 2 === 0 ? [below, below] : { a: below, b: below }
+}
+const growing = (): object => ({ toJSON: () => ({ again: growing() }) })
+/** Each of its members is the proxy itself again, under another name each time. */
+function ownMember(): object {
+  let names = 0
+  const proxy: object = new Proxy(
+    {},
+    {
+      ownKeys: () => [`m${names++}`],
+      getOwnPropertyDescriptor: () => ({ enumerable: true, configurable: true, value: 1 }),
+      get: (_, name) => (name === 'toJSON' ? undefined : proxy),
+    },
+  )
+  return proxy
+}
+
+it.each<[title: string, value: unknown]>([
+  ['a toJSON that returns an object with a toJSON', { toJSON: () => ({ toJSON: 1, a: 1 }) }],
+  ['a member whose toJSON returns undefined', { a: { toJSON: () => undefined }, b: 1 }],
+  ['getters', Object.defineProperty({}, 'a', { get: () => 1, enumerable: true })],
+  ['members that are not enumerable', Object.defineProperty({ a: 1 }, 'b', { value: 2 })],
+  ['proxies', [new Proxy({ a: [1] }, {}), new Proxy([1, 2], {})]],
+  ['arrays with holes and additional members', Object.assign(new Array(3), { 1: 'x', extra: 2 })],
+  ['names of built-in methods', { constructor: 1, hasOwnProperty: 2, toString: 3, valueOf: 4, __proto__x: 5 }],
+  ["members named like the event's", { specversion: '0', data: { data: 1 }, id: 'x' }],
+  ['members named __proto__', JSON.parse('{"__proto__":{"polluted":true},"a":{"__proto__":null}}')],
+  ['frozen objects', Object.freeze({ a: Object.freeze([1]) })],
+  ['all ASCII names', Object.fromEntries(Array.from({ length: 128 }, (_, n) => [String.fromCharCode(n), n]))],
+])('data with %s is written as JSON.stringify does', proves('json-semantics'), (_, value) => {
+  expect(jsonText(value, 'data')).toBe(JSON.stringify(value))
+})
+
+it.each<[title: string, value: unknown]>([
+  ['doubles on each of 60 levels', doubling(60)],
+  ['is an array of four billion holes', new Array(2 ** 32 - 1)],
+  ['has one value after a billion holes', Object.assign([], { 1000000000: 1 })],
+  ['is a text of 50 MB', 'x'.repeat(50_000_000)],
+  ['grows with every toJSON', growing()],
+  ['is a proxy of endless depth', ownMember()],
+  ['has a boxed value', { a: new String('x') }],
+  ['is a promise', Promise.resolve(1)],
+  ['is a generator', (function* () {})()],
+  ['is a WeakMap', new WeakMap()],
+  ['is an Error', new Error(SECRET)],
+  ['has a toJSON from toJSON', { toJSON: () => ({ toJSON: () => 1 }) }],
+  ['has a BigInt from toJSON', { toJSON: () => 1n }],
+])('data that %s is refused at once, with a short message', proves('not-json'), (_, value) => {
+  const message = expect.toSatisfy((text: string) => !text.includes(SECRET) && text.length < 600)
+  expect(() => jsonText(value, 'data')).toThrow(expect.objectContaining({ code: 'INVALID_EVENT', message }))
+})
+
+it.each<[title: string, value: unknown]>([
+  ['a getter', Object.defineProperty({}, 'a', { get: fail, enumerable: true })],
+  ['a toJSON', { toJSON: fail }],
+  ['a proxy', untouchable()],
+])('data with %s that throws is refused with the same error', (_, value) => {
+  expect(() => jsonText(value, 'data')).toThrow(SECRET)
+})
+
+it('an object that changes when it is read is read only once', () => {
+  let n = 0
+  const shifty = Object.defineProperty({}, 'n', { get: () => ++n, enumerable: true })
+  expect(jsonText({ shifty }, 'data')).toBe('{"shifty":{"n":1}}')
+  expect(n).toBe(1)
+})

@@ -1,0 +1,148 @@
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, on } from '../../../src/consumer/handler.ts'
+import { defineEvent, type StandardSchema } from '../../../src/event/define-event.ts'
+import type { Event } from '../../../src/event/event.ts'
+import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { fail, SECRET, THROWN, textOf, thenable, untouchable } from './hostile-things.ts'
+
+const POISON = { group: 'a', n: 1, data: { card: SECRET } }
+const FOLLOWER = { group: 'a', n: 2 }
+const NEIGHBOUR = { group: 'b', n: 3 }
+const MAX_ATTEMPTS = 3
+
+type Handle = (event: Event, context: HandlerContext) => unknown
+
+/** A handler that misbehaves for a poison event, to which a later one of its group and one of another group come, too. */
+async function poisoned(misbehave: Handle) {
+  const handled: number[] = []
+  let tries = 0
+  const handle: Handle = (event, context) => {
+    const { sequence = 0 } = event
+    if (sequence !== POISON.n) return handled.push(sequence)
+    tries += 1
+    return misbehave(event, context)
+  }
+  const kit = createConsumerKit({ handlers: [on('order.placed', 'rerun', handle, { maxAttempts: MAX_ATTEMPTS })] })
+  await kit.send(POISON, FOLLOWER, NEIGHBOUR)
+  return { kit, handled, tries: () => tries }
+}
+
+/** What came of it: how often the handler was tried, and what is in the dead-letter queue. The others were handled once. */
+async function outcomeOf(misbehave: Handle) {
+  const { kit, handled, tries } = await poisoned(misbehave)
+  await kit.drain()
+  expect(kit.left()).toBe(0)
+  expect(textOf(kit.lines)).not.toContain(SECRET)
+  expect(handled.toSorted()).toEqual([FOLLOWER.n, NEIGHBOUR.n])
+  return { kit, handled, tries: tries(), notes: kit.deadLetters().map(({ rerun }) => rerun) }
+}
+
+/** Dead-lettered alone after its attempts, with a reason that can be stored. */
+async function diesAlone(misbehave: Handle) {
+  const { kit, handled, tries, notes } = await outcomeOf(misbehave)
+  expect({ handled, tries }).toEqual({ handled: [NEIGHBOUR.n, FOLLOWER.n], tries: MAX_ATTEMPTS })
+  const reason = expect.toSatisfy((text: string) => /^\P{Cc}+$/u.test(text) && Buffer.byteLength(text) <= 512)
+  expect(notes).toMatchObject([{ handlers: ['shop/rerun'], attempts: MAX_ATTEMPTS, reason }])
+  return kit
+}
+
+describe('a handler', () => {
+  it.each(THROWN)('that throws %s, or rejects with it, affects only its own event', async (_, make) => {
+    const failing = () => {
+      throw make()
+    }
+    await diesAlone(failing)
+    await diesAlone(async () => failing())
+  })
+
+  it('that throws an imitation of an OutboxError is judged by the code of the error', async () => {
+    const imitation = { name: 'OutboxError', code: 'PERMANENT', message: { toString: () => 'no' } }
+    const { tries, notes } = await outcomeOf(() => Promise.reject(imitation))
+    expect([tries, notes]).toMatchObject([1, [{ reason: 'no' }]])
+  })
+
+  it.each<[title: string, value: unknown]>([
+    ['a function', () => {}],
+    ['a symbol', Symbol('x')],
+    ['a batch response', { batchItemFailures: [{ itemIdentifier: '' }] }],
+    ['a frozen object', Object.freeze({})],
+    ['a thenable that resolves', thenable((ok) => ok(SECRET))],
+    ['a thenable that settles twice', thenable((ok, no) => [ok(), no(SECRET)])],
+    ['a thenable that throws after it has settled', thenable((ok) => [ok(), fail()])],
+  ])('that returns %s is done', async (_, value) => {
+    expect(await outcomeOf(() => value)).toMatchObject({ tries: 1, notes: [] })
+  })
+
+  it.each<[title: string, make: () => unknown]>([
+    ['a thenable that rejects', () => thenable((_, no) => no(SECRET))],
+    ['a thenable whose then cannot be read', () => Object.defineProperty({}, 'then', { get: fail })],
+    ['a promise that rejects with a thenable', () => Promise.reject(thenable(() => {}))],
+    ['an object that cannot be read', untouchable],
+  ])('that returns %s has failed', async (_, make) => {
+    await diesAlone(make)
+  })
+
+  it('cannot change the event or the context of other handlers', async () => {
+    const seen: unknown[] = []
+    const spoil = on('order.placed', 'spoil', (event, context) => {
+      Object.assign(event.data as object, { n: 'spoiled' })
+      Object.assign(event.headers, { spoiled: 'yes' })
+      for (const given of [event, context]) for (const key of Object.keys(given)) Reflect.deleteProperty(given, key)
+    })
+    const look = on('order.placed', 'look', ({ data, headers, sequence }, { attempt, idempotencyKey }) => {
+      seen.push([data, headers, sequence, attempt, idempotencyKey.length])
+    })
+    const kit = createConsumerKit({ handlers: [spoil, look] })
+    await kit.send(FOLLOWER)
+    await kit.drain()
+    expect(seen).toEqual([[{ n: FOLLOWER.n }, {}, FOLLOWER.n, 1, 64]])
+    expect(kit.left()).toBe(0)
+  })
+
+  it('that commits invalid items has failed, and nothing is committed', async () => {
+    for (const items of [null, 'text', 5, {}, [null]]) {
+      const kit = await diesAlone((_, { commit }) => (commit as (...given: unknown[]) => unknown)(items, null))
+      expect(kit.committer.requests).toEqual([])
+    }
+  })
+
+  it('continues if it logs values that cannot be written', async () => {
+    const log: Handle = (_, { logger }) => {
+      logger.info('odd', { big: 1n })
+      logger.warn('odd', undefined as never)
+    }
+    expect(await outcomeOf(log)).toMatchObject({ tries: 1, notes: [] })
+  })
+})
+
+describe('a schema', () => {
+  const broken = (validate: (value: unknown) => unknown): StandardSchema =>
+    ({ '~standard': { version: 1, vendor: 'test', validate } }) as StandardSchema
+
+  it.each<[title: string, validate: (value: unknown) => unknown]>([
+    ...THROWN.map(([title, make]): [string, () => unknown] => [`rejects with ${title}`, () => Promise.reject(make())]),
+    ['answers nothing', () => undefined],
+    ['answers null', () => null],
+    ['finds no issue and no value', () => ({ issues: [] })],
+    ['finds issues that are null', () => ({ issues: [null] })],
+    ['finds issues at odd paths', () => ({ issues: [{ message: SECRET, path: [null, Symbol('x'), { key: 1 }, ''] }] })],
+    ['spoils the data and rejects', (value) => Promise.reject(Object.assign(value as object, { n: 0 }))],
+  ])('that %s dead-letters only its own event', async (_, validate) => {
+    const Strange = defineEvent({ type: 'strange', schema: broken(validate) })
+    const handled: unknown[] = []
+    const kit = createConsumerKit({
+      handlers: [
+        on(Strange, 'validated', () => {}, { maxAttempts: 2 }),
+        on('strange', 'plain', (event) => void handled.push(event.data)),
+        on('order.placed', 'rerun', (event) => void handled.push(event.sequence)),
+      ],
+    })
+    await kit.send({ ...POISON, type: 'strange', data: { n: 7 } }, FOLLOWER, NEIGHBOUR)
+    await kit.drain()
+    expect(new Set(handled)).toEqual(new Set([{ n: 7 }, FOLLOWER.n, NEIGHBOUR.n]))
+    expect(handled).toHaveLength(3)
+    expect(kit.deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/validated'] } }])
+    expect(textOf(kit.lines)).not.toContain(SECRET)
+    expect(kit.left()).toBe(0)
+  })
+})

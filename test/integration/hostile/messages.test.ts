@@ -1,0 +1,194 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/handler.ts'
+import { readMessage } from '../../../src/consumer/message.ts'
+import type { ConsumerQueue, SqsRecord } from '../../../src/consumer/queue.ts'
+import { RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
+import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { json } from '../../support/any-event.ts'
+import { proves } from '../../support/cases.ts'
+import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
+import { SECRET, textOf } from './hostile-things.ts'
+
+const GOOD = { n: 1 }
+/** Nearly as much as SQS accepts. */
+const DEEP = 1_000_000
+const wrap = (members: object) =>
+  JSON.stringify({ version: '0', 'detail-type': 'order.placed', source: 's', ...members })
+const cloudEvent = (members: object) =>
+  JSON.stringify({ specversion: '1.0', id: 'x', source: '/x', type: 'order.placed', ...members })
+const EVENT = JSON.parse(bodyOf(GOOD))
+const attribute = (value: unknown): Partial<SqsRecord> =>
+  ({ messageAttributes: { [RERUN_ATTRIBUTE]: value } }) as Partial<SqsRecord>
+const text = (stringValue: unknown) => attribute({ dataType: 'String', stringValue })
+const rerun = (value: unknown) => text(JSON.stringify(value))
+
+/** Bodies that never reach a handler. */
+const UNREADABLE: ReadonlyArray<[title: string, ...bodies: string[]]> = [
+  ['nothing', '', ' '],
+  ['a part of an event, or two events', bodyOf(GOOD).slice(0, -1), bodyOf(GOOD).repeat(2)],
+  ['an event in an array or a text', `[${bodyOf(GOOD)}]`, JSON.stringify(bodyOf(GOOD))],
+  ['other JSON, or text that is not JSON', '1e999', 'null', '<event/>', '"\ud800', `\ufeff${bodyOf(GOOD)}`],
+  ['a member named __proto__', `{"__proto__":${cloudEvent({})}}`],
+  ['CloudEvents 0.3', cloudEvent({ specversion: '0.3' })],
+  ['an event of wrong types', ...[{ id: '' }, { source: {} }, { type: ['order.placed'] }].map(cloudEvent)],
+  ['a megabyte of brackets', '['.repeat(DEEP), '['.repeat(DEEP / 2) + ']'.repeat(DEEP / 2)],
+  [
+    'a megabyte of nested objects in an envelope',
+    wrap({ detail: 0 }).replace('0}', `${'{"a":'.repeat(DEEP / 8)}1${'}'.repeat(DEEP / 8)}}`),
+  ],
+  ['an envelope without an event', ...[null, bodyOf(GOOD), [EVENT]].map((detail) => wrap({ detail }))],
+  ['an envelope of an envelope', wrap({ detail: JSON.parse(wrap({ detail: EVENT })) })],
+  ['an envelope whose type is a number', wrap({ 'detail-type': 1, detail: EVENT })],
+]
+
+/** Records with a valid body, in which other parts are missing or have the wrong type. */
+const ODD_PARTS: ReadonlyArray<[title: string, ...parts: object[]]> = [
+  ['odd attributes', ...[undefined, null, 'text'].map((odd) => ({ messageAttributes: odd, attributes: odd }))],
+  ['odd counts and groups', { attributes: { ApproximateReceiveCount: {}, MessageGroupId: 5 } }],
+  ['a receive count of -1', { attributes: { ApproximateReceiveCount: '-1' } }],
+  ['no queue and no handle', { eventSourceARN: undefined }, { receiptHandle: null }],
+  ['our attribute with another type', attribute(null), attribute(5), text(5)],
+  ['bytes in our attribute', attribute({ dataType: 'Binary', binaryValue: 'AAA=' })],
+  ['other text in our attribute', text('{'), text('['.repeat(DEEP))],
+  ['a rerun of nothing', ...[null, {}, [1, ['shop/rerun']], { round: 1, handlers: [] }].map(rerun)],
+  ['a rerun of odd handlers', ...['shop/rerun', [{}]].map((handlers) => rerun({ round: 1, handlers }))],
+  [
+    'a rerun of an odd round',
+    ...['1', -1, 2 ** 53, 2 ** 53 - 1].map((round) => rerun({ round, handlers: ['shop/rerun'] })),
+  ],
+  ['a rerun of odd attempts and reasons', rerun({ round: 1, handlers: ['shop/rerun'], attempts: {}, reason: 5 })],
+]
+
+/** Names in a rerun of handlers that cannot exist. */
+const ODD_NAMES: ReadonlyArray<[title: string, ...handlers: (readonly string[])[]]> = [
+  ['impossible handlers', [''], ['shop/no te'], ['shop/😀'], ['shop/\u0000'], [`shop/${'x'.repeat(125)}`]],
+  ['too many handlers', ...[101, 250_000].map((length) => Array.from({ length }, (_, n) => `shop/h${n}`))],
+]
+
+function kit() {
+  const handled: unknown[] = []
+  const rerun = on('order.placed', 'rerun', (event) => void handled.push(event.data))
+  const made = createConsumerKit({ handlers: [rerun] })
+  // Records made by hand have handles that the queue never gave out.
+  const queue: ConsumerQueue = { ...made.options.queue, setVisibility: async (_, all) => all.map(() => 'changed') }
+  const consumer = made.consumerWith({ queue })
+  /** Gives the consumer these records without changes, and a valid one of another group. */
+  const hand = async (...odd: readonly unknown[]) => {
+    const good = sqsRecord({ body: bodyOf(GOOD), groupId: 'good', messageId: 'good' })
+    const context = { getRemainingTimeInMillis: () => FUNCTION_MS }
+    const { batchItemFailures } = await consumer({ Records: [...odd, good] as SqsRecord[] }, context)
+    return batchItemFailures.map(({ itemIdentifier }) => itemIdentifier)
+  }
+  return { ...made, handled, hand }
+}
+
+const recordOf = (parts: object, body = bodyOf({ n: 2 })) => ({
+  ...sqsRecord({ body, groupId: 'odd', messageId: 'odd' }),
+  ...parts,
+})
+
+describe('a message', () => {
+  it.each(UNREADABLE)('of %s is dead-lettered alone, unchanged', proves('poison-record'), async (_, ...bodies) => {
+    for (const body of bodies) {
+      const { hand, handled, deadLetters, lines } = kit()
+      // A queue refuses a copy that it could never have held, and so the message stays: it is still alone.
+      const isKept = body === '' || body.length > 1_048_576 || !body.isWellFormed()
+      expect(await hand(recordOf({}, body))).toEqual(isKept ? ['odd'] : [])
+      expect(handled).toEqual([GOOD])
+      if (!isKept) expect(deadLetters()).toMatchObject([{ body, rerun: { handlers: ['shop/-'] } }])
+      expect(textOf(lines)).not.toContain('order.placed')
+    }
+  })
+
+  it.each(ODD_PARTS)('with %s is handled like any other', async (_, ...odd) => {
+    for (const parts of odd) {
+      const { hand, handled, deadLetters } = kit()
+      expect(await hand(recordOf(parts))).toEqual([])
+      expect(handled).toHaveLength(2)
+      expect(deadLetters()).toEqual([])
+    }
+  })
+
+  it.each(ODD_NAMES)('that names %s goes to the dead-letter queue once, and no handler runs', async (_, ...odd) => {
+    for (const handlers of odd) {
+      const { hand, handled, deadLetters, store } = kit()
+      expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
+      expect(handled).toEqual([GOOD])
+      expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
+      expect(store.all().length).toBe(2)
+    }
+  })
+
+  it('goes to the dead-letter queue only with attributes that a queue accepts', async () => {
+    const { hand, sqs } = kit()
+    const odd = { a: null, b: 5, c: {}, d: { dataType: 'String' }, e: { dataType: 'String', stringValue: null } }
+    const fine = { dataType: 'String', stringValue: 'x', binaryValue: null, stringListValues: [] }
+    expect(await hand(recordOf({ messageAttributes: { ...odd, fine } }, 'nonsense'))).toEqual([])
+    const [letter] = sqs.deadLetters.receive(10)
+    expect(Object.keys(letter?.attributes ?? {})).toEqual(['fine', RERUN_ATTRIBUTE])
+  })
+
+  it('without an id does not run, and makes Lambda repeat the whole batch', async () => {
+    for (const record of [null, undefined, 5, ...[undefined, '', 5].map((messageId) => recordOf({ messageId }))]) {
+      const { hand, handled, store } = kit()
+      expect(await hand(record)).toEqual([''])
+      expect(handled).toEqual([GOOD])
+      expect(store.all().length).toBe(1)
+    }
+  })
+
+  it('with strange characters in its id and type does not affect its neighbors', async () => {
+    const { hand, handled, deadLetters } = kit()
+    const id = '/ :#\u0000😀\u2028__proto__'.repeat(20)
+    expect(await hand(recordOf({ messageId: 'm-1' }, cloudEvent({ id, subject: id, data: id })))).toEqual([])
+    expect(await hand(recordOf({ messageId: 'm-2' }, cloudEvent({ id, type: 'constructor' })))).toEqual([])
+    expect(handled).toEqual([id, GOOD])
+    expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
+  })
+
+  it('with data of 100,000 levels reaches its handler', async () => {
+    const { hand, handled } = kit()
+    const data = `${'['.repeat(1e5)}${']'.repeat(1e5)}`
+    expect(await hand(recordOf({}, cloudEvent({ data: 0 }).replace(/0}$/, `${data}}`)))).toEqual([])
+    expect(handled).toHaveLength(2)
+  })
+})
+
+describe('readMessage', () => {
+  it('never throws, and returns only parts that can be used', () => {
+    const nasty = fc.oneof(json, fc.constant(undefined), fc.string({ unit: 'binary' }))
+    const jsonText = json.map((value) => JSON.stringify(value))
+    const one = fc.oneof(nasty, fc.record({ dataType: nasty, stringValue: nasty, binaryValue: nasty }))
+    const messageAttributes = fc.oneof(nasty, fc.dictionary(fc.constantFrom('outbox', 'a', '__proto__'), one))
+    const attributes = fc.oneof(nasty, fc.record({ ApproximateReceiveCount: nasty, MessageGroupId: nasty }))
+    const texts = { messageId: nasty, receiptHandle: nasty, eventSourceARN: nasty, body: fc.oneof(nasty, jsonText) }
+    const record = fc.record({ ...texts, attributes, messageAttributes }, { requiredKeys: [] })
+    fc.assert(
+      fc.property(fc.oneof(nasty, record), (given) => {
+        const message = readMessage(given as unknown as SqsRecord)
+        const texts = [message.id, message.messageId, message.body, message.group, message.groupId, message.queueArn]
+        expect(texts.every((text) => typeof text === 'string')).toBe(true)
+        expect(message.receiveCount).toBeGreaterThanOrEqual(1)
+        expect(Number.isSafeInteger(message.round)).toBe(true)
+        for (const { dataType, stringValue, binaryValue } of Object.values(message.attributes)) {
+          expect([typeof dataType, typeof (stringValue ?? binaryValue)]).toEqual(['string', 'string'])
+        }
+      }),
+      { numRuns: 500 },
+    )
+  })
+})
+
+describe('an invocation', () => {
+  it.each([undefined, null, 5, {}, { Records: null }, { Records: SECRET }])(
+    'with %j is refused in words',
+    async (event) => {
+      const { consumer } = kit()
+      const context = { getRemainingTimeInMillis: () => FUNCTION_MS }
+      const refused = consumer(event as never, context)
+      await expect(refused).rejects.toMatchObject({ code: 'INVALID_USE', message: expect.stringContaining('SQS') })
+      await expect(refused).rejects.not.toThrow(SECRET)
+    },
+  )
+})

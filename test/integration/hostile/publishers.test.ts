@@ -1,0 +1,84 @@
+import { describe, expect, it } from 'vitest'
+import type { Publisher } from '../../../src/relay/destinations.ts'
+import { createFakeQueue } from '../../support/fake-queue.ts'
+import { keyOfRow, orderedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld } from '../../support/relay-world.ts'
+import { fail, SECRET, THROWN, textOf } from './hostile-things.ts'
+
+const ROWS = [unorderedRow('k1'), unorderedRow('k2'), orderedRow('g', 1), orderedRow('g', 2)]
+
+/** Relays the rows to a queue that works, and to a destination that does not. */
+async function relayTo(odd: Partial<Record<keyof Publisher, unknown>>) {
+  const world = createRelayWorld({
+    routes: (queue, clock) => [{ to: [queue, { ...createFakeQueue('odd', clock), ...odd } as Publisher] }],
+  })
+  await world.relay(ROWS)
+  return { world, states: ROWS.map((image) => stateOf(world.store.get(keyOfRow(image)))) }
+}
+
+const answers = (make: (count: number) => unknown) => async (messages: readonly unknown[]) => make(messages.length)
+const each = (outcome: unknown) => answers((count) => Array(count).fill(outcome))
+
+/** None of these says clearly that a message was accepted or refused. So the rows stay pending. */
+const UNCLEAR: ReadonlyArray<readonly [title: string, publish: unknown]> = [
+  ['throws', fail],
+  ...THROWN.map(([title, make]) => [`rejects with ${title}`, () => Promise.reject(make())] as const),
+  ...[undefined, null, 'accepted', []].map(
+    (answer) => [`answers ${JSON.stringify(answer)}`, answers(() => answer)] as const,
+  ),
+  ['answers outcomes of null', each(null)],
+  ['answers an unknown status', each({ status: 'ok' })],
+  ['answers a status that is an object', each({ status: { toString: () => 'accepted' } })],
+  ['fails without a reason', each({ status: 'failed' })],
+  ['fails with a reason that is not text', each({ status: 'failed', reason: { toString: fail } })],
+  ['returns undefined instead of a promise', () => undefined],
+  ['never answers', () => new Promise(() => {})],
+  ['answers after it has been given up', () => new Promise((resolve) => setImmediate(() => setImmediate(resolve)))],
+]
+
+const ACCEPTED = { status: 'accepted' }
+const all = (state: string) => Array(ROWS.length).fill(state)
+
+describe('a destination', () => {
+  it.each(UNCLEAR)('that %s keeps its rows pending, and other destinations get theirs', async (_, publish) => {
+    const { world, states } = await relayTo({ publish })
+    expect(world.queue.delivered).toHaveLength(ROWS.length)
+    expect(states).toEqual(all('pending'))
+    expect(textOf([...world.log, ...world.store.all()])).not.toContain(SECRET)
+  })
+
+  it.each([
+    ['no reason', undefined],
+    ['a reason that is not text', { toString: fail }],
+    ['an empty reason', ''],
+    ['a reason of a megabyte and control characters', `\u0000\ud800${'x'.repeat(1_000_000)}`],
+  ])('that refuses events with %s makes the rows dead, with a valid reason', async (_, reason) => {
+    const { world, states } = await relayTo({ publish: each({ status: 'refused', reason }) })
+    expect(states).toEqual(all('dead'))
+    for (const { failure } of world.store.all()) {
+      expect(failure?.S).toMatch(/^\P{Cc}+$/u)
+      expect(Buffer.byteLength(failure?.S ?? '')).toBeLessThanOrEqual(512)
+    }
+  })
+
+  it('gets a message alone if its size is not valid', async () => {
+    for (const sizeOf of [fail, ...[Number.NaN, -5, undefined, Number.POSITIVE_INFINITY].map((size) => () => size)]) {
+      const requests: number[] = []
+      const publish = answers((count) => {
+        requests.push(count)
+        return Array(count).fill(ACCEPTED)
+      })
+      expect((await relayTo({ sizeOf, publish })).states).toEqual(all('relayed'))
+      expect(requests).toEqual([1, 1, 1, 1])
+    }
+  })
+
+  it('gets everything, also if its limits or the number of its answers are not valid', async () => {
+    for (const limit of [0, Number.NaN]) {
+      const odd = { maxEntries: limit, maxBytes: limit, publish: each(ACCEPTED) }
+      expect((await relayTo(odd)).states).toEqual(all('relayed'))
+    }
+    const publish = answers((count) => Array(count + 5).fill(ACCEPTED))
+    expect((await relayTo({ publish })).states).toEqual(all('relayed'))
+  })
+})

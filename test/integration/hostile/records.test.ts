@@ -1,0 +1,108 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { createRelay } from '../../../src/relay/relay.ts'
+import { readRecord, type StreamRecord } from '../../../src/relay/stream-record.ts'
+import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { json } from '../../support/any-event.ts'
+import { proves } from '../../support/cases.ts'
+import { createFakeQueue } from '../../support/fake-queue.ts'
+import { keyOfRow, orderedRow, REGION, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld, numbered } from '../../support/relay-world.ts'
+import { fail } from './hostile-things.ts'
+
+const GOOD = unorderedRow('good')
+const recordOf = (image: object, parts: object = {}): StreamRecord =>
+  ({ ...streamRecord({ newImage: image as never, sequence: 7 }), ...parts }) as StreamRecord
+const change = (parts: object): StreamRecord => {
+  const record = recordOf(unorderedRow('odd'))
+  return { ...record, dynamodb: { ...record.dynamodb, ...parts } }
+}
+
+const named = (eventName: unknown) => recordOf(unorderedRow('odd'), { eventName })
+
+/** Records without content, or of something else. */
+const IGNORED: ReadonlyArray<[title: string, ...records: unknown[]]> = [
+  ['that is not a record', null, undefined, 'INSERT', 5, {}],
+  ['without a change', ...[undefined, null, 'text'].map((dynamodb) => ({ eventName: 'INSERT', dynamodb }))],
+  ['of an unknown name', ...[undefined, 'UPSERT', 'insert', {}].map(named)],
+  ['without keys', change({ Keys: {}, NewImage: {} }), change({ Keys: null, NewImage: null })],
+  [
+    'with keys of another type',
+    change({ Keys: 'pk', NewImage: 'sk' }),
+    change({ Keys: { pk: null, sk: null }, NewImage: { pk: null, sk: null } }),
+    change({ Keys: { pk: { N: '1' }, sk: { N: '2' } }, NewImage: null }),
+    change({ Keys: { pk: { S: 5 }, sk: { S: {} } }, NewImage: { pk: { S: [] } } }),
+  ],
+  [
+    'of another table',
+    recordOf({ id: { S: 'customer-1' }, pk: { S: 'a' }, sk: { S: 'b' }, shard: { N: '3' } }),
+    recordOf({ pk: { S: 'a' }, email: { S: 'x' } }),
+  ],
+  ['of an expired row', streamRecord({ eventName: 'REMOVE', oldImage: unorderedRow('odd') as never, ttl: true })],
+]
+
+/** Records of a row in the table. The row is sent once, also if other parts of the record are wrong. */
+const TAKEN: ReadonlyArray<[title: string, ...records: StreamRecord[]]> = [
+  ['without an image', change({ NewImage: undefined }), change({ NewImage: null })],
+  ['without keys beside the image', change({ Keys: undefined })],
+  ['of a strange time', ...['noon', null, 1_700_000_000_000].map((at) => change({ ApproximateCreationDateTime: at }))],
+  ['of another stream', recordOf(unorderedRow('odd'), { eventSourceARN: 'arn:aws:s3:::x', awsRegion: 'mars-1' })],
+  ['with an old image', change({ OldImage: { shard: 'text' } })],
+]
+
+describe('a stream record', () => {
+  it.each(IGNORED)('%s is ignored, and does not delay others', proves('poison-record'), async (_, ...odd) => {
+    const world = createRelayWorld()
+    world.store.put(GOOD)
+    expect(await world.relayRecords([...(odd as StreamRecord[]), recordOf(GOOD)])).toEqual([])
+    expect(world.queue.delivered).toHaveLength(1)
+    expect(stateOf(world.store.get(keyOfRow(GOOD)))).toBe('relayed')
+  })
+
+  it.each(TAKEN)('%s leads to one delivery of its row', proves('hint-before-row'), async (_, ...odd) => {
+    for (const record of odd) {
+      const world = createRelayWorld()
+      world.store.put(unorderedRow('odd'))
+      expect(await world.relayRecords([record, record, record])).toEqual([])
+      expect(world.queue.accepted).toHaveLength(1)
+      expect(stateOf(world.store.get(keyOfRow(unorderedRow('odd'))))).toBe('relayed')
+    }
+  })
+
+  it('of another outbox leads at most to a duplicate, and changes nothing in this table', async () => {
+    const world = createRelayWorld()
+    expect(await world.relayRecords([recordOf(unorderedRow('not-here')), recordOf(orderedRow('g', 1))])).toEqual([])
+    expect(world.store.all()).toEqual([])
+  })
+
+  it('without a sequence number makes Lambda repeat the whole batch if it must be retried', async () => {
+    const world = createRelayWorld()
+    world.store.fail('readGroup')
+    const record = recordOf(orderedRow('g', 1))
+    const unnumbered = { ...record, dynamodb: { ...record.dynamodb, SequenceNumber: undefined } }
+    expect(await world.relayRecords([unnumbered, recordOf(orderedRow('h', 1))])).toEqual(['', numbered(7)])
+  })
+
+  it('can always be read without an error', () => {
+    const attribute = fc.oneof(json, fc.record({ S: json }), fc.record({ N: json }), fc.constant(undefined))
+    const names = fc.constantFrom('pk', 'sk', 'shard', 'region', 'due', 'created')
+    const image = fc.oneof(json, fc.dictionary(names, attribute))
+    const parts = { Keys: image, NewImage: image, SequenceNumber: json, ApproximateCreationDateTime: json }
+    const eventName = fc.oneof(fc.constant('INSERT'), json)
+    const given = fc.oneof(json, fc.record({ eventName, dynamodb: fc.oneof(json, fc.record(parts)) }))
+    const at = { regions: new Set([REGION]), now: 1_700_000_000_000 }
+    fc.assert(
+      fc.property(given, (record) => typeof readRecord(record as StreamRecord, at).kind === 'string'),
+      { numRuns: 1000 },
+    )
+  })
+})
+
+describe('an invocation', () => {
+  it.each([undefined, null, {}, { Records: {} }])('with %j is refused with a clear message', async (event) => {
+    const client = { send: fail, config: { region: async () => REGION } }
+    const to = createFakeQueue('queue', { now: () => 0 })
+    const relay = createRelay({ client: client as never, tableName: 'outbox', routes: [{ to }] })
+    await expect(relay(event as never)).rejects.toMatchObject({ code: 'INVALID_USE' })
+  })
+})

@@ -1,0 +1,238 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { sha256 } from '../../../src/event/event.ts'
+import { outgoingMessage } from '../../../src/relay/destinations.ts'
+import { type Attribute, type RowImage, readRow } from '../../../src/table/read-row.ts'
+import { json } from '../../support/any-event.ts'
+import { proves } from '../../support/cases.ts'
+import { eventId } from '../../support/identity.ts'
+import {
+  deadRow,
+  keyOfRow,
+  orderedRow,
+  REGION,
+  relayedRow,
+  row,
+  stateOf,
+  unorderedRow,
+} from '../../support/outbox-rows.ts'
+import { createRelayWorld, type RelayWorld } from '../../support/relay-world.ts'
+import { textOf } from './hostile-things.ts'
+
+const HOUR = 3_600_000
+const GOOD = unorderedRow('good')
+const GOOD_ID = eventId({ source: 'shop', key: 'good' })
+const text = (S: unknown) => ({ S })
+const number = (N: string) => ({ N })
+const rerun = (...handlers: readonly string[]) => text(JSON.stringify({ round: 9, handlers }))
+const odd = (extra: Record<string, unknown>) => unorderedRow('odd', { extra: extra as Record<string, Attribute> })
+const keyed = (pk: string, sk = '-') => row({ pk, sk }, {})
+/** A row that another program might write into this table. */
+const foreign = (pk: string, sk: string, extra: Record<string, Attribute | undefined> = {}): RowImage =>
+  row({ pk, sk }, { extra: { id: undefined, v: undefined, created: undefined, due: undefined, ...extra } })
+
+/** Rows that can never be sent, and the attribute that the reason names. */
+const MALFORMED: ReadonlyArray<[names: string, ...images: RowImage[]]> = [
+  ['`body`', ...[undefined, text(''), { B: new Uint8Array(3) }].map((body) => odd({ body }))],
+  ['`body`', ...[{ M: { a: text('x') } }, number('5'), { NULL: true }].map((body) => odd({ body }))],
+  ['`region`', odd({ region: undefined }), odd({ region: number('1') })],
+  ['`v`', ...[text('1'), ...['0', '-1', '1.5'].map(number)].map((v) => odd({ v }))],
+  ['`type`', odd({ type: { B: new Uint8Array(3) } })],
+  ['`accepted`', odd({ accepted: { L: [text('queue')] } }), odd({ accepted: { NS: ['1'] } })],
+  ['`redrives`', ...[text('1'), number('-1'), number('1e300')].map((redrives) => odd({ redrives }))],
+  ['`shard`', unorderedRow('odd', { shard: 'p#64' }), unorderedRow('odd', { shard: 'p#00 ' })],
+  ['key', ...['X#shop/odd', 'K#/odd', 'K#shop/', 'K#my shop/odd', 'K#shop/😀'].map((pk) => keyed(pk))],
+  ['key', keyed('K#shop/odd', '--'), keyed(`K#shop/${'x'.repeat(1000)}`)],
+  ['key', keyed('K#shop/order-1 5')],
+]
+
+/** Rows without a version. They are sent with this id. */
+const FOREIGN: ReadonlyArray<readonly [title: string, image: RowImage, id: string]> = [
+  ['any key', foreign('customer 7', 'order|9'), sha256('customer 7|order|9')],
+  ['a separator in its key', foreign('a|b', 'c'), sha256(`${sha256('a|b')}|c`)],
+  ['an id of its own', foreign('a', 'b', { id: { S: 'my-id' } }), 'my-id'],
+  ['an empty id', foreign('a', 'b', { id: { S: '' } }), sha256('a|b')],
+  ['an id of another type', foreign('a', 'b', { id: { N: '7' } }), sha256('a|b')],
+  ['an id that no queue accepts', foreign('a', 'b', { id: { S: 'ü'.repeat(200) } }), sha256('ü'.repeat(200))],
+  ['an id with a space', foreign('a', 'b', { id: { S: 'my id' } }), sha256('my id')],
+  ['a key like ours', foreign('K#shop/k', '-'), sha256('K#shop/k|-')],
+  ['a key of 2,000 bytes', foreign('😀'.repeat(500), 'x'), sha256(`${'😀'.repeat(500)}|x`)],
+  [
+    'attributes of all kinds',
+    foreign('a', 'b', { x: { L: [] }, y: { BS: [new Uint8Array(1)] }, __proto__x: { M: {} } }),
+    sha256('a|b'),
+  ],
+  ['a rerun that no queue accepts', foreign('a', 'b', { rerun: { S: '\u0000ü'.repeat(130_000) } }), sha256('a|b')],
+  ['an empty type', foreign('a', 'b', { type: { S: '' } }), sha256('a|b')],
+  ['an invalid creation time', foreign('a', 'b', { created: { S: 'now' } }), sha256('a|b')],
+]
+
+const due = (image: RowImage): RowImage => ({ ...image, due: image['due'] ?? { N: '1700000000000' } })
+const statesIn = (world: RelayWorld, images: readonly RowImage[]) =>
+  images.map((image) => stateOf(world.store.get(keyOfRow(image))))
+async function sweepLater(world: RelayWorld): Promise<void> {
+  await world.clock.advance(HOUR)
+  await world.sweep()
+}
+
+describe.each(['stream', 'sweeper'] as const)('a row from the %s', (path) => {
+  /** A world in which these rows were relayed, in this way. */
+  async function relayed(...images: readonly RowImage[]): Promise<RelayWorld> {
+    const world = createRelayWorld()
+    if (path === 'stream') await world.relay(images)
+    else {
+      for (const image of images) world.store.put(image)
+      await sweepLater(world)
+    }
+    return world
+  }
+
+  it.each(MALFORMED)(
+    'with an invalid %s is dead-lettered alone',
+    proves('undecodable-row'),
+    async (name, ...images) => {
+      for (const image of images) {
+        const world = await relayed(image, GOOD)
+        expect(world.queue.delivered).toMatchObject([{ deduplicationId: GOOD_ID }])
+        // The sweeper reads the 64 shards that exist.
+        const isSeen = path === 'stream' || name !== '`shard`'
+        expect(statesIn(world, [GOOD, image])).toEqual(['relayed', isSeen ? 'dead' : 'pending'])
+        if (isSeen) expect(world.store.get(keyOfRow(image))?.['failure']?.S).toContain(name)
+        expect(textOf(world.log)).not.toContain('odd')
+      }
+    },
+  )
+
+  it.each(FOREIGN)('from another program, with %s, is sent once', async (_, image, id) => {
+    const world = await relayed(due(image), GOOD)
+    expect(new Set(world.queue.delivered.map(({ deduplicationId }) => deduplicationId))).toEqual(new Set([id, GOOD_ID]))
+    expect(world.queue.delivered).toHaveLength(2)
+    expect(statesIn(world, [image, GOOD])).toEqual(['relayed', 'relayed'])
+  })
+
+  it('of a newer version or another Region is not changed, but counted', async () => {
+    const newer = odd({ v: { N: '2' }, body: { M: {} } })
+    const elsewhere = unorderedRow('elsewhere', { region: 'eu-west-1', extra: { body: undefined } })
+    const world = await relayed(newer, elsewhere, GOOD)
+    expect(statesIn(world, [newer, elsewhere, GOOD])).toEqual(['pending', 'pending', 'relayed'])
+    expect(world.counts.get('newerRows')).toBe(1)
+  })
+
+  it('is not confused with a row or a group with a similar key', async () => {
+    const keys = [
+      ['a b', 'c'],
+      ['a', 'b c'],
+      ['a|b', 'c'],
+      ['a', 'b|c'],
+      ['G#shop/g', 'x'],
+    ] as const
+    const ordered = row({ pk: 'G#shop/g x', sk: '0000000000000001' }, { extra: { v: undefined } })
+    const rows = [ordered, ...keys.map(([pk, sk]) => due(foreign(pk, sk)))]
+    const world = await relayed(...rows)
+    expect(world.queue.delivered).toHaveLength(rows.length)
+    expect(new Set(statesIn(world, rows))).toEqual(new Set(['relayed']))
+  })
+
+  it('with a number that is too large for JavaScript is dead-lettered', async () => {
+    const rows = ['9007199254740992', '9007199254740993', '9999999999999999'].map((sk) => keyed('G#shop/g', sk))
+    const world = await relayed(...rows)
+    await sweepLater(world)
+    expect(world.queue.delivered).toEqual([])
+    expect(statesIn(world, rows)).toEqual(['dead', 'dead', 'dead'])
+  })
+})
+
+it.each([
+  ['between two of its rows', (n: number) => `0000000000000001${n}`],
+  ['before its first row', (n: number) => `0000000000000000${n}`],
+  ['above all of its rows', (n: number) => `9${n}`],
+  ['with keys of 16 characters', (n: number) => `00000000000000${n}x`.slice(-16)],
+])('all events of a group are sent, also with 60 rows of another program %s', async (_, sk) => {
+  const world = createRelayWorld()
+  for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
+  const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
+  for (const image of rows) world.store.put(image)
+  for (let sweeps = 0; sweeps < 3; sweeps++) await sweepLater(world)
+  expect(statesIn(world, rows)).toEqual(['relayed', 'relayed'])
+  const ofGroup = world.queue.delivered.filter(({ groupId }) => groupId === 'shop/g')
+  expect(ofGroup).toMatchObject([{ deduplicationId: eventId({ source: 'shop', group: 'g', sequence: 2 }) }])
+})
+
+describe('a row without `due`, which is not in the index', () => {
+  it.each(['its mark failed', 'no queue accepted it'])(
+    'gets a `due` if %s, so that a sweep finds it',
+    async (reason) => {
+      const world = createRelayWorld()
+      const image = foreign('a', 'b')
+      if (reason === 'its mark failed') world.store.disturbMarks('failed')
+      else world.queue.fails = ({ deduplicationId }) => (deduplicationId === GOOD_ID ? undefined : 'busy')
+      expect(await world.relay([image, GOOD])).toEqual([])
+      expect(statesIn(world, [image, GOOD])).toEqual(['pending', 'relayed'])
+      world.queue.fails = () => undefined
+      await sweepLater(world)
+      expect(statesIn(world, [image])).toEqual(['relayed'])
+      expect(world.counts.get('leftToSweeper')).toBe(1)
+    },
+  )
+
+  it('is reported if neither is possible', async () => {
+    const world = createRelayWorld()
+    world.store.fail('markRelayed')
+    world.store.fail('schedule')
+    expect(await world.relay([foreign('a', 'b'), GOOD])).toEqual(['000000000000000000001'])
+  })
+})
+
+describe('readRow', () => {
+  const regions = new Set([REGION])
+
+  it('never throws, and every pending row that it returns can be sent', () => {
+    const attribute = fc.oneof(
+      json,
+      fc.constant(undefined),
+      fc.record({ S: fc.oneof(json, fc.constantFrom('p#00', 'K#shop/k', '-', REGION, rerun('a/b').S)) }),
+      fc.record({ N: fc.oneof(json, fc.constantFrom('0', '1', '2', '1e9')) }),
+      fc.record({ SS: fc.oneof(json, fc.array(fc.string())) }),
+    )
+    const names = 'pk sk shard region v body type accepted redrives id created rerun'.split(' ')
+    const any = fc.record(Object.fromEntries(names.map((name) => [name, attribute])), { requiredKeys: [] })
+    // Half of them are rows of ours with a few attributes replaced.
+    const image = fc.oneof(
+      any,
+      any.map((changes) => ({ ...unorderedRow('k'), ...changes })),
+    )
+    fc.assert(
+      fc.property(image, (given) => {
+        const reading = readRow(given as RowImage, regions)
+        if (reading.kind !== 'pending') return
+        const { deduplicationId, groupId, body, rerun: sent = '' } = outgoingMessage(reading.row)
+        for (const id of [deduplicationId, groupId]) expect(id).toMatch(/^[\x21-\x7e]{1,128}$/)
+        expect(typeof body === 'string' && body !== '').toBe(true)
+        expect(sent).toMatch(/^[ -~]{0,16384}$/)
+      }),
+      { numRuns: 1000 },
+    )
+  })
+
+  it('gives each key a different id', () => {
+    const part = fc.string({ unit: fc.constantFrom('|', 'a', 'b', ' '), minLength: 1, maxLength: 5 })
+    const key = fc.tuple(part, part)
+    const idOf = ([pk, sk]: readonly [string, string]) => {
+      const reading = readRow(foreign(pk, sk), regions)
+      return reading.kind === 'pending' ? reading.row.id : expect.unreachable('not pending')
+    }
+    fc.assert(
+      fc.property(key, key, (one, other) => {
+        fc.pre(`${one}` !== `${other}`)
+        expect(idOf(one)).not.toBe(idOf(other))
+      }),
+    )
+  })
+
+  it('recognizes dead, relayed and workers’ rows, also if something else in them is wrong', () => {
+    const wrong = { body: undefined, v: { S: 'x' }, region: { N: '1' } }
+    const others = unorderedRow('odd', { shard: 'w#shop#1', extra: wrong })
+    const kinds = [deadRow(odd(wrong)), relayedRow(odd(wrong)), others].map((image) => readRow(image, regions).kind)
+    expect(kinds).toEqual(['settled', 'settled', 'passed'])
+  })
+})

@@ -1,0 +1,118 @@
+import { describe, expect, it, vi } from 'vitest'
+import { type ConsumerOptions, createConsumer } from '../../../src/consumer/consumer.ts'
+import { on } from '../../../src/consumer/handler.ts'
+import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
+import { consoleLogger, type Logger, type Telemetry } from '../../../src/telemetry.ts'
+import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { fail, SECRET, THROWN, textOf } from './hostile-things.ts'
+
+const EVENTS = [
+  { group: 'p', n: 9, type: 'poison' },
+  { group: 'a', n: 1 },
+  { group: 'a', n: 2 },
+  { group: 'b', n: 3 },
+]
+
+const throwing: Logger & Telemetry = { info: fail, warn: fail, error: fail, count: fail }
+const rejecting = Object.fromEntries(
+  Object.keys(throwing).map((name) => [name, () => Promise.reject(new Error(SECRET))]),
+) as unknown as Logger & Telemetry
+
+/** A consumer of which each handler fails at first, and the one for poison always. */
+function start(consumer: Partial<ConsumerOptions> = {}) {
+  const handled: number[] = []
+  const rerun = on('order.placed', 'rerun', ({ sequence = 0 }, { logger, attempt }) => {
+    logger.warn('about to fail', { attempt })
+    if (attempt === 1) throw new Error('the first time')
+    handled.push(sequence)
+  })
+  const kit = createConsumerKit({ handlers: [rerun, on('poison', 'die', fail, { maxAttempts: 1 })], consumer })
+  /** In the end each event was handled, and the poison is dead. */
+  const expectTheEnd = async () => {
+    await kit.drain()
+    expect(handled.toSorted()).toEqual([1, 2, 3])
+    expect(handled.indexOf(1)).toBeLessThan(handled.indexOf(2))
+    expect(kit.deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/die'] } }])
+    expect(kit.left()).toBe(0)
+    expect(textOf(kit.lines)).not.toContain(SECRET)
+  }
+  return { kit, expectTheEnd }
+}
+
+describe('a consumer', () => {
+  it.each([
+    ['that throw', throwing],
+    ['that reject later, which their type forbids', rejecting],
+  ])('works with a logger and telemetry %s', async (_, broken) => {
+    const { kit, expectTheEnd } = start({ logger: broken, telemetry: broken })
+    await kit.send(...EVENTS)
+    await expectTheEnd()
+  })
+
+  it.each(['setVisibility', 'deadLetter'] as const)('survives a queue whose %s throws', async (method) => {
+    const { kit, expectTheEnd } = start()
+    const broken = kit.consumerWith({ queue: { ...kit.options.queue, [method]: fail } })
+    await kit.send(...EVENTS)
+    for (let minute = 0; minute < 60; minute++) {
+      const answer = kit.invoke(10, broken)
+      await kit.pass(60_000)
+      await answer
+    }
+    await expectTheEnd()
+  })
+
+  it.each(['claim', 'complete', 'fail', 'markDead'] as const)(
+    'loses nothing if `%s` of its ledger throws',
+    async (method) => {
+      const { kit, expectTheEnd } = start()
+      const works = kit.ledger[method] as (...given: unknown[]) => unknown
+      const breaks = (given: { readonly name: string }, ...rest: unknown[]) =>
+        given.name === 'shop/die' || method === 'complete' ? fail() : works(given, ...rest)
+      const broken = kit.consumerWith({ ledger: { ...kit.ledger, [method]: breaks } })
+      await kit.send(...EVENTS)
+      expect((await kit.invoke(10, broken)).kept).toBeGreaterThanOrEqual(1)
+      await expectTheEnd()
+    },
+  )
+
+  it.each(THROWN)('treats a commit that throws %s as failed', async (_, make) => {
+    const outbox = { kind: 'documentClient' as const, commit: () => Promise.reject(make()) }
+    const swallow = on('order.placed', 'rerun', (_event, { commit }) => commit([]).catch(() => {}), { maxAttempts: 2 })
+    const kit = createConsumerKit({ handlers: [swallow] })
+    const consumer = createConsumer({ ...kit.options, outbox })
+    await kit.send({ group: 'a', n: 1 })
+    await kit.invoke(1, consumer)
+    expect(kit.row({ group: 'a', n: 1 }, 'rerun')?.status).toBe('failed')
+    expect(textOf(kit.lines)).not.toContain(SECRET)
+  })
+
+  it('changes the visibility of a large batch with a few requests at a time', async () => {
+    let running = 0
+    let most = 0
+    const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) => {
+      most = Math.max(most, ++running)
+      await new Promise((resolve) => setImmediate(resolve))
+      running -= 1
+      return entries.map(() => 'changed')
+    }
+    const queue = { setVisibility, deadLetter: async () => ({ status: 'sent' }) as const }
+    const handlers = [on('order.placed', 'rerun', () => {})]
+    const kit = createConsumerKit({ handlers, sqs: { queueName: 'queue' }, consumer: { queue } })
+    await kit.send(...Array.from({ length: 1000 }, (_, n) => ({ n })))
+    expect((await kit.invoke(1000)).kept).toBe(0)
+    expect(most).toBe(10)
+  })
+})
+
+describe('the console logger', () => {
+  it('writes a line without its fields if they cannot be converted to JSON', () => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+    const cycle: Record<string, unknown> = {}
+    cycle['self'] = cycle
+    const getter = Object.defineProperty({}, 'x', { get: fail, enumerable: true })
+    for (const fields of [{ big: 1n }, cycle, { toJSON: fail }, getter]) consoleLogger.warn('a line', fields)
+    const written = warn.mock.calls.map(([line]) => JSON.parse(line))
+    warn.mockRestore()
+    expect(written).toEqual(Array(4).fill({ level: 'WARN', message: 'a line', fields: 'cannot be written as JSON' }))
+  })
+})

@@ -1,0 +1,226 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { forget } from '../../../src/ops/dead-letters/forget.ts'
+import { discard, redrive } from '../../../src/ops/dead-letters/redrive.ts'
+import { recordAct } from '../../../src/ops/dynamo-ledger-rows.ts'
+import { showEvent } from '../../../src/ops/inspect/show-event.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { proves } from '../../support/cases.ts'
+import { bodyOf, rowNames } from '../../support/consumer-kit.ts'
+import { sendLetter } from '../../support/dead-letters.ts'
+import { addFaults } from '../../support/faults.ts'
+import { eventId } from '../../support/identity.ts'
+import { deadAs, type Operated, openOperated } from '../../support/operated.ts'
+import { orderedRow, relayedRow, row, unorderedRow } from '../../support/outbox-rows.ts'
+
+let world: Operated
+beforeEach(async () => {
+  world = await openOperated()
+})
+afterEach(() => world.aws.stop())
+
+const event4 = { source: 'test', key: 'k4' }
+const dead4 = deadAs(unorderedRow('k4', { source: 'test' }), 'InvalidMessageContents')
+const inGroup = (sequence: number) => ({ source: 'shop', group: 'g', sequence })
+const idOf = (n: number, group?: string) => eventId(rowNames(group === undefined ? { n } : { group, n }))
+const NOTHING = { done: 0, kept: 0, planned: 0, left: 0, hidden: 0 }
+
+/** A full mailbox twice, no stock once, and a row that its destination refused. */
+async function dieOfThreeCauses() {
+  await world.die({ n: 1 }, 'shop/mail', 'Error: mailbox 7 is full')
+  await world.die({ n: 2 }, 'shop/mail', 'Error: mailbox 8 is full')
+  await world.die({ n: 3 }, 'shop/stock', 'Error: no stock')
+  await world.putRow(dead4)
+}
+
+describe('redrive', () => {
+  it('moves one cause, leaves the others, and records who did it and why', proves('operate-dead-letters'), async () => {
+    await dieOfThreeCauses()
+    const select = { handler: 'shop/mail', failure: 'is full' }
+    const done: string[] = []
+    const onOutcome = ({ id, outcome }: { id: string; outcome: string }) => done.push(`${id} ${outcome}`)
+    const summary = await redrive(world.system, { select, by: 'ann', reason: 'quota raised', onOutcome })
+    expect(summary).toEqual({ ...NOTHING, done: 2, left: 2 })
+    expect(done.toSorted()).toEqual([`${idOf(1)} done`, `${idOf(2)} done`].toSorted())
+    expect(world.depths()).toMatchObject({ queue: { visible: 2 }, deadLetters: { visible: 1, invisible: 0 } })
+    const act = { action: 'redrive', by: 'ann', reason: 'quota raised', at: expect.any(Number) }
+    expect(await world.entry({ n: 1 }, 'shop/mail')).toMatchObject({ status: 'dead', history: [act] })
+    expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
+    expect(await world.row(event4)).not.toHaveProperty('redrives')
+  })
+
+  it('makes dead rows pending again, in the order of their group', async () => {
+    await world.putRow(deadAs(orderedRow('g', 2, { redrives: 1, accepted: ['one'] }), 'no'))
+    await world.putRow(deadAs(orderedRow('g', 1), 'no'))
+    await world.putRow(deadAs(orderedRow('g', 3), 'refused'))
+    const select = { handler: 'relay', failure: 'no' }
+    const order: string[] = []
+    const summary = await redrive(world.system, { select, by: 'ann', onOutcome: ({ id }) => order.push(id) })
+    expect(summary).toEqual({ ...NOTHING, done: 2, left: 1 })
+    expect(order).toEqual([eventId(inGroup(1)), eventId(inGroup(2))])
+    const shard = expect.stringMatching(/^p#/)
+    const history = [{ action: 'redrive', by: 'ann' }]
+    expect(await world.row(inGroup(2))).toMatchObject({ shard, redrives: 2, accepted: new Set(['one']), history })
+    expect(await world.row(inGroup(3))).toMatchObject({ shard: expect.stringMatching(/^d#/) })
+  })
+
+  it('selects rows and messages by their ids; a dry run changes nothing', async () => {
+    await dieOfThreeCauses()
+    const options = { select: { ids: [idOf(3), eventId(event4)] }, by: 'ann' }
+    const before = world.depths()
+    const outcomes: string[] = []
+    const onOutcome = ({ outcome }: { outcome: string }) => outcomes.push(outcome)
+    const planned = await redrive(world.system, { ...options, dryRun: true, onOutcome })
+    expect([planned, outcomes]).toEqual([{ ...NOTHING, planned: 2, left: 2 }, ['planned', 'planned']])
+    expect(world.depths()).toEqual(before)
+    expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
+    expect(await world.row(event4)).not.toHaveProperty('redrives')
+    expect(await redrive(world.system, options)).toEqual({ ...NOTHING, done: 2, left: 2 })
+    expect(await world.row(event4)).toMatchObject({ redrives: 1 })
+    expect(world.arrived()).toHaveLength(1)
+  })
+
+  it('moves each row once if two operators do it at the same time', async () => {
+    const keys = Array.from({ length: 20 }, (_, n) => `k${n}`)
+    for (const key of keys) await world.putRow(deadAs(unorderedRow(key), 'no'))
+    const both = await Promise.all(['ann', 'bob'].map((by) => redrive(world.system, { select: { all: true }, by })))
+    expect(both.reduce((sum, { done }) => sum + done, 0)).toBe(20)
+    for (const key of keys) expect(await world.row({ source: 'shop', key })).toMatchObject({ redrives: 1 })
+  })
+
+  it('keeps only the last five acts, so that the cost of a delivery does not grow with each redrive', async () => {
+    await world.die({ n: 1 }, 'shop/mail', 'no')
+    const { dynamo, ledgerTable: tableName } = world.aws
+    const act = (at: number) => ({ at, action: 'redrive', by: 'ann' }) as const
+    const record = (at: number, id = idOf(1)) => recordAct({ dynamo, tableName }, { id, name: 'shop/mail' }, act(at))
+    for (const at of [1, 2, 3, 4, 5, 6]) await record(at)
+    await Promise.all([7, 8].map((at) => record(at)))
+    const { history } = (await world.entry({ n: 1 }, 'shop/mail')) ?? {}
+    expect(history.map(({ at }: { at: number }) => at).toSorted()).toEqual([4, 5, 6, 7, 8])
+    await record(9, idOf(2))
+    expect(await world.entry({ n: 2 }, 'shop/mail')).toBeUndefined()
+  })
+
+  it('refuses wrong options before it does anything', async () => {
+    await dieOfThreeCauses()
+    const selections = [{}, { ids: [] }, { handler: '' }, { all: false }].map((select) => ({ select, by: 'ann' }))
+    const others = [{ by: '' }, { by: 'ann\n' }, { by: 'ann', reason: '' }, { by: 'ann', force: true }]
+    for (const options of [...selections, ...others.map((other) => ({ select: { all: true }, ...other }))])
+      await expect(redrive(world.system, options as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(world.depths()).toMatchObject({ queue: { visible: 0 }, deadLetters: { visible: 3 } })
+  })
+})
+
+describe('discard', () => {
+  it('lets a row expire without sending it, and records why', proves('operate-dead-letters'), async () => {
+    await dieOfThreeCauses()
+    const sqs = addFaults(world.system.sqs)
+    const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
+    expect(await discard(world.system, options)).toEqual({ ...NOTHING, done: 1 })
+    expect(sqs.calls, 'messages were not selected').toEqual([])
+    const row = await world.row(event4)
+    const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
+    expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
+    expect(row).not.toHaveProperty('shard')
+    expect(row).not.toHaveProperty('due')
+  })
+
+  it('deletes a message after it has recorded why in the ledger; it needs a reason', async () => {
+    await dieOfThreeCauses()
+    const options = { select: { handler: 'shop/stock' }, by: 'ann' }
+    await expect(discard(world.system, options)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    await discard(world.system, { ...options, reason: 'sold out' })
+    expect(world.depths()).toMatchObject({ queue: { visible: 0 }, deadLetters: { visible: 2, invisible: 0 } })
+    const history = [{ action: 'discard', by: 'ann', reason: 'sold out' }]
+    expect(await world.entry({ n: 3 }, 'shop/stock')).toMatchObject({ failure: 'Error: no stock', history })
+  })
+})
+
+describe('forget', () => {
+  const stored = async () =>
+    JSON.stringify([
+      await world.row(event4),
+      await world.entry({ n: 4 }, 'shop/mail'),
+      world.aws.queue(world.system.consumers[0]?.deadLetterQueueUrl ?? '').receive(10, 0),
+    ])
+
+  it('removes the data of one event from its row, the ledger and the dead-letter queue', async () => {
+    await world.putRow(relayedRow(unorderedRow('k4', { source: 'test', body: bodyOf({ n: 4, data: 'secret' }) })))
+    await world.die({ n: 4, data: 'secret' }, 'shop/mail', 'secret address')
+    await world.die({ n: 5 }, 'shop/mail', 'mailbox full')
+    expect(await stored()).toContain('secret')
+    const act = { by: 'ann', reason: 'request 17' }
+    expect(await forget(world.system, event4, act)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+    expect(await stored()).not.toContain('secret')
+    const history = [{ action: 'forget', ...act }]
+    const row = { forgotten: expect.any(Number), expires: 2_000_000_000, history }
+    expect(await world.row(event4)).toMatchObject(row)
+    expect(await world.entry({ n: 4 }, 'shop/mail')).toMatchObject({ status: 'dead', history })
+    expect(world.depths().deadLetters).toMatchObject({ visible: 1 })
+    expect(await forget(world.system, event4, act)).toMatchObject({ row: 'forgotten', messages: 0 })
+  })
+
+  it('keeps a dead event from being sent, and refuses a pending event unless `undelivered` is set', async () => {
+    await world.putRow(deadAs(orderedRow('g', 1), 'secret'))
+    await world.putRow(orderedRow('g', 2))
+    const forgetEvent = (key: string, more = {}) =>
+      forget(world.system, { source: 'shop', key }, { by: 'ann', ...more })
+    expect(await forgetEvent('g 1')).toMatchObject({ row: 'forgotten' })
+    expect(await world.row(inGroup(1))).not.toHaveProperty('shard')
+    await expect(forgetEvent('g 2')).rejects.toMatchObject({ code: 'INVALID_USE' })
+    expect(await world.row(inGroup(2))).toHaveProperty('body')
+    expect(await forgetEvent('g 2', { undelivered: true })).toMatchObject({ row: 'forgotten' })
+    const row = await world.row(inGroup(2))
+    expect(row).not.toHaveProperty('body')
+    // Until its turn has come: else later events of its group could overtake earlier ones.
+    expect(row).toHaveProperty('shard')
+  })
+
+  it('finds an ordered event by its key, which stays taken', async () => {
+    const { dynamo: client, outboxTable: tableName } = world.aws
+    const outbox = createOutbox({ client, tableName })
+    const event = { source: 'shop', key: 'k', group: 'g', sequence: 1, type: 't', data: 'secret' }
+    await outbox.transact({ events: [event] })
+    const { source, key } = event
+    const done = await forget(world.system, { source, key }, { by: 'ann', undelivered: true })
+    expect(done).toMatchObject({ row: 'forgotten' })
+    expect(await world.row(inGroup(1))).not.toHaveProperty('body')
+    expect(await world.row({ source, key })).not.toHaveProperty('hash')
+    await expect(outbox.transact({ events: [event] })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+  })
+
+  it('removes the dead letters of an event of another program, which has its source in their id', async () => {
+    const body = JSON.stringify({ specversion: '1.0', id: '7', source: '/old', type: 't', data: 'secret' })
+    await world.putRow(relayedRow(row({ pk: 'mine', sk: '1' }, { body, extra: { v: undefined, id: { S: '7' } } })))
+    const letter = { body, group: 'g', deduplicationId: 'd' }
+    await sendLetter(world.aws.sqs, world.queue.deadLetterUrl ?? '', letter)
+    const report = await forget(world.system, { id: '7' }, { by: 'ann', onEstimate: () => true })
+    expect(report).toEqual({ row: 'forgotten', entries: 0, messages: 1 })
+  })
+
+  it('reads a row again if it changes meanwhile', async () => {
+    await world.putRow(dead4)
+    const faults = addFaults(world.system.dynamo)
+    faults.next('UpdateItemCommand', { meanwhile: () => world.putRow(relayedRow(dead4)) })
+    expect(await forget(world.system, event4, { by: 'ann' })).toMatchObject({ row: 'forgotten' })
+    expect(await world.row(event4)).not.toHaveProperty('body')
+    expect(faults.inputs('UpdateItemCommand').length).toBeGreaterThan(1)
+  })
+
+  it('finds what is left of an event whose row has expired: by its dead letter, or by the row that keeps its key', async () => {
+    await world.die({ n: 4 }, 'shop/mail', 'secret')
+    await world.die({ group: 'g', n: 9 }, 'shop/mail', 'secret')
+    const kept = { group: { S: 'g' }, sequence: { N: '9' }, id: { S: idOf(9, 'g') }, hash: { S: 'secret' } }
+    await world.putRow(unorderedRow('k9', { source: 'test', extra: { ...kept, body: undefined, shard: undefined } }))
+    const event9 = { source: 'test', key: 'k9' }
+    for (const ref of [event4, event9]) {
+      expect(await showEvent(world.system, ref)).toMatchObject({ handlers: [{ failure: 'secret' }], deadLetters: [{}] })
+      expect(await forget(world.system, ref, { by: 'ann' })).toEqual({ row: 'not-found', entries: 1, messages: 1 })
+    }
+    expect(await world.row(event9)).not.toHaveProperty('hash')
+    expect(world.depths().deadLetters.visible).toBe(0)
+  })
+
+  it('reports an event that does not exist', async () => {
+    expect(await forget(world.system, event4, { by: 'ann' })).toEqual({ row: 'not-found', entries: 0, messages: 0 })
+  })
+})

@@ -1,0 +1,124 @@
+import { type AttributeValue, TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
+import { beforeEach, expect, it } from 'vitest'
+import type { EventKey, NewEvent } from '../../../src/event/event.ts'
+import { createOutbox, type Outbox, type Transaction } from '../../../src/outbox/create-outbox.ts'
+import type { AttributeWrite, TransactionInput } from '../../../src/outbox/item-forms.ts'
+import { createDynamoRowStore } from '../../../src/relay/dynamo-row-store.ts'
+import { rowKey, rowState, waitingShard } from '../../../src/table/row.ts'
+import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
+import { type TestClock, testClock } from '../../support/clock.ts'
+import { networkError } from '../../support/faults.ts'
+
+const REGION = 'us-east-1'
+const HOUR = 3_600_000
+const ref = { source: 'shop', key: 'timeout/1' }
+const order = { source: 'shop', type: 'order.placed', key: 'order/1', data: 1 }
+
+describeOnBoth('events for later', 'outboxTable', (open) => {
+  let clock: TestClock
+  let table: OpenTable
+  let outbox: Outbox<AttributeWrite>
+  beforeEach(async () => {
+    clock = testClock()
+    table = await open()
+    outbox = createOutbox({ client: table.client, tableName: table.tableName, region: REGION, clock })
+  })
+
+  const timeout = (): NewEvent => ({
+    ...ref,
+    type: 'order.timeout',
+    data: {},
+    deliverAt: new Date(clock.now() + HOUR),
+  })
+  const stateAt = async ({ source, key }: EventKey) => {
+    const item = await table.get(rowKey({ source, key }))
+    return item && rowState(item['shard']?.S, item['canceled'])
+  }
+  /** Writes an item of the caller's own, so that it can be seen whether the transaction was applied. */
+  const write = async (pk: string, transaction: Transaction<AttributeWrite>) => {
+    const Item: Record<string, AttributeValue> = { pk: { S: pk }, sk: { S: '-' } }
+    const writes = [{ Put: { TableName: table.tableName, Item, ConditionExpression: 'attribute_not_exists(pk)' } }]
+    const answer = await outbox.transact({ writes, ...transaction })
+    return { ...answer, isWritten: (await table.get({ pk, sk: '-' })) !== undefined }
+  }
+  const fire = () => {
+    const key = rowKey(ref)
+    const store = createDynamoRowStore({ client: table.client, tableName: table.tableName, clock })
+    const firing = { regions: new Set(['elsewhere', REGION]), at: clock.now() }
+    return store.fire({ ...key, shard: waitingShard(key) }, firing, new AbortController().signal)
+  }
+
+  it('wait in their own shard, unless their time has come already', async () => {
+    await outbox.transact({ events: [timeout(), { ...order, deliverAt: new Date(clock.now()) }] })
+    expect(await table.get(rowKey(ref))).toMatchObject({ due: { N: String(clock.now() + HOUR) } })
+    expect([await stateAt(ref), await stateAt(order)]).toEqual(['waiting', 'pending'])
+  })
+
+  it('are canceled together with a write, and stay canceled if they are written again', async () => {
+    const [first] = (await write('order', { events: [timeout()] })).events
+    expect(await write('payment', { cancels: [ref, ref] })).toMatchObject({ isWritten: true, tooLate: [] })
+    expect(await stateAt(ref)).toBe('canceled')
+    expect(await write('order', { events: [timeout()] })).toMatchObject({
+      duplicate: true,
+      events: [{ id: first?.id }],
+    })
+    expect(await outbox.transact({ events: [timeout()], cancels: [], onExisting: 'commit' })).toMatchObject({
+      duplicate: true,
+    })
+    expect(await stateAt(ref)).toBe('canceled')
+    expect(await fire()).toBeUndefined()
+  })
+
+  it('cannot be canceled once they are pending. Everything else is written, and the result names them', async () => {
+    await outbox.transact({ events: [timeout()] })
+    expect(await fire()).toMatchObject({ shard: { S: expect.stringMatching(/^p#/) } })
+    expect(await fire()).toBeUndefined()
+    const payment = { events: [order], cancels: [ref, { source: 'shop', key: 'other' }] }
+    expect(await write('payment', payment)).toMatchObject({ duplicate: false, isWritten: true, tooLate: [ref] })
+    expect(await write('payment', payment)).toMatchObject({ duplicate: true, tooLate: [ref] })
+    expect(await stateAt(ref)).toBe('pending')
+    expect(await outbox.transact({ cancels: [ref] })).toEqual({ duplicate: false, events: [], tooLate: [ref] })
+  })
+
+  it('that were canceled before they were written stay canceled, and the other data is written once', async () => {
+    expect(await outbox.transact({ cancels: [ref] })).toMatchObject({ tooLate: [] })
+    expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: false, isWritten: true })
+    expect(await stateAt(ref)).toBe('canceled')
+    expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: true })
+  })
+
+  it('with a group cannot be canceled', async () => {
+    await outbox.transact({ events: [{ ...order, group: 'g' }] })
+    expect(await outbox.transact({ cancels: [order] })).toMatchObject({ tooLate: [{ source: 'shop', key: 'order/1' }] })
+    await outbox.transact({ cancels: [ref] })
+    const call = outbox.transact({ events: [{ ...ref, type: 't', group: 'g', data: 1 }] })
+    await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+  })
+
+  it('are reported as canceled if the answer is lost, because the row proves it', async () => {
+    await outbox.transact({ events: [timeout()] })
+    const send = async (input: TransactionInput) => {
+      await table.client.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
+      throw networkError()
+    }
+    const answer = await outbox.transact({ cancels: [ref], send })
+    expect(answer).toMatchObject({ duplicate: false, tooLate: [] })
+  })
+
+  it.each<[string, object, string]>([
+    ['text that is not a date', { deliverAt: 'soon' }, 'events[0].deliverAt'],
+    ['an invalid date', { deliverAt: new Date(Number.NaN) }, 'events[0].deliverAt'],
+    ['more than a year ahead', { deliverAt: '2027-02-03T00:00:00Z' }, 'events[0].deliverAt'],
+    ['a group', { group: 'g' }, 'events[0].deliverAt'],
+  ])('are refused with %s', async (_, wrong, path) => {
+    const call = outbox.transact({ events: [{ ...timeout(), ...wrong }] })
+    await expect(call).rejects.toMatchObject({ code: 'INVALID_EVENT', details: { path } })
+    await expect(outbox.transact({ cancels: [{ source: 'a/b', key: 'k' }] })).rejects.toMatchObject({
+      code: 'INVALID_EVENT',
+      details: { path: 'cancels[0].source' },
+    })
+    const workers = createOutbox({ client: table.client, tableName: table.tableName, delivery: 'worker', clock })
+    await expect(workers.transact({ events: [timeout()] })).rejects.toMatchObject({ code: 'INVALID_EVENT' })
+    expect(await table.get(rowKey(ref))).toBeUndefined()
+  })
+})

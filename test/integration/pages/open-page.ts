@@ -1,0 +1,49 @@
+import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
+import { inject, onTestFinished, vi } from 'vitest'
+import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { ENTRIES, readBlocks } from '../../support/pages.ts'
+
+const ROOT = join(import.meta.dirname, '../../..')
+
+/** Writes the code of a page into a new folder, where it runs as it is printed. */
+export async function writePage(page: string): Promise<string> {
+  const folder = await mkdtemp(join(inject('testFiles'), 'page-'))
+  for (const block of await readBlocks(page)) {
+    if (block.kind !== 'file') continue
+    const code = block.text
+      .replace(/'(dynamodb-outbox[\w/-]*)'/g, (_, name) => `'${ENTRIES[name]}'`)
+      .replace(/(?<=from |import\()'(\.\/[\w-]+)(?:\.js)?'/g, "'$1.ts'")
+    await writeFile(join(folder, block.name), code)
+  }
+  return folder
+}
+
+/**
+ * Starts a local AWS for the code of a page. `open` imports a file of the page. After the test, this undoes all that the
+ * test has changed with `vi`.
+ */
+export async function openPage(page: string, tables: NonNullable<LocalAwsOptions['tables']> = {}) {
+  const aws = await startLocalAws({ tables })
+  onTestFinished(async () => {
+    vi.useRealTimers()
+    vi.restoreAllMocks()
+    vi.unstubAllGlobals()
+    vi.unstubAllEnvs()
+    await aws.stop()
+  })
+  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  const folder = await writePage(page)
+  return {
+    aws,
+    text: await readFile(join(ROOT, page), 'utf8'),
+    open: (file: string) => import(join(folder, file)),
+    put: (TableName: string, item: object) => aws.dynamo.send(new PutItemCommand({ TableName, Item: marshall(item) })),
+    read: async (TableName: string) => {
+      const { Items = [] } = await aws.dynamo.send(new ScanCommand({ TableName }))
+      return Items.map((item) => unmarshall(item))
+    },
+  }
+}

@@ -1,0 +1,93 @@
+import { join } from 'node:path'
+import { Stack } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { expect, it } from 'vitest'
+import { TransactionalOutbox } from '../../../cdk/index.ts'
+import {
+  createApp,
+  permissionsOf,
+  resourceOf,
+  resourcesOf,
+  someFunction,
+  statementsIn,
+  synthesise,
+  textOf,
+} from '../../support/cdk.ts'
+import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
+import { writePage } from './open-page.ts'
+import { synthesizeApp } from './synthesize-app.ts'
+
+const PAGE = 'docs/several-stacks.md'
+const SHOP = '111111111111'
+const SHIPPING = '222222222222'
+const region = 'eu-central-1'
+const folder = await writePage(PAGE)
+
+function createStacks(shippingAccount: string) {
+  const app = createApp()
+  const shop = new Stack(app, 'Shop', { env: { account: SHOP, region } })
+  return { shop, shipping: new Stack(app, 'Shipping', { env: { account: shippingAccount, region } }) }
+}
+
+it('an outbox sends to the queue of a consumer in another stack', { timeout: 60_000 }, async () => {
+  const template = await synthesizeApp(PAGE, 'app.ts', { 'src/ship-order.ts': '' })
+  const queue = expect.stringMatching(/^Allow sqs:SendMessage on .*"Shipping:\w+ConsumerQueue\w+Arn/)
+  expect(relayMay(template('Shop'))).toContainEqual(queue)
+  expect(triggersOf(template('Shipping'))).toEqual(['ConsumerQueue.Arn → ShipOrder'])
+})
+
+it('the handlers of a consumer in another stack can write events', async () => {
+  const { connect } = await import(join(folder, 'two-stacks.ts'))
+  const { shop, shipping } = createStacks(SHOP)
+  connect(shop, shipping, someFunction(shipping))
+  const sends = `Allow sqs:SendMessage on arn:aws:sqs:${region}:${SHOP}:shipping.fifo`
+  expect(relayMay(Template.fromStack(shop))).toContain(sends)
+  const template = Template.fromStack(shipping)
+  expect(resourceOf(template, 'AWS::SQS::Queue', 'ConsumerQueue').Properties['QueueName']).toBe('shipping.fifo')
+  expect(environmentOf(template, 'Handler')['OUTBOX_TABLE']).toContain('OutboxTable')
+  expect(shipping.dependencies).toEqual([shop])
+})
+
+it('an outbox sends to the queue of a consumer in another account', async () => {
+  const { addConsumer } = await import(join(folder, 'shipping-stack.ts'))
+  const { addShipping } = await import(join(folder, 'shop-stack.ts'))
+  const { shop, shipping } = createStacks(SHIPPING)
+  addConsumer(shipping, someFunction(shipping))
+  addShipping(shop, new TransactionalOutbox(shop, 'Outbox'))
+  const policy = resourceOf(Template.fromStack(shipping), 'AWS::SQS::QueuePolicy', 'ConsumerQueuePolicy')
+  const allowed = statementsIn(policy).find(({ Action }) => Action === 'sqs:SendMessage')
+  expect(textOf(allowed?.Principal)).toContain(`:iam::${SHOP}:root`)
+  const template = Template.fromStack(shop)
+  expect(relayMay(template)).toContain(`Allow sqs:SendMessage on arn:aws:sqs:${region}:${SHIPPING}:shipping.fifo`)
+  expect(environmentOf(template, 'OutboxRelay')['OUTBOX_ROUTES']).toContain(`/${SHIPPING}/shipping.fifo"`)
+})
+
+it('a function in another app can write events', async () => {
+  const { addWriter } = await import(join(folder, 'website-stack.ts'))
+  const template = synthesise((stack) => addWriter(stack, someFunction(stack)))
+  expect(environmentOf(template, 'Handler')).toEqual({ OUTBOX_TABLE: 'shop-outbox' })
+  expect(permissionsOf(template, 'HandlerServiceRoleDefaultPolicy')).toEqual([
+    expect.stringMatching(/dynamodb:PutItem.*:table\/shop-outbox$/),
+  ])
+})
+
+it('the global table has the shape of the outbox table, and each Region delivers its own events', async () => {
+  const { createGlobalTable } = await import(join(folder, 'global-table.ts'))
+  const { createOutbox } = await import(join(folder, 'frankfurt.ts'))
+  const tableOf = (template: Template) => {
+    const [table] = Object.values(resourcesOf(template, 'AWS::DynamoDB::GlobalTable'))
+    const { AttributeDefinitions, KeySchema, GlobalSecondaryIndexes, TimeToLiveSpecification } = table?.Properties ?? {}
+    return { AttributeDefinitions, KeySchema, GlobalSecondaryIndexes, TimeToLiveSpecification }
+  }
+  const withConsumer = (create: (stack: Stack) => TransactionalOutbox) => {
+    const build = (stack: Stack) => create(stack).addConsumer('Orders', { handler: someFunction(stack) })
+    return synthesise(build, { env: { account: SHOP, region } })
+  }
+  const own = withConsumer((stack) => new TransactionalOutbox(stack, 'Outbox'))
+  const global = synthesise(createGlobalTable, { env: { region: 'eu-west-1' } })
+  expect(tableOf(global)).toEqual(tableOf(own))
+  const frankfurt = withConsumer(createOutbox)
+  const stream = /^Allow .*dynamodb:GetRecords.* on arn:.*:table\/outbox\/stream\/2027/
+  expect(relayMay(frankfurt)).toContainEqual(expect.stringMatching(stream))
+  expect(triggersOf(frankfurt)).toContainEqual(expect.stringMatching(/^arn:.*\/stream\/2027.* → OutboxRelay$/))
+})

@@ -1,0 +1,47 @@
+import { expect, it } from 'vitest'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { openPage } from './open-page.ts'
+
+/** With a consumer that notes what it gets. */
+async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
+  const page = await openPage('docs/write-events.md', tables)
+  const delivered: string[] = []
+  const types = ['order.placed', 'order.canceled', 'order.unpaid', 'invoice.paid']
+  const note = on(types, 'note', ({ type, data }) => delivered.push(`${type} ${(data as { orderId: string }).orderId}`))
+  await page.aws.deliverTo(createConsumer({ name: 'notes', handlers: [note] }))
+  return { ...page, delivered }
+}
+
+it('events are written with the data, and only once', async () => {
+  const { aws, open, put, delivered } = await openNoting({ orders: ['orderId'], invoices: ['orderId'] })
+  const { placeOrder } = await open('orders.ts')
+  const { cancelOrder } = await open('cancel-order.ts')
+  const { checkout } = await open('checkout.ts')
+  const { payInvoice } = await open('pay-invoice.ts')
+
+  for (const _ of ['call', 'retry']) await placeOrder('o-1', 42)
+  await put('orders', { orderId: 'o-2', version: 1 })
+  await cancelOrder('o-2', 1)
+  await expect(cancelOrder('o-2', 1)).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
+  await checkout('o-3', 7)
+  expect(await payInvoice('o-3')).toBe('paid')
+  await put('invoices', { orderId: 'o-4', canceled: true })
+  expect(await payInvoice('o-4')).toBe('canceled')
+  await aws.idle()
+  expect(delivered.toSorted()).toEqual([
+    'invoice.paid o-3',
+    'order.canceled o-2',
+    'order.placed o-1',
+    'order.placed o-3',
+  ])
+})
+
+it('an event for later is delivered, unless it is canceled', async () => {
+  const { aws, open, delivered } = await openNoting({ orders: ['orderId'], payments: ['orderId'] })
+  const { placeOrder, payOrder } = await open('unpaid-orders.ts')
+  for (const orderId of ['o-5', 'o-6']) await placeOrder(orderId)
+  expect(await payOrder('o-5')).toBe('paid')
+  await aws.skipToNextEvent()
+  expect(delivered).toEqual(['order.unpaid o-6'])
+  expect(await payOrder('o-6')).toBe('paid too late')
+})

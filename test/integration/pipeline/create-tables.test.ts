@@ -1,0 +1,75 @@
+import {
+  CreateTableCommand,
+  DescribeTableCommand,
+  DescribeTimeToLiveCommand,
+  UpdateTimeToLiveCommand,
+} from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { createTableInput, OUTBOX_TABLE } from '../../../src/table/definition.ts'
+import { createTables } from '../../../src/table/dynamo-create-tables.ts'
+import { proves } from '../../support/cases.ts'
+import { testClock } from '../../support/clock.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { addFaults, awsError } from '../../support/faults.ts'
+
+let dynamo: TestDynamo
+beforeAll(async () => {
+  dynamo = await startDynamo()
+})
+afterAll(() => dynamo.stop())
+
+const describeTable = async (TableName: string) =>
+  (await dynamo.client.send(new DescribeTableCommand({ TableName }))).Table
+const expiryOf = async (TableName: string) =>
+  (await dynamo.client.send(new DescribeTimeToLiveCommand({ TableName }))).TimeToLiveDescription?.AttributeName
+
+/** A client with faults, a clock, and the name of a table that does not exist yet. */
+function given() {
+  const client = dynamo.newClient()
+  return { faults: addFaults(client), options: { client, outboxTable: dynamo.tableName('outbox'), clock: testClock() } }
+}
+it(
+  'creates both tables, even if it runs in several processes at once or a second time',
+  proves('ttl-unit'),
+  async () => {
+    const [outboxTable, ledgerTable] = [dynamo.tableName('outbox'), dynamo.tableName('ledger')]
+    const run = () => createTables({ client: dynamo.newClient(), outboxTable, ledgerTable })
+    await Promise.all([run(), run(), run()])
+    await run()
+    expect(await describeTable(outboxTable)).toMatchObject({
+      KeySchema: [
+        { AttributeName: 'pk', KeyType: 'HASH' },
+        { AttributeName: 'sk', KeyType: 'RANGE' },
+      ],
+      StreamSpecification: { StreamEnabled: true, StreamViewType: 'NEW_IMAGE' },
+      GlobalSecondaryIndexes: [
+        {
+          IndexName: 'pending',
+          Projection: { ProjectionType: 'INCLUDE', NonKeyAttributes: ['id', 'created', 'type'] },
+        },
+      ],
+    })
+    expect((await describeTable(ledgerTable))?.GlobalSecondaryIndexes).toBeUndefined()
+    expect([await expiryOf(outboxTable), await expiryOf(ledgerTable)]).toEqual(['expires', 'expires'])
+  },
+)
+
+it('checks again if another process enables expiry at the same time', async () => {
+  const { faults, options } = given()
+  const TimeToLiveSpecification = { Enabled: true, AttributeName: 'expires' }
+  const enable = new UpdateTimeToLiveCommand({ TableName: options.outboxTable, TimeToLiveSpecification })
+  // AWS refuses to enable it again, and the engine does not.
+  faults.next('UpdateTimeToLiveCommand', { after: awsError('ValidationException') })
+  faults.next('DescribeTimeToLiveCommand', 'none', { meanwhile: () => dynamo.client.send(enable) })
+  await createTables(options)
+  expect(faults.inputs('UpdateTimeToLiveCommand')).toHaveLength(1)
+})
+
+it('refuses an existing table if something is missing, and changes nothing', async () => {
+  const outboxTable = dynamo.tableName('outbox')
+  const { stream: _, ...withoutStream } = OUTBOX_TABLE
+  await dynamo.client.send(new CreateTableCommand(createTableInput(outboxTable, withoutStream)))
+  const refusal = { code: 'INVALID_SETTING', message: expect.stringContaining('a stream of NEW_IMAGE') }
+  await expect(createTables({ client: dynamo.client, outboxTable })).rejects.toMatchObject(refusal)
+  expect(await expiryOf(outboxTable)).toBeUndefined()
+})

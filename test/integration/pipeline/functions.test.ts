@@ -1,0 +1,113 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { SendMessageCommand } from '@aws-sdk/client-sqs'
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { consumerEnvironment, relayEnvironment } from '../../../src/settings.ts'
+import { processFunction } from '../../../src/testing/lambda/process-function.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
+import type { LocalQueueInfo } from '../../../src/testing/sqs/local-queue.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { bundleFunctions } from '../../support/bundle-functions.ts'
+import { openSampleShop, type SampleShop } from '../../support/sample-shop.ts'
+
+/** The functions as they are deployed: relay and sweeper bundled, each in a process of its own, told all by its environment. */
+
+const GRACE_MS = 120_000
+const QUIET = { POWERTOOLS_METRICS_DISABLED: 'true', POWERTOOLS_LOG_LEVEL: 'SILENT' }
+let out: string
+let sizes: string
+let aws: LocalAws
+let orders: LocalQueueInfo
+let shop: SampleShop
+
+beforeAll(async () => {
+  out = await mkdtemp(join(tmpdir(), 'outbox-functions-'))
+  sizes = await bundleFunctions(out)
+  // The end kills what still runs, which is no news.
+  aws = await startLocalAws({ tables: { shop: ['pk'] }, onFunctionError: () => {} })
+  orders = await aws.createQueue('orders', { deadLetter: true })
+  shop = openSampleShop(aws.dynamo, 'shop')
+})
+afterAll(async () => {
+  await aws.stop()
+  await rm(out, { recursive: true, force: true })
+})
+afterEach(() => vi.unstubAllEnvs())
+
+function bundled(name: string) {
+  const to = [{ kind: 'sqs', name: 'orders', queueUrl: orders.url }] as const
+  const settings = relayEnvironment({ tableName: aws.outboxTable, routes: [{ source: 'shop', to }] })
+  return processFunction({ module: join(out, name, 'index.mjs'), env: { ...settings, ...QUIET } })
+}
+
+function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl = '' }: LocalQueueInfo) {
+  const { ledgerTable, outboxTable } = aws
+  const settings = consumerEnvironment({ ledgerTable, queueUrl, deadLetterQueueUrl, outboxTable })
+  const module = join(import.meta.dirname, '../../../functions/sample', `${name}.ts`)
+  return processFunction({ module, env: { ...settings, ...QUIET, SHOP_TABLE: 'shop' } })
+}
+
+describe('the functions as they are deployed', () => {
+  it('are not larger than their budget', () => {
+    expect(sizes).toMatch(/^relay\/index\.mjs: [\d.]+ kB, gzip [\d.]+ kB\nsweeper\/.*\nrelay: [\d.]+ kB gzip above/)
+  })
+
+  it('the sweeper sends what the relay has missed', async () => {
+    const sweeper = aws.schedule({ name: 'sweeper', everyMs: 1000, timeoutMs: 30_000, handler: bundled('sweeper') })
+    const late = { ...aws.clock, now: () => aws.clock.now() - GRACE_MS - 1000 }
+    const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: late })
+    await outbox.transact({ events: [{ source: 'shop', type: 'rerun', key: 'missed', data: 1 }] })
+    await waitFor(() => aws.queue(orders.url).depth().visible === 1, { timeoutMs: 15_000 })
+    await sweeper.stop()
+    aws.queue(orders.url).purge()
+  })
+
+  it('orders are placed, relayed, confirmed, and handled in order', { timeout: 40_000 }, async () => {
+    const tables = { OUTBOX_TABLE: aws.outboxTable, SHOP_TABLE: 'shop' }
+    for (const [name, value] of Object.entries({ ...aws.env, ...QUIET, ...tables })) vi.stubEnv(name, value)
+    await shop.stockUp('tea', 3)
+    await aws.startRelay({ handler: bundled('relay') })
+    aws.startConsumer({ queue: orders, consumer: sample('shop-function', orders) })
+
+    const placeOrder = await import('../../../functions/sample/place-order-function.ts')
+    const context = { functionName: 'place-order', getRemainingTimeInMillis: () => 30_000 } as never
+    const place = (orderId: string) =>
+      placeOrder.handler({ orderId, customerId: 'ann', sku: 'tea', quantity: 2 }, context)
+    expect([await place('o-1'), await place('o-1'), await place('o-2')]).toEqual([
+      { placed: true },
+      { placed: false },
+      { placed: true },
+    ])
+    const itemsOf = async (table: string, prefix: string) =>
+      (await shop.scan(table)).filter(({ pk }) => String(pk).startsWith(prefix))
+    const ofOrder = (orderId: string, rest: object) => expect.objectContaining({ orderId, ...rest })
+    const isDone = async () =>
+      (await itemsOf('shop', 'MAIL#')).length + (await itemsOf('shop', 'RESERVATION#')).length === 4
+    await waitFor(isDone, { timeoutMs: 30_000 })
+    const mails = [ofOrder('o-1', { asked: 1 }), ofOrder('o-2', { asked: 1 })]
+    expect(await itemsOf('shop', 'MAIL#')).toEqual(expect.arrayContaining(mails))
+    // The stock is enough for the first order only.
+    const outcomes = [ofOrder('o-1', { outcome: 'reserved' }), ofOrder('o-2', { outcome: 'rejected' })]
+    expect(await itemsOf('shop', 'RESERVATION#')).toEqual(expect.arrayContaining(outcomes))
+    expect(await shop.item('STOCK#tea')).toMatchObject({ available: 1 })
+    const followUps = (await itemsOf(aws.outboxTable, 'K#shop/stock:')).map(({ pk, type }) => `${pk} ${type}`)
+    expect(followUps.toSorted()).toEqual(['K#shop/stock:o-1 stock.reserved', 'K#shop/stock:o-2 stock.rejected'])
+  })
+
+  it('shipping prepares one parcel for an event that the bus delivers twice', { timeout: 40_000 }, async () => {
+    const queue = await aws.createQueue('shipping', { fifo: false, deadLetter: true })
+    const event = { source: 'shop', type: 'stock.reserved', key: 'stock:o-9', data: { orderId: 'o-9', sku: 'tea' } }
+    const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+    await outbox.transact({ events: [event] })
+    const [row] = (await shop.scan(aws.outboxTable)).filter(({ pk }) => pk === 'K#shop/stock:o-9')
+    const detail: unknown = JSON.parse(String(row?.['body']))
+    const MessageBody = JSON.stringify({ version: '0', id: 'e', 'detail-type': event.type, source: 'shop', detail })
+    for (let n = 0; n < 2; n += 1) await aws.sqs.send(new SendMessageCommand({ QueueUrl: queue.url, MessageBody }))
+    const consumer = aws.startConsumer({ queue, consumer: sample('shipping-function', queue) })
+    await waitFor(() => consumer.pending().length === 0, { timeoutMs: 30_000 })
+    expect(await shop.item('PARCEL#o-9')).toMatchObject({ sku: 'tea', prepared: 1 })
+    await consumer.stop()
+  })
+})

@@ -1,0 +1,47 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/handler.ts'
+import { permanentError } from '../../../src/errors.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { redriveQueue } from '../../support/dead-letters.ts'
+import { silent } from '../../support/pipeline.ts'
+
+let aws: LocalAws
+beforeAll(async () => {
+  aws = await startLocalAws()
+})
+afterAll(() => aws.stop())
+
+/** An order of a million bytes, as real data is: names that repeat, values that do not. */
+function largeOrder() {
+  const lines = Array.from({ length: 12_000 }, (_, n) => ({
+    sku: `sku-${(n * 7919) % 9973}`,
+    quantity: n % 9,
+    price: n / 7,
+    unit: 'piece',
+  }))
+  const text = JSON.stringify({ lines, rest: '' })
+  return { lines, rest: 'é'.repeat((1_000_000 - text.length) / 2) }
+}
+
+it('an event of a million bytes arrives unchanged, also from the dead-letter queue', {
+  timeout: 60_000,
+}, async () => {
+  const data = largeOrder()
+  expect(Buffer.byteLength(JSON.stringify(data))).toBeGreaterThanOrEqual(999_999)
+  const queue = await aws.createQueue('large', { deadLetter: true })
+  const bodies: string[] = []
+  const handle = on('order.imported', 'import', (event, { redriven }) => {
+    bodies.push(JSON.stringify(event.data))
+    if (!redriven) throw permanentError('not yet')
+  })
+  await aws.startRelay({ queue })
+  aws.startConsumer({ queue, name: 'shop', handlers: [handle], logger: silent })
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  await outbox.transact({ events: [{ source: 'shop', type: 'order.imported', key: 'k', group: 'customer-1', data }] })
+  await aws.idle()
+  expect(await redriveQueue(aws, queue)).toMatchObject({ done: 1 })
+  await aws.idle()
+  expect(bodies).toHaveLength(2)
+  for (const body of bodies) expect(body === JSON.stringify(data)).toBe(true)
+})

@@ -1,0 +1,111 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { DEFAULT_BACKOFF, retryBackoff } from '../../../src/backoff.ts'
+import { on } from '../../../src/consumer/handler.ts'
+import { decodeRerun } from '../../../src/event/codec.ts'
+import type { Event } from '../../../src/event/event.ts'
+import type { Selection } from '../../../src/ops/dead-letters/redrive.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { proves } from '../../support/cases.ts'
+import { consoleRedrive, redriveQueue } from '../../support/dead-letters.ts'
+import { type Pipeline, silent, startPipeline } from '../../support/pipeline.ts'
+
+let pipeline: Pipeline
+beforeAll(async () => {
+  pipeline = await startPipeline({ speed: 50, sources: ['schedule', 'tool', 'console'] })
+})
+afterAll(() => pipeline.aws.stop())
+
+const step = (source: string, sequence: number) => ({
+  source,
+  type: 'step',
+  group: 'customer/a',
+  sequence,
+  data: { sequence, text: 'ünïcode \u{1F680} \u0000' },
+  headers: { tenant: 'blue' },
+  time: '2026-01-31T12:00:00.000Z',
+})
+
+/** Two handlers, of which one fails for event 1 until it is fixed. */
+function startConsumer(source: string, maxAttempts: number) {
+  const { aws, queue } = pipeline
+  const state = { fixed: false }
+  const runs: { event: Event; at: number; attempt: number; redriven: boolean }[] = []
+  const others: number[] = []
+  const fails = on(
+    'step',
+    'fails',
+    (event, { attempt, redriven }) => {
+      runs.push({ event, at: aws.clock.now(), attempt, redriven })
+      if (event.sequence === 1 && !state.fixed) throw new Error('the printer is out of paper')
+    },
+    { maxAttempts },
+  )
+  const works = on('step', 'works', ({ sequence = 0 }) => others.push(sequence))
+  aws.startConsumer({ queue: queue(source), name: 'shop', logger: silent, handlers: [fails, works] })
+  const redrive = (select: Selection) => redriveQueue(aws, queue(source), select)
+  return { state, runs, others, redrive, ofFirst: () => runs.filter(({ event }) => event.sequence === 1) }
+}
+
+it('an event whose handler keeps failing goes to the dead-letter queue, and a redrive delivers it unchanged', {
+  ...proves('every-field-survives', 'ids-on-every-path', 'no-message-delay', 'two-handlers-one-fails'),
+  timeout: 60_000,
+}, async () => {
+  const { aws, queue, write, row, entry, deadLetters } = pipeline
+  const { state, runs, others, redrive, ofFirst } = startConsumer('schedule', 8)
+  const [first, second] = [step('schedule', 1), step('schedule', 2)]
+  const [id = '', other = ''] = await write(first, second)
+  await waitFor(() => deadLetters('schedule') === 1, { timeoutMs: 40_000 })
+  expect(ofFirst().map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
+  for (const [n, { at }] of ofFirst().slice(1).entries())
+    expect((at - (ofFirst()[n]?.at ?? 0)) / 1000).toBeGreaterThanOrEqual(retryBackoff(n + 1, DEFAULT_BACKOFF))
+  // The group waited for event 1, then went on.
+  await waitFor(() => runs.at(-1)?.event.sequence === 2 && others.length === 2)
+  expect(others).toEqual([1, 2])
+  expect(await entry(first, 'shop/fails')).toMatchObject({ status: 'dead', attempts: 8 })
+
+  const [letter] = aws.queue(queue('schedule').deadLetterUrl).receive(1, 0)
+  expect(letter).toMatchObject({ body: (await row(first))?.['body'], groupId: `schedule/${first.group}` })
+  const rerun = decodeRerun(letter?.attributes['outbox']?.StringValue ?? '')
+  expect(rerun).toMatchObject({ handlers: ['shop/fails'], attempts: 8, reason: 'Error: the printer is out of paper' })
+
+  state.fixed = true
+  const handler = 'shop/fails'
+  expect(await redrive({ ids: [other] })).toMatchObject({ done: 0, left: 1 })
+  expect(await redrive({ ids: [id], handler })).toMatchObject({ done: 1, kept: 0, left: 0 })
+  await waitFor(async () => (await entry(first, handler))?.['status'] === 'done')
+  expect(ofFirst()).toHaveLength(9)
+  const { event } = ofFirst()[0] ?? {}
+  expect(event).toMatchObject({ ...first, id })
+  expect(ofFirst()[8]).toMatchObject({ attempt: 1, redriven: true, event })
+  expect([others, deadLetters('schedule')]).toEqual([[1, 2], 0])
+})
+
+it.each(['tool', 'console'])(
+  'a redrive by the %s runs the named handler again, even several times within five minutes',
+  proves('console-redrive', 'redrive-within-dedup'),
+  async (source) => {
+    const { aws, write, entry, deadLetters } = pipeline
+    const { state, others, redrive, ofFirst } = startConsumer(source, 1)
+    const { url: to, deadLetterUrl: from } = pipeline.queue(source)
+    const event = step(source, 1)
+    const began = aws.clock.now()
+    const [id = ''] = await write(event)
+    for (const round of [1, 2, 3]) {
+      await waitFor(() => deadLetters(source) === 1)
+      expect(ofFirst()).toHaveLength(round)
+      state.fixed = round === 3
+      if (source === 'tool') expect(await redrive({ ids: [id] })).toMatchObject({ done: 1 })
+      else await consoleRedrive(aws.sqs, { from, to })
+    }
+    await waitFor(async () => (await entry(event, 'shop/fails'))?.['status'] === 'done')
+    expect(aws.clock.now() - began).toBeLessThan(5 * 60_000)
+    expect(ofFirst().map(({ attempt, redriven }) => [attempt, redriven])).toEqual([
+      [1, false],
+      [1, true],
+      [1, true],
+      [1, true],
+    ])
+    expect(ofFirst()[3]?.event).toEqual(ofFirst()[0]?.event)
+    expect([others, deadLetters(source)]).toEqual([[1], 0])
+  },
+)

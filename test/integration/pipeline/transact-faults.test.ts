@@ -1,0 +1,222 @@
+import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { MAX_TRIES } from '../../../src/outbox/commit-transaction.ts'
+import { proves } from '../../support/cases.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { awsError, type Fault, networkError, transactionCanceled } from '../../support/faults.ts'
+import { openShop, type Shop } from '../../support/shop.ts'
+
+let dynamo: TestDynamo
+let shop: Shop
+beforeAll(async () => {
+  dynamo = await startDynamo()
+})
+afterAll(() => dynamo.stop())
+beforeEach(async () => {
+  shop = await openShop(dynamo, { kind: 'client' })
+})
+
+const WRITE = 'TransactWriteItemsCommand'
+const READ = 'TransactGetItemsCommand'
+const event = { source: 'shop', type: 'order.placed', key: 'k', data: { a: 1 } }
+const auto = { source: 'shop', type: 'order.placed', group: 'g', sequence: 'auto' as const, data: 1 }
+
+const times = <Item>(count: number, item: Item): Item[] => Array(count).fill(item)
+const refused = (name: string): Fault => ({ before: awsError(name) })
+const canceled = (...codes: readonly string[]): Fault => ({ before: transactionCanceled(...codes) })
+const otherWriter = (...events: (typeof auto | typeof event)[]): Fault => ({
+  meanwhile: () => shop.other.transact({ events }),
+})
+/** Without the list of reasons, which some frameworks drop. */
+const canceledWithout = (message: string): Fault => ({
+  before: Object.assign(new Error(message), { name: 'TransactionCanceledException' }),
+})
+const CONDITION_FAILED = canceled('ConditionalCheckFailed', 'None')
+const DENIED = refused('AccessDeniedException')
+const THROTTLED = refused('ThrottlingException')
+const NEVER_ARRIVED: Fault = { before: networkError() }
+const ANSWER_LOST: Fault = { after: networkError() }
+const UNANSWERED = times(MAX_TRIES.unanswered, NEVER_ARRIVED)
+
+const tokens = () => shop.faults.inputs(WRITE).map((input) => (input as TransactWriteItemsInput).ClientRequestToken)
+const place = () => shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event] })
+
+/** Sends as if DynamoDB had forgotten the token, which it does after ten minutes, and loses the first answers. */
+function forgetfulSend(lost: number) {
+  let tries = 0
+  return async (input: unknown) => {
+    const ClientRequestToken = shop.clock.id()
+    await dynamo.client.send(
+      new TransactWriteItemsCommand({ ...(input as TransactWriteItemsInput), ClientRequestToken }),
+    )
+    if (++tries <= lost) throw networkError()
+  }
+}
+
+describe('a transaction', () => {
+  const expired = refused('ExpiredTokenException')
+  /** As if the SDK had sent it several times. */
+  const throttledLate = { after: awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 3 } }) }
+
+  it.each<[title: string, faults: readonly Fault[]]>([
+    ['if an answer is lost', [ANSWER_LOST]],
+    ['if no try is answered, and its own row is there', [ANSWER_LOST, ...UNANSWERED]],
+    ['if a later try is refused, and its own row is there', [ANSWER_LOST, expired]],
+    ['if its condition fails in a later try, because of its own write', [ANSWER_LOST, CONDITION_FAILED]],
+    ['if the SDK sent it before it was throttled', [throttledLate, ...times(MAX_TRIES.busy, THROTTLED)]],
+    ['if it is canceled once, with the reason in the message only', [canceledWithout('[TransactionConflict]')]],
+  ])('is stored once %s', proves('stored-by-retry', 'cancelled-retried'), async (_, faults) => {
+    shop.faults.next(WRITE, ...faults)
+    expect(await place()).toMatchObject({ duplicate: false, events: [{ inserted: true }] })
+    expect(new Set(tokens()).size).toBe(1)
+    expect(await shop.rows()).toHaveLength(1)
+  })
+
+  it.each<[title: string, faults: readonly Fault[], reads?: Fault]>([
+    ['no try is answered, and no row is there', UNANSWERED],
+    ['no try is answered, and the rows cannot be read', UNANSWERED, DENIED],
+    ['DynamoDB always fails', times(MAX_TRIES.unanswered, refused('InternalServerError'))],
+    ['a later try is refused', [NEVER_ARRIVED, expired]],
+    ['the token is known with other content', [NEVER_ARRIVED, refused('IdempotentParameterMismatchException')]],
+    ['a condition fails then, and the rows cannot be read', [ANSWER_LOST, CONDITION_FAILED], DENIED],
+  ])('has an unknown outcome, never a failure, if %s', proves('commit-reported-as-error'), async (_, faults, reads) => {
+    shop.faults.next(WRITE, ...faults)
+    if (reads !== undefined) shop.faults.next(READ, reads)
+    await expect(place()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: true })
+  })
+
+  it('looks for all its rows in one snapshot', async () => {
+    shop.faults.next(WRITE, ...UNANSWERED)
+    await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+    expect(shop.faults.inputs(READ)).toHaveLength(1)
+    expect(shop.faults.inputs('QueryCommand')).toEqual([expect.objectContaining({ ConsistentRead: true, Limit: 1 })])
+  })
+
+  it('recognizes its own rows after the token has expired', proves('token-expired'), async () => {
+    const events = Array.from({ length: 20 }, (_, n) => ({ ...event, key: `k-${n}` }))
+    for (const batch of [[event], [auto], [...events, auto]]) {
+      const result = await shop.outbox.transact({ events: batch, send: forgetfulSend(1) })
+      expect(result).toMatchObject({ duplicate: false, events: batch.map(() => ({ inserted: true })) })
+    }
+    expect(await shop.rows()).toHaveLength(23)
+  })
+
+  it('is a conflict if a row belongs to another call', proves('token-expired'), async () => {
+    await shop.other.transact({ events: [{ ...event, data: 'other' }] })
+    const call = shop.outbox.transact({ events: [{ ...event, key: 'k-1' }, event], send: forgetfulSend(0) })
+    await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    expect(await shop.rows()).toHaveLength(1)
+  })
+
+  it('is a duplicate if another call has stored the event meanwhile', async () => {
+    shop.faults.next(WRITE, otherWriter(event), ...UNANSWERED)
+    expect(await place()).toMatchObject({ duplicate: true })
+    shop.faults.reset()
+    shop.faults.next(WRITE, ...UNANSWERED)
+    expect(await shop.outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
+  })
+
+  it("has failed if another call's row shows that it was never applied", async () => {
+    shop.faults.next(WRITE, NEVER_ARRIVED, otherWriter(auto), DENIED)
+    await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  })
+
+  it('in progress is awaited, with the same token', proves('transaction-in-progress'), async () => {
+    shop.faults.next(WRITE, ...times(MAX_TRIES.unanswered - 1, refused('TransactionInProgressException')))
+    expect(await place()).toMatchObject({ events: [{ inserted: true }] })
+    expect(new Set(tokens()).size).toBe(1)
+    expect(shop.clock.sleeps.reduce((sum, ms) => sum + ms, 0)).toBeGreaterThan(5000)
+  })
+})
+
+describe('a conflict or a throttle', () => {
+  it.each(['TransactionConflict', 'ThrottlingError', 'ProvisionedThroughputExceeded'])(
+    'is retried with the same token: %s',
+    proves('cancelled-retried'),
+    async (code) => {
+      shop.faults.next(WRITE, ...times(3, canceled('None', code)))
+      await place()
+      expect(tokens()).toHaveLength(4)
+      expect(new Set(tokens()).size).toBe(1)
+      expect(shop.clock.sleeps).toEqual([5, 10, 20])
+    },
+  )
+
+  it('is retried until the deadline if there is one', async () => {
+    shop.faults.next(WRITE, ...times(500, THROTTLED))
+    const deadline = shop.clock.now() + 60_000
+    const outcome = await shop.outbox.commit({ writes: [], events: [event], onExisting: 'cancel', deadline })
+    expect(outcome).toMatchObject({ status: 'busy', reason: 'ThrottlingException' })
+    expect(shop.clock.now()).toBeLessThan(deadline)
+    expect(tokens().length).toBeGreaterThan(100)
+  })
+
+  it('is not retried for so long that other writers use the numbers of the next day', async () => {
+    const now = shop.clock.now()
+    shop.clock.advance(86_400_000 - (now % 86_400_000) - 360_000)
+    await shop.other.transact({ events: [auto] })
+    shop.faults.next(WRITE, ...times(2000, THROTTLED), otherWriter(auto))
+    const deadline = shop.clock.now() + 900_000
+    const outcome = await shop.outbox.commit({ writes: [], events: [auto], onExisting: 'cancel', deadline })
+    expect(outcome).toMatchObject({ status: 'busy', reason: 'ThrottlingException' })
+  })
+})
+
+describe("the caller's failed condition", () => {
+  it.each<[title: string, fault: Fault]>([
+    ['did not report', CONDITION_FAILED],
+    ['did not name at all', canceledWithout('any reason')],
+  ])(
+    'does not matter if the event is already stored, even if DynamoDB %s',
+    proves('job-runs-again'),
+    async (_, fault) => {
+      await place()
+      shop.faults.next(WRITE, fault)
+      expect(await place()).toMatchObject({ duplicate: true })
+    },
+  )
+
+  it('is reported if no event is stored, and not if that cannot be read', async () => {
+    await shop.outbox.transact({ writes: [shop.newOrder('a')] })
+    const details = { index: 0, item: { id: { S: 'a' } } }
+    await expect(place()).rejects.toMatchObject({ code: 'CONDITION_FAILED', details })
+    expect(shop.faults.inputs(READ)).toHaveLength(1)
+    shop.faults.next(READ, DENIED)
+    await expect(place()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  })
+})
+
+describe('numbers', () => {
+  it('are taken again with a new token if another writer was faster', proves('interleaved-in-group'), async () => {
+    shop.faults.next(WRITE, otherWriter(auto, auto))
+    const { events } = await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event, auto] })
+    expect(new Set(tokens()).size).toBe(2)
+    const [keyed, first, , mine] = (await shop.rows()).toSorted((a, b) => (String(a['sk']) < String(b['sk']) ? -1 : 1))
+    const sequence = Number(first?.['sk']) + 2
+    expect(events[1]?.sequence).toBe(sequence)
+    expect(JSON.parse(String(mine?.['body']))).toMatchObject({
+      sequence: String(sequence).padStart(16, '0'),
+      id: events[1]?.id,
+    })
+    expect(mine?.['created']).toEqual(keyed?.['created'])
+  })
+
+  it('fail after a limited number of collisions', async () => {
+    shop.faults.next(WRITE, ...times(MAX_TRIES.busy, otherWriter(auto)))
+    await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'TRANSACTION_BUSY' })
+  })
+
+  it('that cannot be read lead to an error, and nothing is written', async () => {
+    shop.faults.next('QueryCommand', DENIED)
+    await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    expect(tokens()).toEqual([])
+  })
+
+  it('are taken again without the duplicates that were left out', async () => {
+    await shop.other.transact({ events: [event] })
+    shop.faults.next(WRITE, otherWriter(auto))
+    const call = { writes: [shop.newOrder('a')], events: [event, auto], onExisting: 'commit' } as const
+    expect((await shop.outbox.transact(call)).events.map(({ inserted }) => inserted)).toEqual([false, true])
+    expect(await shop.order('a')).toBeDefined()
+  })
+})

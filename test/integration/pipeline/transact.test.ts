@@ -1,0 +1,293 @@
+import { randomBytes } from 'node:crypto'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { itemSize } from '../../../src/outbox/check-transaction.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { pendingShard } from '../../../src/table/row.ts'
+import { proves } from '../../support/cases.ts'
+import { testClock } from '../../support/clock.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { openShop, type Shop } from '../../support/shop.ts'
+
+let dynamo: TestDynamo
+beforeAll(async () => {
+  dynamo = await startDynamo()
+})
+afterAll(() => dynamo.stop())
+
+const DAY = 86_400_000
+const firstOn = (now: number) => Math.floor(now / DAY) * 1e9 + 1
+const placed = { source: 'shop', type: 'order.placed', data: 1 }
+const autoIn = (group: string) => ({ ...placed, group, sequence: 'auto' as const })
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
+const insertedOf = ({ events }: { readonly events: readonly { readonly inserted: boolean }[] }) =>
+  events.map(({ inserted }) => inserted)
+
+describe.each(['client', 'documentClient'] as const)('transact through %s', (kind) => {
+  let shop: Shop
+  beforeAll(async () => {
+    shop = await openShop(dynamo, { kind })
+  })
+
+  it('writes data and event together', proves('no-ttl-on-pending', 'item-forms'), async () => {
+    const more = { data: { total: 1 }, headers: { tenant: 'a' }, time: '2026-01-01T00:00:00Z' }
+    const created = shop.clock.now()
+    const result = await shop.outbox.transact({
+      writes: [shop.newOrder('row', { total: 1, tags: ['x'] })],
+      events: [{ ...placed, key: 'row', ...more }],
+    })
+    const { id } = result.events[0] ?? {}
+    expect(result).toEqual({
+      duplicate: false,
+      tooLate: [],
+      events: [{ id: expect.stringMatching(UUID), inserted: true }],
+    })
+    expect(await shop.order('row')).toEqual({ id: 'row', total: 1, tags: ['x'] })
+    const key = { pk: 'K#shop/row', sk: '-' }
+    const row = (await shop.rows()).find(({ pk }) => pk === key.pk)
+    expect(row).toEqual({
+      ...key,
+      id,
+      v: 1,
+      region: 'eu-central-1',
+      type: 'order.placed',
+      body: expect.any(String),
+      created,
+      hash: expect.any(String),
+      shard: pendingShard(key),
+      due: created + 120_000,
+    })
+    const body = { id, data: more.data, tenant: 'a', time: more.time, subject: 'row' }
+    expect(JSON.parse(String(row?.['body']))).toMatchObject(body)
+  })
+
+  it('keeps a row with 300 bytes of data under 1 KB', async () => {
+    const data = { text: 'x'.repeat(289) }
+    await shop.outbox.transact({ events: [{ ...placed, group: 'order-0123456789', sequence: 1, data }] })
+    const row = (await shop.rawRows()).find(({ pk }) => pk?.S === 'G#shop/order-0123456789')
+    expect(JSON.stringify(data)).toHaveLength(300)
+    expect(itemSize(row ?? {})).toBeLessThan(1024)
+  })
+
+  it('is a duplicate with the same id if an equal event is stored', proves('key-already-stored'), async () => {
+    const { outbox, order, newOrder } = shop
+    const { events } = await outbox.transact({ events: [{ ...placed, key: 'dup', data: { a: 1, b: [2] } }] })
+    const stored = [{ id: events[0]?.id, inserted: false }]
+    const again = { events: [{ ...placed, key: 'dup', data: { b: [2], a: 1 } }] }
+    expect(await outbox.transact({ writes: [newOrder('dup-2')], ...again })).toEqual({
+      duplicate: true,
+      tooLate: [],
+      events: stored,
+    })
+    expect(await order('dup-2')).toBeUndefined()
+    const committed = await outbox.transact({ writes: [newOrder('dup-3')], ...again, onExisting: 'commit' })
+    expect(committed).toEqual({ duplicate: false, tooLate: [], events: stored })
+    expect(await order('dup-3')).toBeDefined()
+  })
+
+  it('is a conflict that changes nothing if the stored event differs', proves('key-already-stored'), async () => {
+    const event = { ...placed, key: 'secret-key' }
+    await shop.outbox.transact({ events: [event] })
+    const message = expect.not.stringMatching(/secret|shop|paid/)
+    for (const onExisting of ['cancel', 'commit'] as const)
+      for (const change of [{ data: 2 }, { type: 'order.paid' }, { group: 'g' }]) {
+        const call = { writes: [shop.newOrder('conflict')], events: [{ ...event, ...change }], onExisting }
+        await expect(shop.outbox.transact(call)).rejects.toMatchObject({ code: 'EVENT_CONFLICT', message })
+      }
+    expect(await shop.order('conflict')).toBeUndefined()
+  })
+
+  it('is a conflict if only some events are stored, unless the others should be written', async () => {
+    const [old, fresh] = [
+      { ...placed, key: 'mix-1' },
+      { ...placed, key: 'mix-2' },
+    ]
+    await shop.outbox.transact({ events: [old] })
+    const events = [old, fresh]
+    await expect(shop.outbox.transact({ events })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    expect(insertedOf(await shop.outbox.transact({ events, onExisting: 'commit' }))).toEqual([false, true])
+  })
+
+  it('writes nothing twice if a job runs again', proves('job-runs-again'), async () => {
+    const job = () =>
+      shop.outbox.transact({
+        writes: [shop.newOrder('job'), shop.increment('job-counter')],
+        events: [{ ...placed, key: 'job' }, autoIn('jobs')],
+      })
+    const { duplicate, events } = await job()
+    const { id } = events[0] ?? {}
+    expect(duplicate).toBe(false)
+    expect(await job()).toEqual({
+      duplicate: true,
+      tooLate: [],
+      events: [{ id, inserted: false }, { inserted: false }],
+    })
+    expect(await shop.order('job-counter')).toMatchObject({ count: 1 })
+  })
+
+  it("reports the index and the old item of the caller's failed condition", proves('cancelled-retried'), async () => {
+    await shop.outbox.transact({ writes: [shop.newOrder('taken', { total: 7 })] })
+    const call = shop.outbox.transact({
+      writes: [shop.increment('unrelated'), shop.newOrder('taken')],
+      events: [{ ...placed, key: 'taken' }],
+    })
+    const item = kind === 'client' ? { id: { S: 'taken' }, total: { N: '7' } } : { id: 'taken', total: 7 }
+    const details = { index: 1, item, reason: 'ConditionalCheckFailed' }
+    await expect(call).rejects.toMatchObject({ code: 'CONDITION_FAILED', details })
+    expect(await shop.order('unrelated')).toBeUndefined()
+  })
+
+  it('collects writes and events of nested functions and sends them once, or nothing', async () => {
+    shop.faults.reset()
+    expect(await shop.outbox.collect(() => 7)).toEqual({ duplicate: false, tooLate: [], events: [], result: 7 })
+    expect(shop.faults.calls).toEqual([])
+    const { result, events } = await shop.outbox.collect(async (tx) => {
+      tx.write(shop.newOrder('collected'))
+      await tx.collect((inner) => inner.enqueue({ ...placed, key: 'collected' }))
+      return 'done'
+    })
+    expect([result, events.length]).toEqual(['done', 1])
+    expect(shop.faults.calls).toEqual(['TransactWriteItemsCommand'])
+    const nothing = shop.outbox.collect((tx) => {
+      tx.write(shop.newOrder('dropped'))
+      throw new Error('mine')
+    })
+    await expect(nothing).rejects.toThrow('mine')
+    expect(await shop.order('dropped')).toBeUndefined()
+  })
+
+  it('refuses wrong input before it sends anything', proves('transaction-limits', 'two-actions-one-item'), async () => {
+    shop.faults.reset()
+    const event = { ...placed, key: 'limit' }
+    const orders = (...ids: unknown[]) => ids.map((id) => shop.newOrder(`limit-${id}`))
+    const Item = kind === 'client' ? { id: 'x' } : { id: { S: 'x' } }
+    const refused: [code: string, call: object][] = [
+      ['INVALID_TRANSACTION', { writes: orders(...Array(100).keys()), events: [event] }],
+      ['INVALID_TRANSACTION', { events: [{ ...event, data: randomBytes(420_000).toString('base64') }] }],
+      ['INVALID_EVENT', { events: [{ ...event, data: 'x'.repeat(1_045_000) }] }],
+      ['INVALID_TRANSACTION', { writes: orders('x', 'x') }],
+      ['INVALID_TRANSACTION', { writes: [{ Put: { TableName: 't', Item } }] }],
+      ['EVENT_CONFLICT', { events: [event, { ...event, data: 2 }] }],
+      ['INVALID_EVENT', { events: [{ ...event, data: { total: 1n } }] }],
+    ]
+    for (const [code, call] of refused)
+      await expect(shop.outbox.transact(call as never)).rejects.toMatchObject({ code })
+    expect(shop.faults.calls).toEqual([])
+  })
+
+  it('lets a framework send the request, in the form of the client', async () => {
+    const inputs: unknown[] = []
+    const writes = [shop.newOrder('framework')]
+    const send = async (input: unknown) => inputs.push(input)
+    await shop.outbox.transact({ writes, events: [{ ...placed, key: 'framework' }], send })
+    const pk = kind === 'client' ? { S: 'K#shop/framework' } : 'K#shop/framework'
+    const Put = expect.objectContaining({ TableName: shop.outboxTable, Item: expect.objectContaining({ pk }) })
+    expect(inputs).toEqual([{ ClientRequestToken: expect.stringMatching(UUID), TransactItems: [...writes, { Put }] }])
+  })
+})
+
+describe('the numbers of a group', () => {
+  let shop: Shop
+  beforeAll(async () => {
+    shop = await openShop(dynamo, { kind: 'client' })
+  })
+  const outboxAt = (now: number) =>
+    createOutbox({ client: dynamo.client, tableName: shop.outboxTable, clock: testClock(now) })
+  const numbersFrom = (first: number, count: number) => Array.from({ length: count }, (_, n) => first + n)
+
+  it('have no gap for interleaved transactions', proves('interleaved-in-group'), async () => {
+    const auto = autoIn('interleaved')
+    const writers = Array.from({ length: 12 }, (_, n) =>
+      (n % 2 === 0 ? shop.outbox : shop.other).transact({ events: [auto, auto] }),
+    )
+    const numbers = (await Promise.all(writers)).map(({ events }) => events.map(({ sequence = 0 }) => sequence))
+    expect(numbers.flat().sort()).toEqual(numbersFrom(firstOn(shop.clock.now()), 24))
+    expect(numbers.every(([a = 0, b]) => a + 1 === b)).toBe(true)
+  })
+
+  it('never go back, even if the writers work on both sides of midnight', async () => {
+    const midnight = Math.ceil(shop.clock.now() / DAY) * DAY
+    const taken: number[] = []
+    const write = async (_: unknown, n: number) => {
+      const { events } = await outboxAt(midnight - 100 + (n % 2 === 0 ? -1 : 1) * n * 10_000).transact({
+        events: [autoIn('midnight')],
+      })
+      taken.push(events[0]?.sequence ?? 0)
+    }
+    await Promise.all(Array.from({ length: 8 }, write))
+    const rows = (await shop.rows()).filter(({ pk }) => pk === 'G#shop/midnight')
+    const numbers = rows.map(({ sk }) => Number(sk))
+    expect(taken.toSorted()).toEqual(numbers)
+    expect(rows.map(({ prev }) => prev)).toEqual([0, ...numbers.slice(0, -1)])
+  })
+})
+
+describe('an ordered event with a key', () => {
+  let shop: Shop
+  beforeAll(async () => {
+    shop = await openShop(dynamo, { kind: 'documentClient' })
+  })
+  const event = { ...placed, key: 'order-7', group: 'customer-1' }
+
+  it('is written once, and keeps its place', proves('key-already-stored'), async () => {
+    const { events } = await shop.outbox.transact({ events: [event] })
+    await shop.outbox.transact({ events: [{ ...event, key: 'order-8' }] })
+    shop.clock.advance(3_600_000)
+    const again = await shop.other.transact({ events: [event] })
+    expect(again).toEqual({ duplicate: true, tooLate: [], events: [{ ...events[0], inserted: false }] })
+    expect((await shop.rows()).filter(({ pk }) => pk === 'G#shop/customer-1')).toHaveLength(2)
+    const keyRow = (await shop.rows()).find(({ pk }) => pk === 'K#shop/order-7')
+    expect(keyRow).toMatchObject({ id: events[0]?.id, sequence: events[0]?.sequence, group: 'customer-1' })
+    expect(keyRow).not.toHaveProperty('shard')
+  })
+
+  it('shares its key with the unordered events of its source', async () => {
+    await shop.outbox.transact({ events: [{ ...placed, key: 'shared' }] })
+    const call = shop.outbox.transact({ events: [{ ...event, key: 'shared' }] })
+    await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+  })
+
+  it('and its own number is skipped if it is already stored', async () => {
+    const version = { ...placed, key: 'version-1', group: 'versioned', sequence: 1 }
+    await shop.outbox.transact({ events: [version] })
+    const next = { ...version, key: 'version-2', sequence: 2 }
+    const result = await shop.outbox.transact({ events: [version, next], onExisting: 'commit' })
+    expect(insertedOf(result)).toEqual([false, true])
+  })
+
+  it('leaves no gap if others are already stored', async () => {
+    const keyed = (n: number) => ({ ...event, group: 'holes', key: `hole-${n}` })
+    await shop.outbox.transact({ events: [keyed(1)] })
+    const call = { events: [keyed(2), keyed(1), keyed(3)], onExisting: 'commit' } as const
+    const [two, one, three] = (await shop.outbox.transact(call)).events
+    expect([two?.inserted, one?.inserted, three?.inserted]).toEqual([true, false, true])
+    expect([two?.sequence, three?.sequence]).toEqual([(one?.sequence ?? 0) + 1, (one?.sequence ?? 0) + 2])
+  })
+})
+
+describe('a document client', () => {
+  it(
+    'with its own options stores the same rows, and uses the options for old items',
+    proves('item-forms'),
+    async () => {
+      const translate = {
+        marshallOptions: { convertEmptyValues: true, removeUndefinedValues: true },
+        unmarshallOptions: { wrapNumbers: true },
+      }
+      const shop = await openShop(dynamo, { kind: 'documentClient', translate })
+      const events = [{ ...autoIn('options'), data: { empty: '' } }]
+      await shop.outbox.transact({ writes: [shop.newOrder('a', { total: 7, gone: undefined, empty: '' })], events })
+      expect(await shop.order('a')).toEqual({ id: 'a', total: 7, empty: null })
+      const call = shop.outbox.transact({ writes: [shop.newOrder('a')], events })
+      await expect(call).rejects.toMatchObject({ details: { item: { total: { value: '7' } } } })
+      const { events: second } = await shop.outbox.transact({ events })
+      expect(second[0]?.sequence).toBe(firstOn(shop.clock.now()) + 1)
+    },
+  )
+
+  it('sends nothing if it cannot marshal an item', async () => {
+    const shop = await openShop(dynamo, { kind: 'documentClient' })
+    const call = shop.outbox.transact({ writes: [shop.newOrder('a', { nested: { gone: undefined } })] })
+    await expect(call).rejects.toMatchObject({ code: 'INVALID_TRANSACTION', details: { path: 'writes[0]' } })
+    expect(shop.faults.calls).toEqual([])
+  })
+})

@@ -1,0 +1,40 @@
+import { mkdir, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { engineFor, findEngine, startDynamoEngine } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+
+describe('the DynamoDB engine', () => {
+  it.each(['http://127.0.0.1:9', 'localhost:8000'])('reports that no DynamoDB answers at %s', async (endpoint) => {
+    const message = expect.stringContaining(`No DynamoDB answers at ${endpoint}`)
+    await expect(startDynamoEngine(endpoint)).rejects.toMatchObject({ code: 'ENGINE_MISSING', message })
+  })
+
+  it.each([
+    ['darwin', 'arm64', '@dynoxide/darwin-arm64', 'dynoxide'],
+    ['darwin', 'x64', '@dynoxide/darwin-x64', 'dynoxide'],
+    ['linux', 'arm64', '@dynoxide/linux-arm64', 'dynoxide'],
+    ['linux', 'x64', '@dynoxide/linux-x64', 'dynoxide'],
+    ['win32', 'x64', '@dynoxide/win32-x64', 'dynoxide.exe'],
+  ])('for %s %s comes from the package %s', (platform, arch, name, file) => {
+    expect(engineFor(platform, arch)).toEqual({ package: name, file })
+  })
+
+  it('is found even if only the package dynoxide can see it', async () => {
+    const project = await mkdtemp(join(tmpdir(), 'outbox-engine-'))
+    const launcher = join(project, 'node_modules/dynoxide')
+    const engine = engineFor(process.platform, process.arch)
+    const folder = join(launcher, 'node_modules', engine.package)
+    await mkdir(folder, { recursive: true })
+    await Promise.all([launcher, folder].map((place) => writeFile(join(place, 'package.json'), '{}')))
+    expect(findEngine([project])).toBe(join(await realpath(folder), engine.file))
+    await rm(project, { recursive: true })
+  })
+
+  it('tells you what to install if there is none', () => {
+    const find = () => findEngine([tmpdir()])
+    expect(find).toThrow(expect.objectContaining({ code: 'ENGINE_MISSING' }))
+    expect(find).toThrow('npm install --save-dev dynoxide')
+    expect(find).toThrow('DYNAMODB_ENDPOINT=http://127.0.0.1:8000')
+  })
+})

@@ -1,0 +1,121 @@
+import { ReceiveMessageCommand, SendMessageBatchCommand, SendMessageCommand } from '@aws-sdk/client-sqs'
+import { describe, expect, it } from 'vitest'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createFakeSqs, type FakeSqs, type FakeSqsOptions } from '../../../src/testing/sqs/fake-sqs.ts'
+import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
+
+const entry = (Id: string, MessageDeduplicationId = Id, MessageGroupId = 'g') => ({
+  Id,
+  MessageBody: `body ${Id}`,
+  MessageDeduplicationId,
+  MessageGroupId,
+})
+const sendBatch = ({ client, queueUrl }: FakeSqs, ...Entries: ReturnType<typeof entry>[]) =>
+  client.send(new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries }))
+
+describe('the fake SQS', () => {
+  it('can refuse a single entry and accept later ones of the same group', async () => {
+    const fake = createFakeSqs({
+      refuseEntry: ({ Id }) => (Id === '1' ? fault('InternalError', 'try again', false) : undefined),
+    })
+    const { Successful = [], Failed = [] } = await sendBatch(fake, entry('0'), entry('1'), entry('2'))
+    expect(Successful.map(({ Id }) => Id)).toEqual(['0', '2'])
+    expect(Failed).toEqual([{ Id: '1', Code: 'InternalError', Message: 'try again', SenderFault: false }])
+    expect(fake.queue.depth().visible).toBe(2)
+  })
+
+  it('can refuse whole requests, and records them', async () => {
+    const fake = createFakeSqs({ failRequest: () => fault('KmsAccessDenied', 'no key') })
+    await expect(sendBatch(fake, entry('0'), entry('1'))).rejects.toMatchObject({ name: 'KmsAccessDenied' })
+    expect(fake.requests).toEqual([{ action: 'SendMessageBatch', entries: 2 }])
+    expect(fake.queue.depth().visible).toBe(0)
+  })
+
+  it('drops duplicates for exactly five minutes after the first message', async () => {
+    const clock = createManualClock()
+    const fake = createFakeSqs({ clock })
+    const sent = async () => (await sendBatch(fake, entry('0'))).Successful?.[0]?.MessageId
+    const first = await sent()
+    await clock.advance(300_000)
+    expect(await sent()).toBe(first)
+    await clock.advance(1)
+    expect(await sent()).not.toBe(first)
+    expect(fake.queue.depth().visible).toBe(2)
+  })
+
+  it.each([
+    ['queue', 1],
+    ['messageGroup', 2],
+  ])('drops duplicates within the scope %s', async (DeduplicationScope, messages) => {
+    const fake = createFakeSqs({ attributes: { DeduplicationScope } })
+    await sendBatch(fake, entry('0', 'same', 'g1'), entry('1', 'same', 'g2'))
+    expect(fake.queue.depth().visible).toBe(messages)
+  })
+
+  it('uses the body as deduplication id if the queue is set to do that', async () => {
+    const fake = createFakeSqs({ attributes: { ContentBasedDeduplication: 'true' } })
+    const send = (MessageBody: string) =>
+      fake.client.send(new SendMessageCommand({ QueueUrl: fake.queueUrl, MessageBody, MessageGroupId: 'g' }))
+    const [first, second, third] = [await send('😀'), await send('😀'), await send('😁')]
+    expect(second.MessageId).toBe(first.MessageId)
+    expect(third.MessageId).not.toBe(first.MessageId)
+  })
+
+  it('wakes a long poll when a message arrives', async () => {
+    const fake = createFakeSqs()
+    const poll = fake.client.send(new ReceiveMessageCommand({ QueueUrl: fake.queueUrl, WaitTimeSeconds: 20 }))
+    await sendBatch(fake, entry('0'))
+    expect((await poll).Messages).toMatchObject([{ Body: 'body 0' }])
+  })
+})
+
+/** Beside those that the contract of SQS shows. */
+describe("SQS's rules for a send", () => {
+  const oneMiB = 1_048_576
+  const text = (StringValue: string) => ({ DataType: 'String', StringValue })
+  const large = { ...entry('0'), MessageBody: 'x'.repeat(oneMiB) }
+
+  it.each<[title: string, error: string, entries: object[]]>([
+    ['no entry', 'EmptyBatchRequest', []],
+    ['an entry id of 81 characters', 'InvalidBatchEntryId', [entry('x'.repeat(81))]],
+    ['1 MiB and 2 bytes', 'BatchRequestTooLong', [{ ...large, MessageBody: 'é'.repeat(oneMiB / 2 + 1) }]],
+    ['an attribute beside 1 MiB', 'BatchRequestTooLong', [{ ...large, MessageAttributes: { a: text('x') } }]],
+  ])('refuse a whole batch with %s', async (_, name, entries) => {
+    await expect(sendBatch(createFakeSqs(), ...(entries as never[]))).rejects.toMatchObject({ name })
+  })
+
+  const eleven = Object.fromEntries(Array.from({ length: 11 }, (_, n) => [`a${n}`, text('x')]))
+  it.each<[title: string, code: string, bad: object, options?: FakeSqsOptions]>([
+    ['a control character in an attribute', 'InvalidMessageContents', { MessageAttributes: { a: text('\u0000') } }],
+    ['an empty attribute', 'InvalidParameterValue', { MessageAttributes: { a: text('') } }],
+    ['eleven attributes', 'InvalidParameterValue', { MessageAttributes: eleven }],
+    ['no body', 'MissingParameter', { MessageBody: '' }],
+    ['no group', 'MissingParameter', { MessageGroupId: undefined }],
+    ['a group id of 129 characters', 'InvalidParameterValue', { MessageGroupId: 'x'.repeat(129) }],
+    ['a deduplication id beyond ASCII', 'InvalidParameterValue', { MessageDeduplicationId: 'é' }],
+    ['no deduplication id', 'InvalidParameterValue', { MessageDeduplicationId: undefined }],
+    ['a delay', 'InvalidParameterValue', { DelaySeconds: 5 }],
+    [
+      "more than the queue's own maximum",
+      'InvalidParameterValue',
+      { MessageBody: 'x'.repeat(1025) },
+      { attributes: { MaximumMessageSize: '1024' } },
+    ],
+    [
+      'a deduplication id on a standard queue',
+      'InvalidParameterValue',
+      { MessageGroupId: undefined },
+      { queueName: 'standard' },
+    ],
+  ])('refuse an entry with %s, and accept the other one', async (_, Code, bad, options) => {
+    const fake = createFakeSqs(options)
+    const good = fake.queue.fifo ? entry('9') : { Id: '9', MessageBody: 'x' }
+    const { Successful, Failed } = await sendBatch(fake, { ...entry('0'), ...bad }, good as never)
+    expect(Failed).toMatchObject([{ Id: '0', Code, SenderFault: true }])
+    expect(Successful).toMatchObject([{ Id: '9' }])
+  })
+
+  it.each(['\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀', large.MessageBody])('take %.20s', async (MessageBody) => {
+    expect((await sendBatch(createFakeSqs(), { ...entry('0'), MessageBody })).Successful).toHaveLength(1)
+  })
+})

@@ -1,0 +1,117 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, afterEach, describe, expect, it } from 'vitest'
+import { scaledClock } from '../../../src/testing/clocks.ts'
+import { createFunction, type LocalFunction } from '../../../src/testing/lambda/function.ts'
+import { processFunction } from '../../../src/testing/lambda/process-function.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+
+const module = new URL('./fixtures/handlers.ts', import.meta.url)
+const scale = { speed: 10, origin: Date.now() }
+const clock = scaledClock(scale)
+const folder = mkdtempSync(join(tmpdir(), 'process-function-'))
+const started: LocalFunction<object>[] = []
+
+afterEach(() => Promise.all(started.splice(0).map((target) => target.stop())))
+afterAll(() => rmSync(folder, { recursive: true }))
+
+function start(name: string, timeoutMs = 300_000) {
+  const code = processFunction({ module, export: name, env: { NOTE: 'added' } })
+  const runner = code.createRunner(scale, { NOTE: 'below', LOCAL_AWS: '{}' })
+  const target = createFunction<object>({ name, timeoutMs }, { clock, runner })
+  started.push(target)
+  return { code, target }
+}
+
+/** What `whoami` says. */
+async function ask(target: LocalFunction<object>) {
+  const outcome = await target.invoke({})
+  expect(outcome.status).toBe('ok')
+  return (outcome as { response: { pid: number; left: number; name: string; rerun: string } }).response
+}
+
+/** The id of the process that has begun to hang. */
+async function begun(rerun: string): Promise<number> {
+  // A file that has just been created is empty.
+  return waitFor(() => existsSync(rerun) && (Number(readFileSync(rerun, 'utf8')) || false))
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
+}
+
+describe('a function in child processes', () => {
+  it('runs in another process, with its own environment and remaining time', async () => {
+    const { pid, left, ...rest } = await ask(start('whoami', 60_000).target)
+    expect(rest).toEqual({ name: 'whoami', rerun: 'added' })
+    expect(pid).not.toBe(process.pid)
+    // Starting the process takes more than 100 ms: 1,000 ms of the clock.
+    expect(left).toBeGreaterThan(59_000)
+    expect(left).toBeLessThan(60_000)
+  })
+
+  it('uses a process again, and starts another one only if the first is busy', async () => {
+    const { target } = start('whoami')
+    const { pid } = await ask(target)
+    expect((await ask(target)).pid).toBe(pid)
+    const [one, other] = await Promise.all([ask(target), ask(target)])
+    expect(one.pid).not.toBe(other.pid)
+  })
+
+  it('reports the error of a handler, and a missing export', async () => {
+    const error = { name: 'RangeError', message: 'not today' }
+    expect(await start('fail').target.invoke({})).toMatchObject({ status: 'error', error })
+    const missing = { name: 'TypeError', message: expect.stringContaining('such as: export const nothing =') }
+    expect(await start('nothing').target.invoke({})).toMatchObject({ status: 'error', error: missing })
+  })
+
+  it('reports an error if the process exits, and starts a new one for the next invocation', async () => {
+    const { target } = start('exit')
+    const error = { code: 'UNAVAILABLE', details: { reason: 'exit code 3' } }
+    for (let times = 0; times < 2; times += 1) expect(await target.invoke({})).toMatchObject({ status: 'error', error })
+  })
+
+  it('can kill a process during an invocation', async () => {
+    const rerun = join(folder, 'killed')
+    const { code, target } = start('hang')
+    const running = target.invoke({ rerun })
+    const pid = await begun(rerun)
+    expect(code.running()).toEqual([pid])
+    expect(code.kill()).toBe(1)
+    expect(await running).toMatchObject({ status: 'error', error: { details: { reason: 'SIGKILL' } } })
+    expect(isAlive(pid)).toBe(false)
+    expect(code.kill()).toBe(0)
+  })
+
+  it('kills a process at the timeout', async () => {
+    const { code, target } = start('hang', 10_000)
+    const rerun = join(folder, 'timeout')
+    const running = target.invoke({ rerun })
+    const pid = await begun(rerun)
+    expect(code.running()).toEqual([pid])
+    expect(await running).toEqual({ status: 'timeout' })
+    await waitFor(() => !isAlive(pid))
+  })
+
+  it('leaves no process behind, even if its parent is killed', async () => {
+    const rerun = join(folder, 'orphan')
+    const script = `
+      const { processFunction } = await import(${JSON.stringify(new URL('../../../src/testing/lambda/process-function.ts', import.meta.url).href)})
+      const runner = processFunction({ module: ${JSON.stringify(module.href)}, export: 'hang' }).createRunner({ speed: 1, origin: 0 }, {})
+      const run = await runner.prepare()
+      await run({ event: { rerun: ${JSON.stringify(rerun)} }, functionName: 'f', requestId: 'r', deadline: 0, ended: new AbortController().signal })
+    `
+    const parent = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: 'inherit' })
+    const pid = await begun(rerun)
+    parent.kill('SIGKILL')
+    await once(parent, 'exit')
+    await waitFor(() => !isAlive(pid))
+  })
+})

@@ -1,0 +1,84 @@
+import { execFile } from 'node:child_process'
+import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { beforeAll, expect, inject, it } from 'vitest'
+import { ENTRIES, readBlocks, readPages } from '../../support/pages.ts'
+
+const ROOT = join(import.meta.dirname, '../../..')
+
+/** A whole file before and after a change. */
+const RECIPE = /^```diff\n \/\/ [\w.-]+\n/m
+
+/** Pages with TypeScript on them. `npm run test:recipes` tests that of CONTRIBUTING.md. */
+const PAGES = new Map([...(await readPages())].filter(([, text]) => /^```ts$/m.test(text) || RECIPE.test(text)))
+PAGES.delete('CONTRIBUTING.md')
+
+let folder: string
+let errors: readonly string[]
+
+/** One run of the compiler for all pages. Each page is a project of its own: a folder with a `package.json`. */
+beforeAll(async () => {
+  folder = await mkdtemp(join(inject('testFiles'), 'docs-'))
+  for (const [page, text] of PAGES) await writeProject(page, text)
+  await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(compilerConfig()))
+  const output = await compile()
+  // Indented lines belong to the error above them.
+  errors = output.split(/\n(?=\S)/).filter((error) => error !== '')
+}, 60_000)
+
+it('the TypeScript on all pages compiles as it is printed', () => {
+  expect(PAGES.size).toBeGreaterThan(5)
+  expect(errors).toEqual([])
+})
+
+it.each([...PAGES])('the test of %s runs every file on the page', async (page, text) => {
+  const test = await readFile(
+    join(ROOT, `test/integration/pages/${basename(page, '.md').toLowerCase()}.test.ts`),
+    'utf8',
+  )
+  const names = (await readBlocks(page)).flatMap((block) => (block.kind === 'file' ? [block.name] : []))
+  const files = names.filter((name) => name.endsWith('.ts'))
+  const isImported = (file: string) => text.includes(`'./${basename(file, '.ts')}`)
+  const left = files.filter((file) => !new RegExp(`['/]${file}'`).test(test) && !isImported(file))
+  expect(left).toEqual([])
+})
+
+/** Writes the code of a page into files: also what a recipe replaces, for that must compile too. */
+async function writeProject(page: string, text: string): Promise<void> {
+  // As `npm init` makes it.
+  const type = text.includes('npm init') ? 'commonjs' : 'module'
+  const write = async (name: string, code: string): Promise<void> => {
+    const file = join(folder, page, name)
+    await mkdir(dirname(file), { recursive: true })
+    await writeFile(file, code)
+  }
+  await write('package.json', JSON.stringify({ type }))
+  for (const block of await readBlocks(page)) if (block.kind === 'file') await write(block.name, block.text)
+  if (!RECIPE.test(text)) return
+  for (const block of await readBlocks(page, 'before'))
+    if (block.kind === 'file') await write(`before/${block.name}`, block.text)
+}
+
+/** This project's own strict settings. */
+function compilerConfig(): object {
+  return {
+    extends: join(ROOT, 'tsconfig.json'),
+    compilerOptions: {
+      allowJs: true,
+      // Allows `import` in a CommonJS project.
+      verbatimModuleSyntax: false,
+      paths: Object.fromEntries(Object.entries(ENTRIES).map(([name, file]) => [name, [file]])),
+    },
+    include: ['**/*.md/**/*'],
+  }
+}
+
+/** Runs the compiler in the folder of the pages, and returns what it printed. */
+function compile(): Promise<string> {
+  return new Promise((resolve) => {
+    const command = [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', '.', '--pretty', 'false']
+    execFile(process.execPath, command, { cwd: folder }, (error, stdout, stderr) => {
+      resolve(stdout || stderr || (error === null ? '' : String(error)))
+    })
+  })
+}

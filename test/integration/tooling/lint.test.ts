@@ -1,0 +1,111 @@
+import { execFile } from 'node:child_process'
+import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+
+const root = join(import.meta.dirname, '../../..')
+
+const AWS = /values of the AWS SDK only/
+const CLOCK = /from the Clock/
+const CYCLE = /import cycle|part of a cycle/i
+
+/** Files that the linter must refuse: what it says, and the code. */
+const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
+  'src/relay/imports-index.ts': [/never an index file/, `import { a } from '../outbox/index.ts'\nexport const b = a`],
+  'src/event/cycle-a.ts': [CYCLE, `import { b } from './cycle-b.ts'\nexport const a = () => b`],
+  'src/event/type-cycle-a.ts': [CYCLE, `import type { B } from './type-cycle-b.ts'\nexport type A = { b?: B }`],
+  'src/consumer/aws-value.ts': [
+    AWS,
+    `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = new SQSClient()`,
+  ],
+  'src/consumer/aws-all.ts': [AWS, `import * as sqs from '@aws-sdk/client-sqs'\nexport const c = new sqs.SQSClient()`],
+  'src/consumer/aws-re-export.ts': [AWS, `export { SQSClient } from '@aws-sdk/client-sqs'`],
+  'src/consumer/aws-dynamic-import.ts': [AWS, `export const load = () => import('@aws-sdk/client-sqs')`],
+  'src/outbox/clock-now.ts': [CLOCK, 'export const read = () => Date.now()'],
+  'src/outbox/clock-date.ts': [CLOCK, 'export const read = () => new Date()'],
+  'src/outbox/clock-random.ts': [CLOCK, 'export const read = () => Math.random()'],
+  'src/outbox/clock-uuid.ts': [CLOCK, 'export const read = () => crypto.randomUUID()'],
+  'src/outbox/clock-timer.ts': [CLOCK, 'export const read = () => setTimeout(() => {}, 5)'],
+  'src/outbox/import-meta.ts': [/only import\.meta\.dirname/, 'export const here = () => import.meta.url'],
+  'src/outbox/top-level-await.ts': [
+    /await outside a function/,
+    `export const page = await fetch('https://example.com')`,
+  ],
+  'src/outbox/module-state.ts': [/state in a module/, 'let counter = 0\nexport const next = () => ++counter'],
+  'src/outbox/instanceof.ts': [
+    /instead of instanceof/,
+    `import { OutboxError } from '../errors.ts'\nexport const own = (e: unknown) => e instanceof OutboxError`,
+  ],
+  'src/outbox/cast.ts': [/double assertion hides/, 'export const cast = (x: object) => x as unknown as string'],
+  'src/outbox/any.ts': [/any/, 'export const f = (x: any) => x'],
+  'src/outbox/non-null.ts': [/non-null assertion/, 'export const f = (x: string[]) => x[0]!.length'],
+  'src/outbox/default-export.ts': [/default export/i, 'export default 1'],
+  'src/outbox/NotKebab.ts': [/kebab-case/, 'export const a = 1'],
+  'src/outbox/no-extension.ts': [/file extension/, `export { OutboxError } from '../errors'`],
+  'src/outbox/test-package.ts': [
+    /no test-only package/,
+    `import type { SQSEvent } from 'aws-lambda'\nexport type E = SQSEvent`,
+  ],
+  'src/outbox/dev-package.ts': [/isn't specified/, `import { build } from 'tsdown'\nexport const b = build`],
+  'src/outbox/too-long.ts': [/lines/, `export const lines = [\n${'  1,\n'.repeat(299)}]`],
+  'src/outbox/four-parameters.ts': [/parameters/, 'export const f = (a: 1, b: 2, c: 3, d: 4) => [a, b, c, d]'],
+  'src/outbox/barrel.ts': [/barrel/, `export * from '../errors.ts'`],
+  'test/focused.test.ts': [/focus/i, `import { it } from 'vitest'\nit.only('works', () => {})`],
+}
+
+/** Similar files that it must accept. */
+const GOOD: Readonly<Record<string, string>> = {
+  'src/event/identity.ts': `import { OutboxError } from '../errors.ts'\nexport const a = () => new OutboxError()`,
+  'src/relay/sqs-publisher.ts': `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = () => new SQSClient()`,
+  'src/consumer/client-type.ts': `import type { SQSClient } from '@aws-sdk/client-sqs'\nexport type Client = SQSClient`,
+  'src/clock.ts': 'export const systemClock = { now: Date.now, random: Math.random }',
+  'src/consumer/awaits.ts': `
+    export async function wait(what: Promise<void>, at: number): Promise<Date> {
+      let waited = new Date(at)
+      await what
+      if (waited.getTime() > 5) waited = new Date(5)
+      return waited
+    }`,
+  'src/relay/index.ts': `export { c } from './sqs-publisher.ts'`,
+}
+
+/** Files that others import. */
+const MORE = {
+  'src/errors.ts': 'export class OutboxError extends Error {}',
+  'src/event/cycle-b.ts': `import { a } from './cycle-a.ts'\nexport const b = () => a`,
+  'src/event/type-cycle-b.ts': `import type { A } from './type-cycle-a.ts'\nexport type B = { a?: A }`,
+}
+
+type Diagnostic = { readonly message: string; readonly location: { readonly path: string } }
+let folder: string
+let diagnostics: readonly Diagnostic[]
+const messagesOf = (path: string) =>
+  diagnostics.filter(({ location }) => location.path === path).map(({ message }) => message)
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'outbox-lint-'))
+  for (const name of ['biome.json', 'package.json', '.ci/lint'])
+    await cp(join(root, name), join(folder, name), { recursive: true })
+  const bad = Object.entries(BAD).map(([path, [, code]]) => [path, code] as const)
+  for (const [path, code] of [...bad, ...Object.entries({ ...GOOD, ...MORE })]) {
+    await mkdir(dirname(join(folder, path)), { recursive: true })
+    await writeFile(join(folder, path), `${code}\n`)
+  }
+  const biome = join(root, 'node_modules/@biomejs/biome/bin/biome')
+  const args = [biome, 'lint', '--reporter=json', '--max-diagnostics=none', '--vcs-enabled=false', '.']
+  // Biome exits with 1 when it finds something.
+  const output = await new Promise<string>((resolve) => {
+    execFile(process.execPath, args, { cwd: folder, maxBuffer: 1 << 26 }, (_, stdout) => resolve(stdout))
+  })
+  diagnostics = JSON.parse(output).diagnostics
+})
+afterAll(() => rm(folder, { recursive: true, force: true }))
+
+it.each(Object.entries(BAD))('refuses %s', (path, [says]) => {
+  expect(messagesOf(path)).toContainEqual(expect.stringMatching(says))
+})
+
+it.each(Object.keys(GOOD))('accepts %s', (path) => {
+  expect(messagesOf(path)).toEqual([])
+})

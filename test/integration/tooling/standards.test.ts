@@ -1,0 +1,77 @@
+import { glob, readFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { expect, it } from 'vitest'
+import build from '../../../tsdown.config.ts'
+import { anchorsOf, readPages } from '../../support/pages.ts'
+
+/** House rules that the linter does not know. */
+
+const ROOT = join(import.meta.dirname, '../../..')
+const read = (path: string) => readFile(join(ROOT, path), 'utf8')
+const manifest = JSON.parse(await read('package.json')) as {
+  version: string
+  files: readonly string[]
+  scripts: Record<string, string>
+  exports: Record<string, unknown>
+}
+
+/** The library is the first of what is built. */
+const [config] = build as unknown as readonly [{ readonly entry: Readonly<Record<string, string>> }]
+
+it('the documentation names only npm scripts that exist', async () => {
+  const text = [...(await readPages()).values()].join('\n')
+  const scripts = new Set([...text.matchAll(/npm run ([a-z][\w:-]*)/g)].map(([, script = '']) => script))
+  expect(scripts).toContain('check')
+  expect([...scripts].filter((script) => !(script in manifest.scripts))).toEqual([])
+})
+
+it('every link of the documentation leads somewhere, and those of README to files of the package', async () => {
+  const broken: string[] = []
+  for (const [page, text] of await readPages()) {
+    for (const [, file = '', anchor = ''] of text.matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]*))?\)/g)) {
+      const target = file === '' ? page : join(dirname(page), file)
+      // A folder has no text, but it is there.
+      const found = await read(target).catch(({ code }) => (code === 'EISDIR' ? '' : undefined))
+      if (found === undefined || (anchor !== '' && !anchorsOf(found).includes(anchor)))
+        broken.push(`${page}: ${file}#${anchor}`)
+      if (page === 'README.md' && !manifest.files.some((shipped) => target.startsWith(shipped)))
+        broken.push(`${target} is not in the package`)
+    }
+  }
+  expect(broken).toEqual([])
+})
+
+it('every entry of the package is built from a file of its own', async () => {
+  const entries = Object.keys(manifest.exports).filter((entry) => entry !== './package.json')
+  const built = Object.entries(config.entry).map(([name]) => (name === 'index' ? '.' : `./${name}`))
+  expect(entries.toSorted()).toEqual(built.toSorted())
+  await expect(Promise.all(Object.values(config.entry).map(read))).resolves.toHaveLength(entries.length)
+})
+
+it('the changelog has a section for the version', async () => {
+  expect(await read('CHANGELOG.md')).toContain(`## [${manifest.version}]`)
+})
+
+it('the lock file names no host to download from', async () => {
+  const places = (await read('package-lock.json')).matchAll(/"resolved": "(.*)"/g)
+  expect(Array.from(places, ([, place]) => place)).toEqual(['test/support/dynoxide'])
+})
+
+it('no test waits for a fixed time of the real clock', async () => {
+  const fixedTime = /setTimeout\(\w+, *\d{3,}\)|(?<![.\w])(?:sleep|delay|setTimeout)\(\d{3,}\)/
+  expect(await linesLike('test/**/*.ts', fixedTime)).toEqual([])
+})
+
+it('nothing shipped is marked as unfinished', async () => {
+  expect(await linesLike('{src,functions,cdk}/**/*.ts', /\b(?:TODO|FIXME|XXX)\b|not implemented/i)).toEqual([])
+})
+
+async function linesLike(files: string, pattern: RegExp): Promise<string[]> {
+  const found: string[] = []
+  for await (const file of glob(files, { cwd: ROOT })) {
+    const lines = (await read(file)).split('\n')
+    for (const [index, line] of lines.entries())
+      if (pattern.test(line)) found.push(`${file}:${index + 1} ${line.trim()}`)
+  }
+  return found
+}

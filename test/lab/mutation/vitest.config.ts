@@ -1,0 +1,68 @@
+import { defineConfig } from 'vitest/config'
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
+
+/**
+ * For each folder of `src`, the tests that run for a changed file in it. Each text is the start of a path in `test`,
+ * `test/unit` or `test/integration`.
+ *
+ * A run ends at the first test that fails, so fast tests come first. Tests with large volumes or whole processes are
+ * left out, because they take too long for each change.
+ */
+const JUDGES: Readonly<Record<string, readonly string[]>> = {
+  event: ['event/', 'outbox/', 'misuse', 'hostile/data', 'model/event-survives'],
+  table: ['table/', 'relay/', 'contract/row-', 'outbox/', 'hostile/rows', 'hostile/records', 'pipeline/create-'],
+  outbox: [
+    'outbox/',
+    'misuse',
+    'contract/row-',
+    'pipeline/create-',
+    'pipeline/transact',
+    'hostile/data',
+    'hostile/options',
+  ],
+  relay: [
+    'relay/',
+    'misuse',
+    'contract/publisher',
+    'contract/row-',
+    'hostile/publishers',
+    'hostile/records',
+    'hostile/rows',
+    'model/plan-',
+    'model/pipeline/sender',
+    'model/deep-tail',
+  ],
+  ledger: ['ledger/', 'misuse', 'contract/ledger', 'model/coalesce', 'model/ledger-', 'hostile/answers', 'consumer/'],
+  consumer: [
+    'consumer/',
+    'misuse',
+    'contract/consumer-',
+    'pipeline/consumer',
+    'hostile/messages',
+    'hostile/handlers',
+    'model/dead-letter-copy',
+  ],
+}
+
+class Judges extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const folders = new Set(this.ctx.config.related?.map((mutated) => /src\/(\w+)\//.exec(mutated)?.[1] ?? ''))
+    const judges = [...folders].flatMap((folder) => JUDGES[folder] ?? [])
+    const rank = ({ moduleId }: TestSpecification) =>
+      judges.findIndex((judge) => moduleId.replace(/\/(unit|integration)\//, '/').includes(`/test/${judge}`))
+    return files.filter((file) => rank(file) >= 0).sort((a, b) => rank(a) - rank(b))
+  }
+}
+
+/** Only for Stryker (stryker.config.json). It names the changed file in `related`. */
+export default defineConfig({
+  test: {
+    include: [...new Set(Object.values(JUDGES).flat())].map((judge) => `test/{,unit/,integration/}${judge}*.test.ts`),
+    exclude: ['test/unit/relay/sweep-volume.test.ts'],
+    setupFiles: ['test/lab/mutation/fixed-chance.ts'],
+    isolate: false,
+    testTimeout: 20_000,
+    hookTimeout: 20_000,
+    sequence: { sequencer: Judges },
+  },
+})

@@ -1,0 +1,151 @@
+import { describe, expect, it } from 'vitest'
+import { createConsumer } from '../../src/consumer/consumer.ts'
+import { type HandlerContext, on } from '../../src/consumer/handler.ts'
+import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
+import type { Event } from '../../src/event/event.ts'
+import { createLedger, fromItem } from '../../src/ledger/dynamo-ledger.ts'
+import { proves } from '../support/cases.ts'
+import { bodyFor } from '../support/identity.ts'
+import { consume } from './stage/consume.ts'
+import { awsError } from './stage/faults.ts'
+import type { Process } from './stage/process.ts'
+import { openStage, silent } from './stage/stage.ts'
+
+const DAY_MS = 86_400_000
+const FUNCTION_MS = 30_000
+/** Stands for the start of the function among the commands that can be refused. */
+const START = 'Start'
+
+type Act = (event: Event, context: HandlerContext, process: Process) => unknown
+type Options = {
+  readonly act: Act
+  /** Commands that AWS refuses as long as this is true. */
+  readonly refuses?: (command: string) => boolean
+}
+
+/** A queue as the constructs make it, its consumer in two invocations at once, and virtual time. */
+function openQueue({ act, refuses = () => false }: Options) {
+  const stage = openStage({ seed: 0, faults: [], outages: [] })
+  const { scheduler, dynamo, sqs, ledger } = stage
+  const deadLetters = sqs.create('q-dead.fifo', {})
+  const queue = sqs.create('q.fifo', {
+    VisibilityTimeout: '1800',
+    RedrivePolicy: JSON.stringify({ deadLetterTargetArn: deadLetters.arn, maxReceiveCount: 1000 }),
+  })
+  const handledAt = new Map<string, number>()
+  let crashes = 0
+  const guarded = <Client extends object>(client: Client): Client => {
+    const { send } = client as { readonly send: (command: object, options?: object) => Promise<unknown> }
+    return Object.assign(Object.create(client), {
+      send: (command: object, options?: object) =>
+        refuses(command.constructor.name)
+          ? Promise.reject(awsError('AccessDeniedException'))
+          : send.call(client, command, options),
+    })
+  }
+  consume(stage, {
+    queue,
+    consumerOf: (process) => {
+      if (refuses(START)) return () => new Promise(() => {})
+      const { clock } = process
+      const handle = async (event: Event, context: HandlerContext) => {
+        await act(event, context, process)
+        handledAt.set(event.key ?? `${event.group} ${event.sequence}`, scheduler.now())
+      }
+      return createConsumer({
+        name: 'shop',
+        clock,
+        logger: silent,
+        telemetry: { count: (metric) => void (metric === 'crashed' && crashes++) },
+        ledger: createLedger({ client: guarded(dynamo.clientFor(process)), tableName: 'ledger', clock }),
+        queue: createSqsQueue({
+          client: guarded(sqs.clientFor(process)),
+          queueUrl: queue.url,
+          deadLetterQueueUrl: deadLetters.url,
+        }),
+        handlers: [on('order.placed', 'reserve', handle)],
+      })
+    },
+  })
+  const send = (group: string, sequence: number): void => {
+    const names = { source: 'shop', group, sequence }
+    queue.accept({ MessageBody: bodyFor(names), MessageGroupId: group, MessageDeduplicationId: `${group} ${sequence}` })
+  }
+  const isEmpty = (): boolean => queue.depth().visible + queue.depth().invisible === 0
+  return {
+    ...stage,
+    queue,
+    deadLetters,
+    handledAt,
+    /** Crashes that used up an attempt. */
+    crashes: () => crashes,
+    send,
+    /** Until the queue is empty, or time is over. */
+    drain: (ms: number) => scheduler.run(isEmpty, scheduler.now() + ms),
+    rows: () => ledger.items().flatMap((item) => fromItem(item) ?? []),
+  }
+}
+
+describe('a consumer', { timeout: 60_000 }, () => {
+  const outages: Record<string, (command: string) => boolean> = {
+    'its ledger': (command) => /Batch(ExecuteStatement|GetItem)/.test(command),
+    'the table that its handler writes to': (command) => command === 'TransactWriteItemsCommand',
+    'that table and the visibility calls of SQS': (command) =>
+      command === 'TransactWriteItemsCommand' || command === 'ChangeMessageVisibilityBatchCommand',
+    'all of them': (command) => command !== START,
+    'a function that can start': (command) => command === START,
+  }
+  it.each(Object.entries(outages))(
+    'handles everything after 13 days without %s, and uses up no attempt',
+    proves('outage-of-13-days'),
+    async (_, refuses) => {
+      let isDown = true
+      const world = openQueue({
+        refuses: (command) => isDown && refuses(command),
+        act: (event, { commit }) => {
+          const Item = { pk: { S: event.id }, sk: { S: '-' } }
+          return commit([{ Put: { TableName: 'data', Item, ConditionExpression: 'attribute_not_exists(pk)' } }])
+        },
+      })
+      for (const group of ['a', 'b']) world.send(group, 1)
+      await world.drain(13 * DAY_MS)
+      isDown = false
+      await world.drain(0.9 * DAY_MS)
+      expect([world.handledAt.size, world.data.items().length, world.deadLetters.depth().visible]).toEqual([2, 2, 0])
+      for (const row of world.rows()) expect(row).toMatchObject({ status: 'done', attempts: 0 })
+    },
+  )
+
+  it('uses up attempts only for the 20 events that kill the process', proves('crashing-neighbor'), async () => {
+    const GOOD = 1000
+    const play = async (killers: number) => {
+      const deaths = new Map<string, number>()
+      const world = openQueue({
+        act: (event, _, process) => {
+          if (!event.group?.startsWith('bad')) return process.clock.sleep(50)
+          deaths.set(event.group, (deaths.get(event.group) ?? 0) + 1)
+          process.kill(event.group)
+          return new Promise(() => {})
+        },
+      })
+      const began = world.scheduler.now()
+      for (let n = 0; n < GOOD; n++) {
+        world.send(`good-${n % 250}`, Math.floor(n / 250) + 1)
+        if (n % 50 === 0 && n / 50 < killers) world.send(`bad-${n / 50}`, 1)
+      }
+      await world.drain(DAY_MS)
+      const slowest = Math.max(...world.handledAt.values()) - began
+      return { ...world, deaths, slowest }
+    }
+    const { slowest: usual } = await play(0)
+    const { slowest, deaths, crashes, handledAt, deadLetters, rows } = await play(20)
+    expect([handledAt.size, deadLetters.depth().visible]).toEqual([GOOD, 20])
+    const bad = rows().filter(({ status }) => status === 'dead')
+    expect(bad.map(({ attempts }) => attempts)).toEqual(Array(20).fill(8))
+    // The first time others ran beside it, so that nobody can know whose crash it was.
+    expect(new Set(deaths.values())).toEqual(new Set([9]))
+    expect(crashes()).toBe(20 * 8)
+    expect(rows().filter(({ status, attempts }) => status === 'done' && attempts === 0)).toHaveLength(GOOD)
+    expect(slowest - usual).toBeLessThan(2 * FUNCTION_MS)
+  })
+})

@@ -1,0 +1,12 @@
+/**
+ * Random tests try the same plans in each run, so that a failure comes from the change at hand. `npm test` tries a quarter of them,
+ * CI tries all. To try ten times as many, and other ones: `MODEL_RUNS=10 MODEL_SEED=7 npx vitest run test/model`.
+ */
+const { MODEL_RUNS = '0.25', MODEL_SEED = '1' } = process.env
+
+export type Runs = { readonly numRuns: number; readonly seed: number }
+
+/** How many plans a property tries, at least one, and which. */
+export function runs(numRuns: number): Runs {
+  return { numRuns: Math.ceil(numRuns * Number(MODEL_RUNS)), seed: Number(MODEL_SEED) }
+}

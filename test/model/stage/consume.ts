@@ -1,0 +1,78 @@
+import type { Consumer } from '../../../src/consumer/consumer.ts'
+import type { SqsRecord } from '../../../src/consumer/queue.ts'
+import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
+import type { StoredMessage } from '../../../src/testing/sqs/queue-state.ts'
+import type { Process } from './process.ts'
+import { sqsRecord } from './sqs-record.ts'
+import type { Stage } from './stage.ts'
+
+const FUNCTION_MS = 30_000
+const POLL_MS = 700
+
+export type Mapping = {
+  readonly queue: LocalQueue
+  readonly consumerOf: (process: Process) => Consumer
+  /** Invocations at once. Default 2. */
+  readonly atOnce?: () => number
+  /** Messages of a batch. Default 10. */
+  readonly batch?: () => number
+  /** Told of a batch before its process begins. */
+  readonly onReceive?: (process: Process, records: readonly SqsRecord[]) => void
+  /** Told of a process that has answered, before its messages are deleted. */
+  readonly onAnswer?: (process: Process) => void
+}
+
+/** A consumer's mapping: it polls as long as its queue holds anything, in several invocations at once, each a process. */
+export function consume(stage: Stage, mapping: Mapping): void {
+  const { scheduler, spawn, luck, breach } = stage
+  const { queue, consumerOf, atOnce = () => 2, batch = () => 10, onReceive, onAnswer } = mapping
+  let running = 0
+  let polls = 0
+  let next = Number.POSITIVE_INFINITY
+  let cancelPoll = (): void => {}
+
+  const poll = (): void => {
+    next = Number.POSITIVE_INFINITY
+    const messages = running < atOnce() ? queue.receive(batch()) : []
+    if (messages.length > 0) invoke(messages)
+    plan()
+  }
+  const plan = (): void => {
+    const shows = queue.depth().visible > 0 ? scheduler.now() : queue.nextVisibleAt(scheduler.now())
+    const at = (shows ?? Number.POSITIVE_INFINITY) + 1 + Math.floor(luck('poll', queue.name, ++polls) * POLL_MS)
+    if (at >= next) return
+    next = at
+    // One poll at a time: an earlier one takes the place of the one that was planned.
+    cancelPoll()
+    cancelPoll = scheduler.at(at, poll)
+  }
+  const invoke = (messages: readonly StoredMessage[]): void => {
+    running += 1
+    const process = spawn('consumer')
+    const end = process.clock.now() + FUNCTION_MS
+    let ended = false
+    const finish = (): void => {
+      if (ended) return
+      ended = true
+      running -= 1
+      cancel()
+      plan()
+    }
+    // A process that stands still is replaced, not ended: once it moves again it goes on where it was.
+    const cancel = scheduler.in(FUNCTION_MS, () => (process.isFrozen() ? finish() : process.kill('its time is over')))
+    process.onEnd(finish)
+    const Records = messages.map((message) => sqsRecord(message, queue.arn))
+    onReceive?.(process, Records)
+    consumerOf(process)({ Records }, { getRemainingTimeInMillis: () => end - process.clock.now() }).then(
+      ({ batchItemFailures }) => {
+        if (ended) return
+        onAnswer?.(process)
+        const kept = new Set(batchItemFailures.map(({ itemIdentifier }) => itemIdentifier))
+        for (const { messageId, receiptHandle } of Records) if (!kept.has(messageId)) queue.delete(receiptHandle)
+        finish()
+      },
+      (error) => breach(`the consumer threw ${String(error)}`),
+    )
+  }
+  queue.onChange(plan)
+}

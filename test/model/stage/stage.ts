@@ -1,0 +1,129 @@
+import type { Clock } from '../../../src/clock.ts'
+import { rowNames } from '../../../src/table/row.ts'
+import { shortName } from '../pipeline/books.ts'
+import { chance } from './chance.ts'
+import { describeDynamo, describeSqs } from './describe.ts'
+import { createModelDynamo, type ModelDynamo, type ModelDynamoOptions, type Table } from './dynamo.ts'
+import type { Fault, Outage, Role } from './faults.ts'
+import { createProcess, type Process } from './process.ts'
+import { createScheduler, type Scheduler } from './scheduler.ts'
+import { createModelSqs, type ModelSqs, type ModelSqsOptions } from './sqs.ts'
+import { createStory, type Story } from './story.ts'
+import { createWire, type Wire } from './wire.ts'
+
+export const REGION = 'eu-west-1'
+/** Soon after it, automatic numbers begin anew: at midnight, on which clocks do not agree. */
+const START = Date.UTC(2026, 5, 1, 23, 59)
+
+export const silent = { info: () => {}, warn: () => {}, error: () => {} }
+
+/** What befalls whom: the part of a plan that every stage understands. */
+export type Troubles = {
+  /** All luck: latencies, transactions that last, reads that lag. 0: none of it. */
+  readonly seed: number
+  readonly faults: readonly Fault[]
+  /** Seconds from the start. */
+  readonly outages: readonly Outage[]
+}
+
+export type StageOptions = Troubles &
+  Pick<ModelDynamoOptions, 'onRead' | 'onLook' | 'onRefused'> &
+  Pick<ModelSqsOptions, 'refuses' | 'onAccept' | 'onSend' | 'onSpoilt' | 'onTwice' | 'onRefuse'> & {
+    /** How far a process's clock is off, ms. Default: not at all. */
+    readonly skewOf?: (role: Role, name: string) => number
+  }
+
+/** Tables, queues, virtual time and trouble, on which actors play a part of the whole. */
+export type Stage = {
+  readonly scheduler: Scheduler
+  readonly story: Story
+  readonly wire: Wire
+  readonly sqs: ModelSqs
+  readonly dynamo: ModelDynamo
+  readonly outbox: Table
+  readonly ledger: Table
+  readonly data: Table
+  readonly spawn: (role: Role) => Process
+  /** By process: told before it dies or stands still. */
+  readonly onStop: (listener: (process: Process) => void) => void
+  readonly luck: (...parts: readonly (string | number)[]) => number
+  readonly breaches: readonly string[]
+  readonly breach: (text: string) => void
+  readonly isCalm: () => boolean
+  /** Faults go on, and the seconds of these outages count from here. */
+  readonly trouble: (outages: readonly Outage[]) => void
+  /** No more faults and outages from now on. */
+  readonly calm: () => void
+}
+
+export function openStage(options: StageOptions): Stage {
+  const { seed, faults, skewOf = () => 0 } = options
+  const scheduler = createScheduler(START)
+  const story = createStory(scheduler.now)
+  const breaches: string[] = []
+  const stops: ((process: Process) => void)[] = []
+  let { outages } = options
+  let begun: number | undefined = START
+  let processes = 0
+  const luck: Stage['luck'] = (...parts) => chance(seed, ...parts)
+  const wire = createWire({ scheduler, seed, faults, outages: () => outages, story, chapter: () => begun })
+  const clock: Clock = {
+    now: scheduler.now,
+    sleep: (ms) => new Promise((resolve) => void scheduler.in(ms, resolve)),
+    random: () => 0.5,
+    id: () => 'none',
+  }
+  const isCalm = (): boolean => begun === undefined
+  const calmLuck: Stage['luck'] = (...parts) => (isCalm() ? 0.5 : luck(...parts))
+  const shared = { ...options, clock, wire, region: REGION }
+  const dynamo = createModelDynamo({ ...shared, luck: calmLuck, describe: describeDynamo(story) })
+  const sqs = createModelSqs({ ...shared, luck, describe: describeSqs(story) })
+  const [outbox, ledger, data] = ['outbox', 'ledger', 'data'].map(dynamo.table) as [Table, Table, Table]
+  outbox.onChange(({ after }) => {
+    const identity = rowNames({ pk: after?.pk?.S ?? '', sk: after?.sk?.S ?? '' })
+    if (identity !== undefined && after?.body !== undefined) story.name(after.id?.S ?? '', shortName(identity))
+  })
+  const spawn = (role: Role): Process => {
+    processes += 1
+    const name = `${role} ${processes}`
+    let draws = 0
+    return createProcess({
+      scheduler,
+      role,
+      name,
+      skew: skewOf(role, name),
+      random: () => luck('random', name, ++draws),
+      tell: story.tell,
+      stops: (process) => {
+        for (const stop of stops) stop(process)
+      },
+    })
+  }
+  return {
+    scheduler,
+    story,
+    wire,
+    dynamo,
+    sqs,
+    outbox,
+    ledger,
+    data,
+    spawn,
+    onStop: (listener) => void stops.push(listener),
+    luck,
+    breaches,
+    breach: (text) => {
+      story.tell('BREACH', text)
+      breaches.push(text)
+    },
+    isCalm,
+    trouble: (given) => {
+      outages = given
+      begun = scheduler.now()
+    },
+    calm: () => {
+      story.tell('—', 'calm')
+      begun = undefined
+    },
+  }
+}

@@ -1,0 +1,64 @@
+import { expect, it } from 'vitest'
+import { renderRows } from '../../../src/cli/commands/list.ts'
+import { renderEntries, renderTable } from '../../../src/cli/render.ts'
+
+const widthOf = (text: string) => Math.max(...text.split('\n').map(({ length }) => length))
+
+it('prints a table with a line for each row', () => {
+  const columns = [{ head: 'name' }, { head: 'n', right: true as const }]
+  const rows = [
+    ['one', '1'],
+    ['two', '22'],
+  ]
+  expect(`\n${renderTable(columns, rows, 80)}`).toBe(`
+┌──────┬────┐
+│ name │  n │
+├──────┼────┤
+│ one  │  1 │
+│ two  │ 22 │
+└──────┴────┘
+`)
+})
+
+it('wraps only the wide column if a table does not fit', () => {
+  const rows = [
+    ['a '.repeat(60), 'x'],
+    ['b', 'y'],
+  ]
+  const text = renderTable([{ head: 'wide', wide: true }, { head: 'n' }], rows, 40)
+  expect(widthOf(text)).toBeLessThanOrEqual(40)
+  expect(text).toMatch(/│ b +│ y │/)
+  expect(text.match(/x/g)).toHaveLength(1)
+})
+
+it('prints a text once below the entries that share it', () => {
+  const entries = [1, 2, 3].map((n) => ({ cells: [`event-${n}`, 'shop/mail'], text: n < 3 ? 'full' : 'gone' }))
+  const lines = renderEntries(['event', 'handler'], entries, 80).match(/[\w-]+[\w/ │-]*\w/g)
+  expect(lines?.map((line) => line.replaceAll(/[ │]+/g, ' '))).toEqual([
+    'event handler',
+    'event-1 shop/mail',
+    'event-2 shop/mail',
+    'full',
+    'event-3 shop/mail',
+    'gone',
+  ])
+})
+
+it('wraps long names and texts, and cuts nothing', () => {
+  const cells = ['12', `${'c'.repeat(64)}/${'h'.repeat(64)}`, '2026-11-30 23:58:44Z', 'e4ad63f72504']
+  const text = renderEntries(['count', 'handler', 'first seen', 'example'], [{ cells, text: 'long '.repeat(99) }], 80)
+  expect(widthOf(text)).toBeLessThanOrEqual(80)
+  expect(text.match(/h/g)?.length).toBeGreaterThanOrEqual(64)
+})
+
+it('lists each row in one line, or with its names below if they do not fit', () => {
+  const row = (key: string, type = 'order.placed') => {
+    const stored = { pk: `K#shop/${key}`, sk: '-', state: 'pending', created: 0, redrives: 0 } as const
+    return { ...stored, id: 'a'.repeat(64), source: 'shop', key, type, accepted: [], history: [] }
+  }
+  expect(renderRows({ rows: [row('k1'), row('k2')], more: false }, 80).match(/\n/g)).toHaveLength(7)
+  const long = renderRows({ rows: [row('k1'), row('k'.repeat(128), 't'.repeat(100))], more: true }, 80)
+  expect(widthOf(long)).toBeLessThanOrEqual(80)
+  expect(long).toContain('type order.placed, source shop, key k1')
+  expect(long).toContain('2 rows, and there are more.')
+})

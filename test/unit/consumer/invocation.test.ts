@@ -1,0 +1,106 @@
+import { describe, expect, it } from 'vitest'
+import { giveBack, holdMessages, secondsUntil } from '../../../src/consumer/batch.ts'
+import { beginInvocation } from '../../../src/consumer/invocation.ts'
+import { readMessage } from '../../../src/consumer/message.ts'
+import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { testClock } from '../../support/clock.ts'
+
+const begin = (left: number, leaseSeconds?: number) => {
+  const clock = createManualClock(0)
+  return { clock, invocation: beginInvocation(clock, left, leaseSeconds) }
+}
+
+describe('an invocation', () => {
+  it.each([
+    ['30 s', 30_000, undefined, { lease: 32_000, deadline: 29_000 }],
+    ['30 s and a longer lease', 30_000, 60, { lease: 60_000, deadline: 29_000 }],
+    ['30 s and a shorter lease', 30_000, 10, { lease: 32_000, deadline: 29_000 }],
+    ['1 s', 1000, undefined, { lease: 3000, deadline: 800 }],
+  ])(
+    'of %s has some time left after its deadline, and its leases last longer than the invocation',
+    (_, left, lease, times) => {
+      expect(begin(left, lease).invocation).toMatchObject(times)
+    },
+  )
+
+  it('stops its timer', () => {
+    const { clock, invocation } = begin(30_000)
+    expect(clock.sleepers()).toBe(1)
+    invocation.end()
+    expect([clock.sleepers(), invocation.signal.aborted]).toEqual([0, false])
+  })
+
+  it('starts no handler that will probably not end in time', async () => {
+    const { clock, invocation } = begin(30_000)
+    await invocation.measure(() => clock.advance(4000).then(() => Promise.reject(new Error('broken')))).catch(() => {})
+    await clock.advance(18_999)
+    expect(invocation.hasTime()).toBe(true)
+    await clock.advance(1)
+    expect(invocation.hasTime()).toBe(false)
+  })
+})
+
+describe('a batch', () => {
+  const messages = Array.from({ length: 25 }, (_, n) =>
+    readMessage(sqsRecord({ body: '{}', messageId: `m${n}`, receiptHandle: `h${n}` })),
+  )
+  const queueOf = (setVisibility: ConsumerQueue['setVisibility']): ConsumerQueue => ({
+    setVisibility,
+    deadLetter: async () => ({ status: 'sent' }),
+  })
+
+  it('is hidden until shortly after its leases end, ten messages at a time, and lost messages are returned', async () => {
+    const requests: (readonly unknown[])[] = []
+    const queue = queueOf(async (arn, entries) => {
+      expect(arn).toBe(messages[0]?.queueArn)
+      requests.push(entries)
+      return entries.map(({ receiptHandle }) => (receiptHandle === 'h12' ? 'lost' : 'changed'))
+    })
+    expect([...(await holdMessages(queue, messages, 30_000))]).toEqual([messages[12]])
+    expect(requests.map((entries) => entries.length)).toEqual([10, 10, 5])
+    expect(requests.flat()).toEqual(messages.map(({ receiptHandle }) => ({ receiptHandle, seconds: 32 })))
+  })
+
+  it.each<[string, ConsumerQueue['setVisibility']]>([
+    ['answers nothing', async () => []],
+    ['answers undefined', async () => undefined as never],
+    ['rejects', () => Promise.reject(new Error('down'))],
+  ])('can be handled if the queue %s, except a message without an id', async (_, setVisibility) => {
+    const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
+    expect([...(await holdMessages(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
+  })
+
+  it('is given back with a time in whole seconds for each message', async () => {
+    const set: unknown[] = []
+    const queue = queueOf(async (_, entries) => {
+      set.push(...entries)
+      return entries.map(() => 'changed')
+    })
+    const kept = messages.slice(0, 2).map((message, n) => ({ message, due: n === 0 ? 5000 : 500 }))
+    await giveBack({ queue, clock: testClock(1000) }, kept, 1000)
+    expect(set).toEqual([
+      { receiptHandle: 'h0', seconds: 4 },
+      { receiptHandle: 'h1', seconds: 0 },
+    ])
+    expect([secondsUntil(1001, 0), secondsUntil(1000, 0), secondsUntil(86_400_000, 0)]).toEqual([2, 1, 42_200])
+  })
+
+  it('is given back again while SQS fails and there is time', async () => {
+    const clock = testClock(0)
+    const tried: number[] = []
+    const failing = (times: number) =>
+      queueOf(async (_, entries) => {
+        tried.push(entries.length)
+        return entries.map(({ receiptHandle }) =>
+          tried.length <= times && receiptHandle !== 'h0' ? 'failed' : 'changed',
+        )
+      })
+    const kept = messages.slice(0, 3).map((message) => ({ message, due: 5000 }))
+    expect(await giveBack({ queue: failing(2), clock }, kept, 30_000)).toBe(0)
+    expect(tried.splice(0)).toEqual([3, 2, 2])
+    expect(await giveBack({ queue: failing(99), clock }, kept, clock.now() + 30_000)).toBe(2)
+    expect([tried.length > 5, clock.now() <= 31_000]).toEqual([true, true])
+  })
+})

@@ -1,0 +1,26 @@
+import { describe, expect, it } from 'vitest'
+import { decodeRerun, encodeRerun, isValidRerun } from '../../../src/event/codec.ts'
+
+const rerun = { round: 1_800_000_000_001, handlers: ['shop/reserve'], attempts: 8, reason: 'schöne Grüße, \uFFFE' }
+
+describe('a rerun', () => {
+  it('is read as it was written, in ASCII', () => {
+    expect(encodeRerun(rerun)).toMatch(/^[ -~]+$/)
+    expect(decodeRerun(encodeRerun(rerun))).toEqual(rerun)
+  })
+
+  it('has only a round and handlers if it is not a dead letter, or if other members are invalid', () => {
+    const plain = { round: 0, handlers: ['a/b'] }
+    expect(Object.keys(decodeRerun(JSON.stringify(plain)) ?? {})).toEqual(['round', 'handlers'])
+    expect(decodeRerun(JSON.stringify({ ...plain, attempts: 'many', reason: 7 }))).toStrictEqual(plain)
+  })
+
+  it('may name 100 handlers, if each name can be a key of the ledger', () => {
+    const naming = (...handlers: readonly string[]) => isValidRerun({ round: 0, handlers })
+    const hundred = Array.from({ length: 100 }, (_, n) => `shop/${n}`)
+    expect(naming(...hundred)).toBe(true)
+    expect(naming(...hundred, 'shop/more')).toBe(false)
+    expect(naming('a'.repeat(129))).toBe(true)
+    for (const odd of ['a'.repeat(130), 'ab', 'sh op/a', 'shop/ü', '']) expect(naming('shop/a', odd)).toBe(false)
+  })
+})

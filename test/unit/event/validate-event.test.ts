@@ -1,0 +1,162 @@
+import { describe, expect, it } from 'vitest'
+import { isOutboxError } from '../../../src/errors.ts'
+import { validateEvent } from '../../../src/event/validate.ts'
+
+const good = { source: 'shop', type: 'order.placed', key: 'o-1', data: null }
+const ordered = { source: 'shop', type: 'order.placed', group: 'o', sequence: 1, data: null }
+
+/** What the error says of an event, its path included; undefined if the event is taken. */
+function refusal(event: unknown): string | undefined {
+  try {
+    validateEvent(event, 'event')
+    return undefined
+  } catch (error) {
+    if (!isOutboxError(error, 'INVALID_EVENT')) throw error
+    expect(error.message.startsWith(`${error.details.path} `)).toBe(true)
+    return error.message
+  }
+}
+
+describe('an event', () => {
+  it('may have names of 128 ASCII characters, and a key, a group, both or neither', () => {
+    const punctuation = '!"#$%&\'()*+,-./:;<=>?@[\\]^_`{|}~'
+    const names = { key: punctuation, type: 'x'.repeat(128), source: punctuation.replace('/', '') }
+    expect(refusal({ ...good, ...names })).toBeUndefined()
+    for (const sequence of [1, Number.MAX_SAFE_INTEGER, 'auto'])
+      expect(refusal({ ...ordered, sequence, key: 'k' })).toBeUndefined()
+    expect(refusal({ source: 's', type: 'Order Placed', data: null })).toBeUndefined()
+    expect(validateEvent({ ...ordered, sequence: undefined }, 'e')).toMatchObject({ group: 'o', sequence: 'auto' })
+  })
+
+  const characters = (count: number) => `other text, ${count} characters long`
+  it.each([
+    ['source', undefined, 'undefined'],
+    ['source', '', characters(0)],
+    ['source', 'a/b', characters(3)],
+    ['source', '/b', characters(2)],
+    ['source', 'b/', characters(2)],
+    ['source', 'x'.repeat(129), characters(129)],
+    ['type', 'x'.repeat(129), characters(129)],
+    ['type', 'a  b', characters(4)],
+    ['type', 'a ', characters(2)],
+    ['type', ['t'], 'an array'],
+    ['type', new Date(0), 'a date'],
+    ['key', 'a b', characters(3)],
+    ['key', ' b', characters(2)],
+    ['key', 'a\n', characters(2)],
+    ['key', 'é', characters(1)],
+    ['key', null, 'null'],
+    ['key', 7, 'number'],
+    ['group', {}, 'an object'],
+  ])('is refused for the %s %j', (name, value, got) => {
+    const spaces =
+      { source: 'without spaces and "/"', type: 'with single spaces between them' }[name] ?? 'without spaces'
+    const allowed = `must be 1–128 ASCII letters, digits and punctuation marks, ${spaces}`
+    const event = { ...(name === 'group' ? ordered : good), [name]: value }
+    expect(refusal(event)).toBe(`event.${name} ${allowed}; got ${got}.`)
+  })
+
+  it('is refused for a sequence without a group', () => {
+    expect(refusal({ ...good, sequence: 1 })).toBe('event.sequence needs a group: it is the number in that group.')
+  })
+
+  it.each([0, 1.5, 2 ** 53, '1'])('is refused for the sequence %j', (sequence) => {
+    expect(refusal({ ...ordered, sequence })).toBe(
+      'event.sequence must be "auto" or a whole number from 1 to 9007199254740991.',
+    )
+  })
+
+  it('is refused if it is not an object, or has unknown members', () => {
+    expect(refusal(null)).toBe('event must be an event; got null.')
+    expect(refusal('shop')).toBe('event must be an event; got string.')
+    expect(refusal({ ...good, header: {} })).toBe(
+      'event has the unknown member header; allowed are source, type, data, key, group, sequence, headers, time, deliverAt.',
+    )
+  })
+
+  it('is never shown in the error message', () => {
+    for (const odd of [{ key: 'secret key' }, { 'secret key': 1 }, { headers: { 'secret key': '1' } }])
+      expect(refusal({ ...good, ...odd })).toEqual(expect.not.stringContaining('secret'))
+  })
+})
+
+describe('headers', () => {
+  it('may have names of 20 characters, and are left out if they are undefined', () => {
+    const name = 'x'.repeat(20)
+    expect(validateEvent({ ...good, headers: { [name]: 'é', a: undefined } }, 'e').headers).toEqual({ [name]: 'é' })
+    expect(validateEvent(good, 'e')).toEqual({ ...good, headers: {} })
+  })
+
+  it.each([
+    [['x'], 'an array'],
+    [new Map([['a', 'x']]), 'an object'],
+    [null, 'null'],
+    ['x', 'string'],
+  ])('must be a plain object: %o', (headers, got) => {
+    expect(refusal({ ...good, headers })).toBe(`event.headers must be a plain object with text values; got ${got}.`)
+  })
+
+  it.each(['Tenant', '', '-a', 'a-', 'x'.repeat(21)])('may not be named %j', (name) => {
+    expect(refusal({ ...good, headers: { [name]: 'x' } })).toBe(
+      'event.headers[0] must have a name of 1–20 lower-case letters and digits.',
+    )
+  })
+
+  const CLOUD_EVENTS = 'specversion id source type subject time datacontenttype dataschema data'.split(' ')
+  it.each([...CLOUD_EVENTS, 'sequence', 'partitionkey'])('may not be named %s, which the event already has', (name) => {
+    expect(refusal({ ...good, headers: { a: 'x', [name]: 'x' } })).toBe(
+      `event.headers[1] must not be named "${name}", because the event already has this attribute.`,
+    )
+  })
+
+  it.each([1, 'a\n', '\ud800', '\ufffe'])('may not hold %j', (tenant) => {
+    const got = typeof tenant === 'string' ? 'text that has some' : 'number'
+    expect(refusal({ ...good, headers: { tenant } })).toBe(
+      `event.headers[0] (tenant) must be text without control characters, lone surrogates or noncharacters; got ${got}.`,
+    )
+  })
+})
+
+describe('a time', () => {
+  it.each(['2026-01-31T12:00:00Z', '2024-02-29T00:00:00.1Z', '2026-12-31T23:59:59.123456789-11:30'])(
+    'of %s is kept as it is',
+    (time) => {
+      expect(validateEvent({ ...good, time }, 'e').time).toBe(time)
+    },
+  )
+
+  it('given as a date is written in RFC 3339', () => {
+    expect(validateEvent({ ...good, time: new Date(0) }, 'e').time).toBe('1970-01-01T00:00:00.000Z')
+  })
+
+  it.each([
+    [new Date('x'), 'an invalid date'],
+    [0, 'number'],
+    ['yesterday', 'text of 9 characters that is not a valid time'],
+    [new Date(8.64e15), 'text of 27 characters that is not a valid time'],
+  ])('is refused if it is %s', (time, got) => {
+    expect(refusal({ ...good, time })).toBe(
+      `event.time must be a valid date or RFC 3339 text such as 2026-01-31T12:00:00Z; got ${got}.`,
+    )
+  })
+
+  it.each([
+    '2026-01-31T12:00:00',
+    '2026-02-30T12:00:00Z',
+    '2025-02-29T12:00:00Z',
+    '2026-13-01T12:00:00Z',
+    '2026-01-31T25:00:00Z',
+    ' 2026-01-31T12:00:00Z',
+    '2026-01-31T12:00:00Z ',
+    '+02026-01-31T12:00:00Z',
+    '2026-1-31T12:00:00Z',
+    '2026-01-1T12:00:00Z',
+    '2026-01-31T12:00Z',
+    '2026-01-31T12:00:00.Z',
+    '2026-01-31T12:00:00.1234567890Z',
+    '2026-01-31T12:00:00+2:00',
+    '2026-01-31T12:00:00+0200',
+  ])('is refused in the form of %j', (time) => {
+    expect(refusal({ ...good, time })).toContain('event.time')
+  })
+})

@@ -1,0 +1,66 @@
+import type { Context } from 'aws-lambda'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { createInstruments } from '../../../../functions/runtime/instruments.ts'
+
+/** What reaches the log: Powertools writes to standard output and error, past the console. */
+function listen(): () => Record<string, unknown>[] {
+  const streams = [process.stdout, process.stderr]
+  const writes = streams.map((stream) => vi.spyOn(stream, 'write').mockImplementation(() => true))
+  return () => writes.flatMap(({ mock }) => mock.calls.map(([line]) => JSON.parse(String(line))))
+}
+afterEach(() => vi.restoreAllMocks())
+
+const CONTEXT = { functionName: 'relay', awsRequestId: 'request-1' } as Context
+
+describe('createInstruments', () => {
+  it('writes the metrics of an invocation in one line, in the namespace and dimensions of the alarms', async () => {
+    const lines = listen()
+    const { telemetry, instrument } = createInstruments('outbox', 'orders-outbox')
+    const handler = instrument(async (event: number) => {
+      telemetry.count('sent', event)
+      telemetry.count('sent', 1)
+      telemetry.count('refused', 0)
+      telemetry.count('pendingRows', 0)
+      for (const age of [7, 3]) telemetry.count('oldestPendingMs', age)
+      return 'done'
+    })
+    expect(await handler(2, CONTEXT)).toBe('done')
+    const Metrics = [
+      { Name: 'Sent', Unit: 'Count' },
+      { Name: 'PendingRows', Unit: 'Count' },
+      { Name: 'OldestPendingMs', Unit: 'Milliseconds' },
+    ]
+    const CloudWatchMetrics = [{ Namespace: 'DynamoDBOutbox', Dimensions: [['service', 'Table']], Metrics }]
+    const _aws = { Timestamp: expect.any(Number), CloudWatchMetrics }
+    // Counts add up and are left out if 0. Of a gauge the largest value counts, 0 too.
+    const values = { Sent: 3, PendingRows: 0, OldestPendingMs: 7 }
+    expect(lines()).toEqual([{ _aws, service: 'outbox', Table: 'orders-outbox', ...values }])
+    await handler(1, CONTEXT)
+    expect(lines().map(({ Sent }) => Sent)).toEqual([3, 2])
+  })
+
+  it('writes nothing for an invocation that counted nothing', async () => {
+    const lines = listen()
+    await createInstruments('outbox', 't').instrument(async () => 1)({}, CONTEXT)
+    expect(lines()).toEqual([])
+  })
+
+  it('writes the metrics of an invocation that fails, and lets it fail', async () => {
+    const lines = listen()
+    const { telemetry, instrument } = createInstruments('outbox', 't')
+    const handler = instrument(async () => {
+      telemetry.count('markFailed')
+      throw new Error('no table')
+    })
+    await expect(handler({}, CONTEXT)).rejects.toThrow('no table')
+    expect(lines()).toMatchObject([{ MarkFailed: 1 }])
+  })
+
+  it('logs with the request’s id', async () => {
+    const lines = listen()
+    const { logger, instrument } = createInstruments('outbox', 't')
+    await instrument(async () => logger.warn('destination did not accept events', { entries: 3 }))({}, CONTEXT)
+    const line = { level: 'WARN', service: 'outbox', message: 'destination did not accept events', entries: 3 }
+    expect(lines()).toMatchObject([{ ...line, function_request_id: 'request-1' }])
+  })
+})

@@ -1,0 +1,113 @@
+import { describe, expect, it } from 'vitest'
+import { DEFAULT_BACKOFF } from '../../../src/backoff.ts'
+import { type Claim, createClaims } from '../../../src/ledger/ledger.ts'
+import type { LedgerStore } from '../../../src/ledger/ledger-row.ts'
+import { proves } from '../../support/cases.ts'
+import { testClock } from '../../support/clock.ts'
+import { createLedgerRows } from '../../support/ledger-rows.ts'
+
+const key = { id: 'e1', name: 'shop/reserve' }
+const WAIT = { due: 0, reason: 'busy' }
+
+const setup = () => {
+  const clock = testClock()
+  const rows = createLedgerRows(clock)
+  const request = (fields = {}) => ({
+    ...key,
+    round: 1,
+    lease: clock.now() + 60_000,
+    alone: false,
+    maxAttempts: 8,
+    backoff: DEFAULT_BACKOFF,
+    ...fields,
+  })
+  return { clock, rows, request, claims: createClaims({ store: rows, clock, keepSeconds: 86_400 }) }
+}
+
+/** The store, with something done to its row before each write, as by another worker. */
+const disturbed = (store: LedgerStore, disturb: (write: number) => void): LedgerStore & { readonly writes: number } => {
+  let writes = 0
+  return {
+    get writes() {
+      return writes
+    },
+    read: store.read,
+    write: (write) => {
+      disturb(++writes)
+      return store.write(write)
+    },
+  }
+}
+
+describe('a claim', () => {
+  it('is tried five times if others keep changing the row, and again after a second', async () => {
+    const { clock, rows, request, claims } = setup()
+    await claims.claim(request())
+    const store = disturbed(rows, (n) => {
+      const row = rows.table.get(key.id, key.name)
+      rows.table.put({ ...row, status: { S: 'failed' }, token: { S: `other-${n}` } })
+    })
+    const outcome = await createClaims({ store, clock, keepSeconds: 1 }).claim(request())
+    expect(outcome).toEqual({ status: 'deferred', until: clock.now() + 1000 })
+    expect(store.writes).toBe(5)
+    expect(rows.row(key)).toMatchObject({ status: 'failed', token: 'other-5' })
+  })
+
+  it('says how the claim before it ended, if there was one', async () => {
+    const { clock, request, claims } = setup()
+    expect(await claims.claim(request())).not.toHaveProperty('takenOver')
+    clock.advance(60_000)
+    expect(await claims.claim(request({ alone: true }))).toMatchObject({ status: 'claimed', takenOver: 'lapsed' })
+    clock.advance(60_000 + 5000)
+    expect(await claims.claim(request({ alone: true }))).toMatchObject({ status: 'claimed', takenOver: 'crashed' })
+  })
+
+  it('is recognized if its answer was lost', proves('claim-answer-lost'), async () => {
+    const { rows, request, claims } = setup()
+    rows.faults.push('lost-answer', 'lost-answer')
+    expect(await claims.claim(request())).toMatchObject({ status: 'claimed' })
+  })
+})
+
+describe('a write of a claim', () => {
+  const claimed = async () => {
+    const parts = setup()
+    const outcome = await parts.claims.claim(parts.request())
+    if (outcome.status !== 'claimed') throw new Error(`not claimed but ${outcome.status}`)
+    return { ...parts, claim: outcome.claim }
+  }
+
+  it('that is throttled is sent up to five times, with longer and longer pauses', async () => {
+    const { clock, rows, claims, claim } = await claimed()
+    rows.faults.push('throttle', 'throttle', 'throttle', 'throttle')
+    expect(await claims.complete(claim)).toEqual({ status: 'written' })
+    expect(clock.sleeps).toEqual([12.5, 25, 50, 100])
+
+    const { rows: others, claims: their, claim: theirs } = await claimed()
+    others.faults.push(...(Array(5).fill('throttle') as 'throttle'[]))
+    expect(await their.release(theirs, WAIT)).toEqual({ status: 'unavailable', reason: 'ThrottlingError' })
+    expect(others.faults).toEqual([])
+    expect(others.row(key)).toMatchObject({ status: 'running' })
+  })
+
+  it('is not sent again after an outage, because the row will show what happened', async () => {
+    const { clock, rows, claims, claim } = await claimed()
+    rows.faults.push('outage')
+    expect(await claims.complete(claim)).toEqual({ status: 'unavailable', reason: 'TimeoutError' })
+    expect(clock.sleeps).toEqual([])
+    expect(rows.row(key)).toMatchObject({ status: 'running' })
+  })
+
+  it('has succeeded if its first answer was lost and the second try finds it applied', async () => {
+    const ends: ((claims: ReturnType<typeof createClaims>, claim: Claim) => Promise<unknown>)[] = [
+      (claims, claim) => claims.complete(claim),
+      (claims, claim) => claims.release(claim, WAIT),
+      (claims, claim) => claims.fail(claim, { attempts: 1, due: 0, reason: 'no stock' }),
+    ]
+    for (const end of ends) {
+      const { rows, claims, claim } = await claimed()
+      rows.faults.push('lost-answer')
+      expect(await end(claims, claim)).toEqual({ status: 'written' })
+    }
+  })
+})

@@ -1,0 +1,175 @@
+import type { BatchExecuteStatementCommandOutput, BatchGetItemCommandOutput } from '@aws-sdk/client-dynamodb'
+import { marshall } from '@aws-sdk/util-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { DEFAULT_BACKOFF } from '../../../src/backoff.ts'
+import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
+import { createClaims } from '../../../src/ledger/ledger.ts'
+import type { LedgerRow, LedgerWrite } from '../../../src/ledger/ledger-row.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { proves } from '../../support/cases.ts'
+import { testClock } from '../../support/clock.ts'
+import { addFaults, awsError, networkError } from '../../support/faults.ts'
+
+const row: LedgerRow = {
+  id: 'e1',
+  name: 'c/h',
+  status: 'running',
+  token: 't1',
+  lease: 5,
+  attempts: 0,
+  runs: 1,
+  changed: 0,
+  due: 0,
+  round: 1,
+  expires: 9,
+}
+const { id: _, name, ...rest } = row
+const insert = (id: string): LedgerWrite => ({ id, name, expect: undefined, set: rest })
+const update: LedgerWrite = {
+  id: 'e1',
+  name,
+  expect: { token: 't1', status: 'running' },
+  set: { status: 'failed', attempts: 1, due: 7, failure: 'no stock' },
+}
+
+/** A client that answers as told, and records what it was sent. */
+function scripted(...answers: readonly unknown[]) {
+  const inputs: Record<string, unknown>[] = []
+  const left = [...answers]
+  const send = async ({ input }: { input: Record<string, unknown> }) => {
+    inputs.push(input)
+    const answer = left.shift()
+    if (answer instanceof Error) throw answer
+    return answer
+  }
+  return { client: { send } as never, inputs }
+}
+const responses = (...Responses: NonNullable<BatchExecuteStatementCommandOutput['Responses']>) => ({ Responses })
+const refused = (Code: 'ConditionalCheckFailed' | 'DuplicateItem') => ({ Error: { Code, Message: '' } })
+const item = { pk: { S: 'e1' }, sk: { S: 'c/h' }, status: { S: 'done' }, token: { S: 't9' }, lease: { N: '5' } }
+const numbers = { attempts: 0, runs: 1, changed: 0, due: 0, round: 1, expires: 9 }
+const stored = { ...item, ...marshall(numbers) }
+
+describe('statements', () => {
+  it('are an INSERT of every attribute, or an UPDATE of one SET list conditional on token and status', async () => {
+    const { client, inputs } = scripted(responses({}, {}))
+    const store = createDynamoStore({ client, tableName: 'my.ledger-1', clock: testClock() })
+    expect(await Promise.all([store.write(insert('e2')), store.write(update)])).toEqual([
+      { status: 'applied' },
+      { status: 'applied' },
+    ])
+    const statements = inputs[0]?.Statements as { Statement: string; Parameters: Record<string, string>[] }[]
+    expect(
+      statements.map(({ Statement, Parameters }) => [Statement, Parameters.map((value) => Object.values(value)[0])]),
+    ).toEqual([
+      [
+        `INSERT INTO "my.ledger-1" VALUE {'pk': ?, 'sk': ?, 'status': ?, 'token': ?, 'lease': ?, 'attempts': ?, 'runs': ?, 'changed': ?, 'due': ?, 'round': ?, 'expires': ?}`,
+        ['e2', 'c/h', 'running', 't1', '5', '0', '1', '0', '0', '1', '9'],
+      ],
+      [
+        'UPDATE "my.ledger-1" SET "status" = ?, "attempts" = ?, "due" = ?, "failure" = ? WHERE "pk" = ? AND "sk" = ? AND "token" = ? AND "status" = ?',
+        ['failed', '1', '7', 'no stock', 'e1', 'c/h', 't1', 'running'],
+      ],
+    ])
+    expect(statements).toEqual(
+      statements.map((statement) => ({ ...statement, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' })),
+    )
+  })
+})
+
+describe('answers', () => {
+  const write = async (...answers: readonly unknown[]) => {
+    const { client, inputs } = scripted(...answers)
+    const answer = await createDynamoStore({ client, tableName: 'ledger', clock: testClock() }).write(insert('e1'))
+    return { answer, requests: inputs.length, inputs }
+  }
+
+  it('to a refused write contain the row, if the engine returns it', async () => {
+    const { answer, requests } = await write(responses({ Error: { Code: 'DuplicateItem', Message: '', Item: stored } }))
+    expect(answer).toMatchObject({ status: 'refused', entry: { status: 'done', token: 't9' } })
+    expect(requests).toBe(1)
+  })
+
+  it('to a refused write without the row lead to one consistent read', async () => {
+    const read: Partial<BatchGetItemCommandOutput> = { Responses: { ledger: [stored] } }
+    const { answer, inputs } = await write(responses(refused('DuplicateItem')), read)
+    expect(answer).toMatchObject({ status: 'refused', entry: { token: 't9' } })
+    expect(inputs[1]).toEqual({
+      RequestItems: { ledger: { Keys: [{ pk: { S: 'e1' }, sk: { S: 'c/h' } }], ConsistentRead: true } },
+    })
+  })
+
+  it('say if the row is gone by then', async () => {
+    const { answer } = await write(responses(refused('ConditionalCheckFailed')), { Responses: { ledger: [] } })
+    expect(answer).toEqual({ status: 'refused', entry: undefined })
+  })
+
+  it('wait a few times for unprocessed rows', async () => {
+    const Keys = [{ pk: { S: 'e1' }, sk: { S: 'c/h' } }]
+    const unprocessed = { Responses: {}, UnprocessedKeys: { ledger: { Keys, ConsistentRead: true } } }
+    const found = await write(responses(refused('DuplicateItem')), unprocessed, { Responses: { ledger: [stored] } })
+    expect(found.answer.status).toBe('refused')
+    const last = await write(
+      responses(refused('DuplicateItem')),
+      ...[unprocessed, unprocessed, { UnprocessedKeys: unprocessed.UnprocessedKeys }],
+      { Responses: { ledger: [stored] }, UnprocessedKeys: { ledger: { Keys: [] } } },
+    )
+    expect(last).toMatchObject({ answer: { status: 'refused' }, requests: 5 })
+    const never = await write(responses(refused('DuplicateItem')), unprocessed, unprocessed, unprocessed, unprocessed)
+    expect(never).toMatchObject({ answer: { status: 'failed', reason: 'RowNotRead', retryable: false }, requests: 5 })
+  })
+
+  it('say whether the same statement may succeed later', async () => {
+    const code = async (Code: string) =>
+      (await write(responses({ Error: { Code: Code as never, Message: '' } }))).answer
+    expect(await code('ThrottlingError')).toEqual({ status: 'failed', reason: 'ThrottlingError', retryable: true })
+    expect(await code('TransactionConflict')).toMatchObject({ retryable: true })
+    expect(await code('InternalServerError')).toMatchObject({ retryable: true })
+    expect(await code('ProvisionedThroughputExceeded')).toMatchObject({ retryable: true })
+    expect(await code('RequestLimitExceeded')).toMatchObject({ retryable: true })
+    expect(await code('AccessDenied')).toMatchObject({ status: 'failed', retryable: false })
+    expect(await code('ResourceNotFound')).toMatchObject({ status: 'failed', retryable: false })
+    expect((await write(responses({ Error: {} }))).answer).toEqual({
+      status: 'failed',
+      reason: 'Error',
+      retryable: false,
+    })
+  })
+
+  it('never count a statement without a response as applied', async () => {
+    const unanswered = { status: 'failed', reason: 'NoAnswer', retryable: true }
+    expect((await write(responses())).answer).toEqual(unanswered)
+    expect((await write({})).answer).toEqual(unanswered)
+  })
+
+  it('are still right for applied statements if the read fails', async () => {
+    const { client } = scripted(responses({}, refused('DuplicateItem')), awsError('ThrottlingException'))
+    const store = createDynamoStore({ client, tableName: 'ledger', clock: testClock() })
+    const answers = await Promise.all([store.write(insert('e2')), store.write(insert('e1'))])
+    expect(answers).toEqual([{ status: 'applied' }, { status: 'failed', reason: 'RowNotRead', retryable: false }])
+  })
+
+  it('contain the name of the error if the whole request failed', async () => {
+    expect((await write(awsError('AccessDeniedException'))).answer).toMatchObject({ reason: 'AccessDeniedException' })
+  })
+
+  it('have no row if this package did not write it', async () => {
+    const { answer } = await write(
+      responses({ Error: { Code: 'DuplicateItem', Message: '', Item: { pk: { S: 'e1' } } } }),
+    )
+    expect(answer).toEqual({ status: 'failed', reason: 'UnreadableRow', retryable: false })
+  })
+})
+
+it('a claim without an answer is unavailable, and its lease ends by itself', proves('ledger-unreachable'), async () => {
+  const clock = testClock()
+  const { client, ledgerTable: tableName } = createFakeDynamo({ clock })
+  const ledger = createClaims({ store: createDynamoStore({ client, tableName, clock }), clock, keepSeconds: 86_400 })
+  const key = { id: 'lost', name: 'c/h' }
+  const lease = clock.now() + 60_000
+  const request = { ...key, round: 1, lease, alone: false, maxAttempts: 8, backoff: DEFAULT_BACKOFF }
+  addFaults(client).next('BatchExecuteStatementCommand', { after: networkError() })
+  const claim = expect.objectContaining({ ...key, status: 'running' })
+  expect(await ledger.claim(request)).toEqual({ status: 'unavailable', reason: 'TimeoutError', claim })
+  expect(await ledger.claim(request)).toEqual({ status: 'deferred', until: lease })
+})

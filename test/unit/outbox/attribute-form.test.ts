@@ -1,0 +1,58 @@
+import { describe, expect, it } from 'vitest'
+import { isAttributeItem, plainItem } from '../../../src/outbox/item-forms.ts'
+
+const bytes = new Uint8Array([1])
+
+describe('an item', () => {
+  it.each([
+    [{ S: 'a' }, 'a'],
+    [{ N: '1.5' }, 1.5],
+    [{ BOOL: false }, false],
+    [{ NULL: true }, null],
+    [{ B: bytes }, bytes],
+    [{ SS: ['x'] }, new Set(['x'])],
+    [{ NS: ['1'] }, new Set([1])],
+    [{ BS: [bytes] }, new Set([bytes])],
+    [{ L: [{ S: 'y' }] }, ['y']],
+    [{ M: { k: { N: '2' } } }, { k: 2 }],
+  ])('with %j is read in either form', (attribute, value) => {
+    expect(plainItem({ a: attribute })).toEqual({ a: value })
+    expect(plainItem({ a: value })).toEqual({ a: value })
+    expect([isAttributeItem({ a: attribute }), isAttributeItem({ a: value })]).toEqual([true, false])
+  })
+
+  it.each([
+    {},
+    { a: { S: 'x', N: undefined } },
+    { a: { B: bytes, BOOL: undefined }, b: { BOOL: false } },
+    { a: { L: [{ S: 'x' }, { M: { b: { L: [] } } }] } },
+  ])('of %j has AttributeValues', (item) => {
+    expect(isAttributeItem(item)).toBe(true)
+  })
+
+  it.each([
+    { N: 1 },
+    { B: 'x' },
+    { BOOL: 'true' },
+    { NULL: 1 },
+    { SS: 'x' },
+    { SS: ['x', 1] },
+    { NS: [1] },
+    { BS: ['x'] },
+    { L: [{ S: 'x' }, 'y'] },
+    { L: { S: 'x' } },
+    { M: { b: 'x' } },
+    { M: null },
+    { X: 'x' },
+    { S: 'x', N: '1' },
+  ])('with %j has none', (value) => {
+    expect(isAttributeItem({ a: value })).toBe(false)
+  })
+
+  it('is checked deeper than DynamoDB allows, but not without a limit', () => {
+    let value: object = { S: 'x' }
+    for (let level = 0; level < 40; level++) value = { L: [value] }
+    expect(isAttributeItem({ a: value })).toBe(true)
+    expect(isAttributeItem({ a: { M: { b: value } } })).toBe(false)
+  })
+})

@@ -1,0 +1,88 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
+import { describe, expect, expectTypeOf, it } from 'vitest'
+import { checkForm } from '../../../src/outbox/check-transaction.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import type { ClientKind, ClientWrite } from '../../../src/outbox/item-forms.ts'
+import { proves } from '../../support/cases.ts'
+
+const TableName = 'orders'
+const native: ClientWrite = { Put: { TableName, Item: { pk: 'a', n: { S: 'a map' }, list: [1] } } }
+const attributes: ClientWrite = { Put: { TableName, Item: { pk: { S: 'a' }, n: { N: '1' } } } }
+
+function refusal(write: unknown, kind: ClientKind): string {
+  try {
+    checkForm(write as ClientWrite, 3, kind)
+    return 'taken'
+  } catch (error) {
+    expect(error).toMatchObject({
+      code: 'INVALID_TRANSACTION',
+      details: { path: expect.stringMatching(/^writes\[3\]/) },
+    })
+    return (error as Error).message
+  }
+}
+
+describe('an action', () => {
+  it('is accepted only in the form of its client', proves('item-forms'), () => {
+    expect([refusal(native, 'documentClient'), refusal(attributes, 'client')]).toEqual(['taken', 'taken'])
+    expect(refusal(native, 'client')).toBe(
+      'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`.',
+    )
+    expect(refusal(attributes, 'documentClient')).toBe(
+      'Not sent: writes[3].Put must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`.',
+    )
+  })
+
+  const update = { TableName, UpdateExpression: 'SET a = :a' }
+  it.each<[string, ClientKind, object]>([
+    ['native key', 'client', { Update: { ...update, Key: { pk: 'a' } } }],
+    ['key of AttributeValues', 'documentClient', { Update: { ...update, Key: { pk: { S: 'a' } } } }],
+    [
+      'native value',
+      'client',
+      { Update: { ...update, Key: { pk: { S: 'a' } }, ExpressionAttributeValues: { ':a': 1 } } },
+    ],
+  ])('is refused with a %s for a %s', proves('item-forms'), (_, kind, write) => {
+    expect(refusal(write, kind)).toMatch(/^Not sent: writes\[3\]\.Update must have .*AttributeValues/)
+  })
+
+  const ONE = 'writes[3] must have exactly one of Put, Update, Delete, ConditionCheck'
+  it.each([
+    ['nothing', undefined, ONE],
+    ['no action', {}, ONE],
+    ['an action that is undefined', { Put: undefined }, ONE],
+    ['two actions', { ...native, Delete: { TableName, Key: { pk: 'a' } } }, ONE],
+    ['another action', { Get: { TableName, Key: { pk: 'a' } } }, ONE],
+    ['no table', { Put: { Item: { pk: 'a' } } }, 'writes[3].Put must have a TableName'],
+    ['an action of null', { Put: null }, 'writes[3].Put must have a TableName'],
+    ['no item', { Put: { TableName } }, 'writes[3].Put must have an Item'],
+    ['an item of null', { Put: { TableName, Item: null } }, 'writes[3].Put must have an Item'],
+    ['no key', { Update: { TableName, Item: { pk: 'a' } } }, 'writes[3].Update must have a Key'],
+    ['a key of text', { Delete: { TableName, Key: 'a' } }, 'writes[3].Delete must have a Key'],
+  ])('is refused with %s', (_, write, says) => {
+    expect(refusal(write, 'documentClient')).toBe(`Not sent: ${says}.`)
+  })
+
+  it('is accepted if all others are undefined', () => {
+    expect(refusal({ Delete: undefined, ...native }, 'documentClient')).toBe('taken')
+    const check = { TableName, Key: { pk: 'a' }, ConditionExpression: 'x' }
+    expect(refusal({ ConditionCheck: check }, 'documentClient')).toBe('taken')
+  })
+})
+
+describe('the types', () => {
+  it('do not allow the form of the other client', proves('item-forms'), () => {
+    const client = createOutbox({ client: new DynamoDBClient({}), tableName: 't' })
+    const documentClient = createOutbox({
+      documentClient: DynamoDBDocumentClient.from(new DynamoDBClient({})),
+      tableName: 't',
+    })
+    type ClientWrites = Parameters<typeof client.transact>[0]['writes']
+    type DocumentWrites = Parameters<typeof documentClient.transact>[0]['writes']
+    expectTypeOf<[{ Put: { TableName: string; Item: { id: { S: string } } } }]>().toExtend<ClientWrites>()
+    expectTypeOf<[{ Put: { TableName: string; Item: { id: string } } }]>().not.toExtend<ClientWrites>()
+    expectTypeOf<[{ Put: { TableName: string; Item: { id: string } } }]>().toExtend<DocumentWrites>()
+    expect([client.kind, documentClient.kind]).toEqual(['client', 'documentClient'])
+  })
+})

@@ -1,0 +1,70 @@
+import { describe, expect, it } from 'vitest'
+import { isOutboxError } from '../../../src/errors.ts'
+import { type Collector, gather } from '../../../src/outbox/collect.ts'
+import { proves } from '../../support/cases.ts'
+
+const event = (key: string) => ({ source: 's', type: 't', key, data: null })
+
+describe('collect', () => {
+  it('returns what was added, in order, and the result', async () => {
+    const gathered = await gather<number, string>(async (tx) => {
+      tx.write(1, 2)
+      tx.enqueue(event('a'))
+      const inner = await tx.collect((joined) => {
+        joined.write(3)
+        joined.enqueue(event('b'))
+        return 'inner'
+      })
+      tx.write(4)
+      tx.cancel({ source: 's', key: 'c' })
+      return `outer ${inner}`
+    })
+    const added = { writes: [1, 2, 3, 4], events: [event('a'), event('b')], cancels: [{ source: 's', key: 'c' }] }
+    expect(gathered).toEqual({ ...added, result: 'outer inner' })
+  })
+
+  it('drops only what a failed inner function added', async () => {
+    const gathered = await gather<number, void>(async (tx) => {
+      tx.write(1)
+      await tx
+        .collect((joined) => {
+          joined.write(2)
+          joined.enqueue(event('b'))
+          throw new Error('inner')
+        })
+        .catch(() => undefined)
+      tx.write(3)
+    })
+    expect(gathered).toMatchObject({ writes: [1, 3], events: [] })
+  })
+
+  it('refuses a tx whose collect has ended, also an inner one', proves('no-silent-exit'), async () => {
+    const kept: Collector<number>[] = []
+    await gather<number, void>(async (tx) => {
+      await tx.collect((joined) => void kept.push(joined, tx))
+      expect(() => kept[0]?.write(1)).toThrow('Nothing can be added to this tx')
+    })
+    const message = 'Nothing can be added to this tx, because its collect has ended. Await all work inside collect.'
+    const refused = expect.objectContaining({ code: 'INVALID_USE', message })
+    for (const tx of kept) {
+      expect(() => tx.write(1)).toThrow(refused)
+      expect(() => tx.enqueue(event('a'))).toThrow(refused)
+      await expect(tx.collect(() => undefined)).rejects.toThrow(refused)
+    }
+  })
+
+  it('refuses to end while an inner collect still runs', proves('no-silent-exit'), async () => {
+    const inner = Promise.withResolvers<void>()
+    let joined: Promise<void> | undefined
+    const outer = gather<number, void>((tx) => {
+      joined = tx.collect(() => inner.promise)
+    })
+    await expect(outer).rejects.toMatchObject({
+      code: 'INVALID_USE',
+      message: 'Nothing was written, because an inner collect was still running when the outer one ended. Await it.',
+    })
+    inner.resolve()
+    const error = await joined?.catch((reason: unknown) => reason)
+    expect(isOutboxError(error, 'INVALID_USE')).toBe(true)
+  })
+})

@@ -1,0 +1,322 @@
+import type { AttributeValue, TransactGetItem, TransactWriteItem } from '@aws-sdk/client-dynamodb'
+import * as v from 'valibot'
+import { describe, expect, it } from 'vitest'
+import { defineEvent } from '../../../src/event/define-event.ts'
+import type { NewEvent } from '../../../src/event/event.ts'
+import type { OnExisting } from '../../../src/outbox/commit.ts'
+import { MAX_TRIES } from '../../../src/outbox/commit-transaction.ts'
+import { createOutbox, type OutboxOptions } from '../../../src/outbox/create-outbox.ts'
+import { numberingAfter } from '../../../src/outbox/number-events.ts'
+import { proves } from '../../support/cases.ts'
+import { testClock } from '../../support/clock.ts'
+import { awsError, networkError, transactionCanceled } from '../../support/faults.ts'
+
+type Item = Record<string, AttributeValue>
+
+const TRACE = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
+const event = { source: 'shop', type: 't', key: 'k', data: 1 }
+const auto = { source: 'shop', type: 't', group: 'g', sequence: 'auto' as const, data: 1 }
+const write = { Put: { TableName: 'orders', Item: { id: { S: 'a' } } } }
+
+type Script = Partial<OutboxOptions> & {
+  /** What the transactions fail with, in order; later ones succeed. */
+  readonly answers?: readonly (Error | ((rows: readonly Item[]) => Error))[]
+  /** What the queries find, in order; later ones find nothing. */
+  readonly pages?: readonly (readonly object[])[]
+  /** What stands at the key of a row that was sent, when it is read back. Default: nothing. */
+  readonly found?: (row: Item) => Item | undefined
+}
+
+/** An outbox on a DynamoDB that answers as told. */
+function open({ answers = [], pages = [], found = () => undefined, ...options }: Script = {}) {
+  const clock = testClock()
+  const [answersLeft, pagesLeft] = [[...answers], [...pages]]
+  const sent: Item[][] = []
+  let queries = 0
+  const client = {
+    config: { region: async () => 'eu-west-1' },
+    send: async ({ input }: { input: { TransactItems?: (TransactWriteItem & TransactGetItem)[] } }) => {
+      if (input.TransactItems === undefined) {
+        queries++
+        return { Items: pagesLeft.shift() ?? [] }
+      }
+      if (input.TransactItems[0]?.Get !== undefined) {
+        const rowAt = (key: Item | undefined) => sent.at(-1)?.find(({ pk }) => pk?.S === key?.['pk']?.S)
+        const rows = input.TransactItems.map(({ Get }) => rowAt(Get?.Key))
+        return { Responses: rows.map((row) => ({ Item: row && found(row) })) }
+      }
+      const rows = input.TransactItems.flatMap(({ Put }) => (Put?.TableName === 'outbox' ? [Put.Item ?? {}] : []))
+      sent.push(rows)
+      const answer = answersLeft.shift()
+      if (answer !== undefined) throw typeof answer === 'function' ? answer(rows) : answer
+      return {}
+    },
+  }
+  const outbox = createOutbox({ client: client as never, tableName: 'outbox', clock, ...options } as never)
+  /** The bodies of the events, as they are stored. */
+  const stored = async (...events: readonly NewEvent[]) => {
+    await outbox.transact({ events })
+    return sent.at(-1)?.map(({ body }) => JSON.parse(body?.S ?? '')) ?? []
+  }
+  return { outbox, clock, sent, stored, queries: () => queries }
+}
+
+describe('createOutbox', () => {
+  const client = { send: () => {}, config: {} }
+  it.each([
+    [{ tableName: '' }, 'tableName must be the name of the outbox table.'],
+    [{ region: '' }, "region must be the name of a Region. Leave it out to use the client's Region."],
+    [{ delivery: 'push' }, 'delivery must be "relay" or "worker".'],
+    [{ documentClient: client }, 'client, documentClient must not both be given.'],
+    [{ client: {} }, 'client must be a client of DynamoDB'],
+    [{ table: 'x' }, 'createOutbox: "table" is not an option; allowed are client, documentClient, tableName, region,'],
+  ])('refuses %o', (options, message) => {
+    expect(() => createOutbox({ client, tableName: 'outbox', ...options } as never)).toThrow(
+      expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) }),
+    )
+  })
+})
+
+describe('a transaction', () => {
+  it.each([
+    [{ writes: {} }, 'writes must be an array of actions.'],
+    [{ events: event }, 'events must be an array of events.'],
+    [{ onExisting: 'skip' }, 'onExisting must be "cancel" or "commit".'],
+    [{ event }, 'transact: "event" is not an option; allowed are writes,'],
+  ])('is refused for %j', async (options, message) => {
+    await expect(open().outbox.transact({ events: [event], ...options } as never)).rejects.toMatchObject({
+      code: 'INVALID_SETTING',
+      message: expect.stringContaining(message),
+    })
+  })
+
+  it('names a value that DynamoDB cannot store', async () => {
+    const documentClient = { send: () => {}, config: {} } as never
+    const put = { Put: { TableName: 'orders', Item: { id: 'a', at: new Date(0) } } }
+    const call = createOutbox({ documentClient, tableName: 'outbox' }).transact({ writes: [put] })
+    await expect(call).rejects.toThrow('writes[0] is wrong. DynamoDB cannot store a Date. Use text or')
+  })
+
+  const FAILED = 'ConditionalCheckFailed'
+  const reasons = (...CancellationReasons: readonly object[]) =>
+    awsError('TransactionCanceledException', { CancellationReasons })
+  const always = (error: Error) => Array<Error>(MAX_TRIES.busy).fill(error)
+
+  it.each<[answer: Error, code: string, message: string, details: object]>([
+    [
+      awsError('ValidationException'),
+      'INVALID_TRANSACTION',
+      'DynamoDB refused the transaction (ValidationException). Nothing was written. For the reason, see error.cause.',
+      { reason: 'ValidationException' },
+    ],
+    [
+      reasons({ Code: 'ValidationError', Message: 'secret' }, { Code: 'None' }),
+      'INVALID_TRANSACTION',
+      'DynamoDB refused writes[0] (ValidationError). Nothing was written. For the reason, see error.cause.CancellationReasons[0].Message.',
+      { reason: 'ValidationError', index: 0 },
+    ],
+    [
+      reasons({ Code: 'ValidationError', Message: 'x: Missing the key id in the item' }, { Code: 'None' }),
+      'INVALID_TRANSACTION',
+      'DynamoDB refused writes[0] (ValidationError). Nothing was written. DynamoDB says: "Missing the key id in the item". Use exactly the key attributes of the table, with their types.',
+      { reason: 'ValidationError', index: 0 },
+    ],
+    [
+      transactionCanceled('None', 'ValidationError'),
+      'INVALID_TRANSACTION',
+      'DynamoDB refused events[0] (ValidationError). Nothing was written. For the reason, see error.cause.CancellationReasons[1].Message.',
+      { reason: 'ValidationError', index: 1 },
+    ],
+    [
+      reasons({ Code: FAILED, Item: { id: { S: 'a' } } }, { Code: 'None' }),
+      'CONDITION_FAILED',
+      'The condition of writes[0] failed. Nothing was written. Read the item again, and decide again.',
+      { index: 0, reason: FAILED, item: { id: { S: 'a' } } },
+    ],
+    [
+      transactionCanceled('TransactionConflict', 'None'),
+      'TRANSACTION_BUSY',
+      'Nothing was written. After all retries, DynamoDB still reports TransactionConflict. Call again.',
+      { reason: 'TransactionConflict' },
+    ],
+    [
+      awsError('AccessDeniedException'),
+      'UNAVAILABLE',
+      'Nothing was written. AWS denied access to one of the tables orders, outbox. Add the missing permission: error.cause.message names it.',
+      { reason: 'AccessDeniedException' },
+    ],
+    [
+      networkError(),
+      'OUTCOME_UNKNOWN',
+      'DynamoDB did not answer. It is not known whether the transaction was written. If an event of the call has a key, call again: nothing is written twice. Otherwise, read your data first.',
+      {},
+    ],
+  ])('that ends with "%s" fails with %s and says what to do', async (cause, code, message, details) => {
+    const call = open({ answers: always(cause) }).outbox.transact({ writes: [write], events: [event] })
+    const error: unknown = await call.catch((thrown: unknown) => thrown)
+    expect(error).toMatchObject({ code, message, cause })
+    expect((error as { details: object }).details).toEqual(details)
+  })
+
+  const another = (row: Item) => ({ ...row, id: { S: 'another' } })
+  const unanswered = always(networkError())
+  const [conflict, unknown] = [{ code: 'EVENT_CONFLICT' }, { code: 'OUTCOME_UNKNOWN' }]
+  it.each<[what: string, found: Script['found'], outcome: object, OnExisting?]>([
+    ['its own row', (row) => row, { duplicate: false }],
+    ['the same event of another call', another, { duplicate: true, events: [{ id: 'another', inserted: false }] }],
+    ['an event that can be left out', another, { code: 'TRANSACTION_BUSY' }, 'commit'],
+    ['another event', (row) => ({ ...another(row), hash: { S: 'another' } }), conflict],
+    ['no answer of the table', () => expect.unreachable(), unknown],
+  ])(
+    'without an answer, or with a token that is known already, ends by what it finds: %s',
+    async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
+      for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
+        const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
+        expect(await call.catch((error: unknown) => error)).toMatchObject(outcome)
+      }
+    },
+  )
+
+  it('leaves out each event that turns out to be stored', async () => {
+    const isStored = (key: string) => (rows: readonly Item[]) =>
+      reasons(
+        ...rows.map((row) =>
+          row['pk']?.S === `K#shop/${key}` ? { Code: FAILED, Item: another(row) } : { Code: 'None' },
+        ),
+      )
+    const { outbox, sent } = open({ answers: [isStored('a'), isStored('c')] })
+    const events = ['a', 'b', 'c', 'd', 'b'].map((key) => ({ ...event, key }))
+    const result = await outbox.transact({ events, onExisting: 'commit' })
+    expect(result.events.map(({ inserted }) => inserted)).toEqual([false, true, false, true, false])
+    expect(sent.map((rows) => rows.map(({ pk }) => pk?.S?.at(-1)).join(''))).toEqual(['abcd', 'bcd', 'bd'])
+  })
+
+  it('is retried after longer and longer waits, and counts conflicts and lost answers separately', async () => {
+    const pauses = async (...answers: readonly Error[]) => {
+      const { outbox, clock } = open({ answers })
+      await expect(outbox.transact({ writes: [write] })).rejects.toThrow()
+      return clock.sleeps
+    }
+    const conflicts = await pauses(...always(awsError('ThrottlingException')))
+    expect(conflicts).toHaveLength(MAX_TRIES.busy - 1)
+    expect(conflicts.slice(0, 8)).toEqual([5, 10, 20, 40, 80, 160, 250, 250])
+    const pausesUnanswered = [175, 350, 700, 1400, 1750, 1750, 1750]
+    expect(await pauses(...unanswered)).toEqual(pausesUnanswered)
+    const lost = Array<Error>(MAX_TRIES.unanswered - 1).fill(networkError())
+    expect(await pauses(...lost, awsError('ThrottlingException'), networkError())).toEqual([...pausesUnanswered, 5])
+  })
+})
+
+describe('events', () => {
+  it('with one key are written once, or a conflict if they differ', proves('two-actions-one-item'), async () => {
+    const { outbox, sent } = open()
+    const twins = [
+      { ...event, data: { x: 1, y: 2 } },
+      { ...event, data: { y: 2, x: 1 } },
+    ]
+    expect((await outbox.transact({ events: twins })).events.map(({ inserted }) => inserted)).toEqual([true, false])
+    for (const other of [{ data: 2 }, { type: 'other' }, { group: 'g' }])
+      await expect(outbox.transact({ events: [event, { ...event, ...other }] })).rejects.toMatchObject({
+        code: 'EVENT_CONFLICT',
+      })
+    expect(sent).toHaveLength(1)
+  })
+
+  it('of one group must not mix given and automatic numbers', async () => {
+    const given = { ...auto, sequence: 1 }
+    const other = { ...auto, group: 'h' }
+    for (const mixed of [
+      [auto, given],
+      [other, given, auto],
+    ])
+      await expect(open().outbox.transact({ events: mixed })).rejects.toMatchObject({
+        code: 'INVALID_EVENT',
+        message: 'events must not mix "auto" and given numbers in one group. Give all numbers of the group, or none.',
+      })
+    expect(await open().stored(given, { ...given, sequence: 2 }, other, { ...auto, source: 'store' })).toHaveLength(4)
+  })
+
+  it('get the current trace, unless they have one or it is not valid', async () => {
+    const traces = async (traceparent: unknown) => {
+      const own = { ...event, key: 'own', headers: { traceparent: 'mine' } }
+      const stored = await open({ traceparent: () => traceparent as string }).stored(event, own)
+      return stored.map((body) => body.traceparent)
+    }
+    for (const good of [TRACE, `${TRACE}-of-a-later-version`]) expect(await traces(good)).toEqual([good, 'mine'])
+    for (const odd of [undefined, 'x', ` ${TRACE}`, TRACE.slice(0, -1), `${TRACE}\n`, TRACE.toUpperCase(), 7])
+      expect(await traces(odd)).toEqual([undefined, 'mine'])
+  })
+
+  it('must fit the schema of their type, in the form that handlers will get', async () => {
+    const Placed = defineEvent({ type: 't', schema: v.object({ at: v.pipe(v.string(), v.isoTimestamp()) }) })
+    const placed = (at: unknown) =>
+      Placed.create({ source: 'shop', key: `${at}`.length.toString(), data: { at } as never })
+    const [body] = await open().stored(placed(new Date(0)))
+    expect(body.data).toEqual({ at: '1970-01-01T00:00:00.000Z' })
+    await expect(open().outbox.transact({ events: [event, placed('secret')] })).rejects.toMatchObject({
+      code: 'INVALID_EVENT',
+      details: { path: 'events[1].data.at' },
+      message: 'events[1].data.at does not fit the schema of its type. For the reasons, see error.issues.',
+      issues: [expect.objectContaining({ expected: null, received: '"secret"' })],
+    })
+    const odd = open().outbox.transact({ events: [{ ...event, data: { total: 1n } }] })
+    await expect(odd).rejects.toMatchObject({ code: 'INVALID_EVENT', details: { path: 'events[0].data.total' } })
+  })
+})
+
+describe('automatic numbers', () => {
+  const midnight = Date.UTC(2026, 10, 30)
+  const firstToday = 20_787 * 1e9 + 1
+  const firstYesterday = firstToday - 1e9
+  const row = (sequence: number) => ({ sk: { S: String(sequence).padStart(16, '0') } })
+  const foreign = { sk: { S: '9x' } }
+  const numbersOf = async (pages: readonly (readonly object[])[], ...events: readonly NewEvent[]) =>
+    (await open({ pages }).outbox.transact({ events })).events.map(({ sequence }) => sequence)
+
+  it('follow the highest row of each group, and say which row is before', async () => {
+    const other = { ...auto, group: 'h' }
+    const { outbox, sent } = open({ pages: [[row(9e15)], [row(8e15)]] })
+    const { events } = await outbox.transact({ events: [auto, other, event, auto] })
+    expect(events.map(({ sequence }) => sequence)).toEqual([9e15 + 1, 8e15 + 1, undefined, 9e15 + 2])
+    expect(sent[0]?.map(({ prev }) => prev?.N)).toEqual([
+      '9000000000000000',
+      '8000000000000000',
+      undefined,
+      '9000000000000001',
+    ])
+  })
+
+  it('are found behind rows of other programs, unless there are thousands of them', async () => {
+    expect(await numbersOf([[foreign], [foreign, foreign], [{}, row(9e15)]], auto)).toEqual([9e15 + 1])
+    const { outbox, queries } = open({ pages: Array(30).fill([foreign]) })
+    await expect(outbox.transact({ events: [auto] })).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining('in the table outbox: more than 1900 rows of another program'),
+    })
+    expect(queries()).toBe(20)
+  })
+
+  it('end at the highest number that is exact', async () => {
+    await expect(numbersOf([[row(Number.MAX_SAFE_INTEGER)]], auto)).rejects.toThrow(
+      'events cannot be numbered: the group has reached the highest number, 9007199254740991. Use another group.',
+    )
+  })
+
+  it('are refused in a group whose events have numbers of the caller', async () => {
+    await expect(numbersOf([[row(41)]], auto)).rejects.toMatchObject({
+      code: 'INVALID_EVENT',
+      message: expect.stringContaining('numbers of your own'),
+    })
+  })
+
+  it.each<[string, highest: number | undefined, now: number, next: number, others: number[]]>([
+    ['begin with the day’s first', undefined, midnight + 300_000, firstToday, []],
+    ['follow the highest of the day', firstToday + 7, midnight + 300_000, firstToday + 8, []],
+    ['are those of a new day after midnight', firstYesterday + 57, midnight + 300_000, firstToday, []],
+    ['never go back, even after a wrong clock', firstToday + 7, midnight - 1, firstToday + 8, []],
+    ['must be free before midnight too', firstYesterday + 57, midnight, firstToday, [firstYesterday + 58]],
+    ['must be free after midnight too', firstYesterday + 57, midnight - 300_000, firstYesterday + 58, [firstToday]],
+  ])('%s', (_, highest, now, next, others) => {
+    expect(numberingAfter(highest, now)).toEqual({ next, highest: highest ?? 0, others })
+  })
+})

@@ -1,0 +1,198 @@
+import { describe, expect, it } from 'vitest'
+import type { PublishOutcome } from '../../../src/relay/destinations.ts'
+import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { eventId } from '../../support/identity.ts'
+import { deadRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld, numbered, type RelayWorld } from '../../support/relay-world.ts'
+
+/** What whoever is called at night finds in metrics and log. */
+
+const told = ({ counts, log }: RelayWorld) => ({ counts: Object.fromEntries(counts), log })
+const line = (level: string, message: string, fields: object) => ({ level, message, fields })
+
+const failing = (names: readonly ('readRows' | 'readGroup' | 'readIndex' | 'markRelayed')[]) => {
+  const world = createRelayWorld()
+  for (const name of names) world.store.fail(name)
+  return world
+}
+
+describe('metrics and log of the relay tell', () => {
+  it('what was sent and marked, without a log line', async () => {
+    const world = createRelayWorld()
+    await world.relay([unorderedRow('a'), orderedRow('g', 1)])
+    expect(told(world)).toEqual({ counts: { sent: 2, relayed: 2 }, log: [] })
+  })
+
+  it('that one row is malformed, and that another has a newer format', async () => {
+    const world = createRelayWorld()
+    await world.relay([unorderedRow('a', { body: '' }), unorderedRow('b', { extra: { v: { N: '2' } } })])
+    expect(told(world)).toEqual({
+      counts: { malformedRows: 1, newerRows: 1, deadRows: 1, leftToSweeper: 1 },
+      log: [
+        line('error', 'event became a dead letter', { reason: expect.stringMatching(/^malformed: `body` is missing/) }),
+      ],
+    })
+  })
+
+  it('that no route matches a row', async () => {
+    const world = createRelayWorld({ routes: (queue) => [{ to: queue, type: 'another' }] })
+    await world.relay([unorderedRow('a'), orderedRow('g', 1)])
+    expect(told(world)).toEqual({ counts: { unroutedRows: 2, leftToSweeper: 2 }, log: [] })
+  })
+
+  it('that a row of another program has no id of its own', async () => {
+    const world = createRelayWorld()
+    await world.relay([unorderedRow('a', { extra: { v: undefined, id: undefined } })])
+    expect(told(world)).toEqual({ counts: { sent: 1, relayed: 1, foreignRows: 1 }, log: [] })
+  })
+
+  it('that a destination does not answer', async () => {
+    const world = createRelayWorld()
+    world.queue.outage = 'AccessDenied'
+    const rows = [unorderedRow('a'), unorderedRow('b'), orderedRow('g', 1), orderedRow('g', 2)]
+    expect(await world.relay(rows)).toEqual([1, 2, 3, 4].map(numbered))
+    expect(told(world)).toEqual({
+      counts: { sendFailed: 3 },
+      log: [
+        line('warn', 'destination does not answer: paused for 30 seconds', {
+          destination: 'queue',
+          reason: 'AccessDenied',
+        }),
+        line('warn', 'destination did not accept events', {
+          destination: 'queue',
+          entries: 3,
+          reasons: ['AccessDenied'],
+        }),
+      ],
+    })
+  })
+
+  it('that events keep failing, and how many rows are left', async () => {
+    const world = createRelayWorld()
+    world.queue.fails = ({ groupId }) => (groupId === 'shop/g' ? 'InternalError' : undefined)
+    await world.relay([unorderedRow('a'), unorderedRow('b'), orderedRow('g', 1), orderedRow('g', 2)])
+    expect(told(world)).toEqual({
+      counts: { sent: 2, sendFailed: 1, relayed: 2, leftToSweeper: 2 },
+      log: [
+        line('warn', 'destination did not accept events', {
+          destination: 'queue',
+          entries: 1,
+          reasons: ['InternalError'],
+        }),
+      ],
+    })
+  })
+
+  it('that an event was refused because of its content, with its id', async () => {
+    const world = createRelayWorld()
+    world.queue.refuses = () => 'InvalidMessageContents'
+    await world.relay([unorderedRow('a')])
+    const id = eventId({ source: 'shop', key: 'a' })
+    expect(told(world)).toEqual({
+      counts: { refused: 1, deadRows: 1 },
+      log: [line('error', 'event became a dead letter', { id, reason: 'InvalidMessageContents' })],
+    })
+  })
+
+  it('that such a row could not be marked as dead', async () => {
+    const world = createRelayWorld()
+    world.queue.refuses = () => 'InvalidMessageContents'
+    world.store.fail('deadLetter')
+    await world.relay([unorderedRow('a')])
+    expect(told(world)).toEqual({
+      counts: { refused: 1, markFailed: 1, leftToSweeper: 1 },
+      log: [line('warn', 'row could not be marked as dead', { reason: 'Error' })],
+    })
+  })
+
+  it('that marks failed, counted once for each row and logged for each try', async () => {
+    const world = failing(['markRelayed'])
+    await world.relay([unorderedRow('a'), unorderedRow('b')])
+    expect(told(world)).toEqual({
+      counts: { sent: 2, markFailed: 2 },
+      log: Array(3).fill(line('warn', 'rows could not be marked as relayed', { marks: 2, reason: 'Error' })),
+    })
+  })
+
+  it('that it could not store which of two destinations accepted an event', async () => {
+    const refusing = async (messages: readonly unknown[]) =>
+      messages.map((): PublishOutcome => ({ status: 'failed', reason: 'InternalError' }))
+    const world = createRelayWorld({
+      routes: (queue) => [{ to: queue }, { to: { ...queue, name: 'other', publish: refusing } }],
+    })
+    world.store.fail('addAccepted')
+    await world.relay([unorderedRow('a')])
+    expect(told(world)).toEqual({
+      counts: { sent: 1, sendFailed: 1, markFailed: 1, leftToSweeper: 1 },
+      log: [
+        line('warn', 'destination did not accept events', {
+          destination: 'other',
+          entries: 1,
+          reasons: ['InternalError'],
+        }),
+        line('warn', 'could not store which destinations accepted the event', { reason: 'Error' }),
+      ],
+    })
+  })
+
+  it('that the table cannot be read, and lets Lambda retry only those records', async () => {
+    const world = failing(['readRows', 'readGroup'])
+    expect(await world.relay([orderedRow('g', 1), unorderedRow('a'), orderedRow('g', 2)])).toEqual([1, 3].map(numbered))
+    expect(told(world)).toEqual({
+      counts: { sent: 1, relayed: 1 },
+      log: [line('warn', 'table could not be read', { records: 2, reason: 'Error' })],
+    })
+  })
+
+  it('that records have no key, and does not let Lambda retry them', async () => {
+    const world = createRelayWorld()
+    const odd = { newImage: { a: { S: 'x' } } as never, sequence: 1 }
+    expect(await world.relayRecords([streamRecord(odd), streamRecord(odd)] as never)).toEqual([])
+    expect(told(world)).toEqual({
+      counts: { malformedRows: 2 },
+      log: [line('error', 'stream records without a readable key', { records: 2 })],
+    })
+  })
+})
+
+describe('metrics and log of the sweeper tell', () => {
+  it('that rows and groups cannot be read, and then writes no heartbeat', async () => {
+    const world = failing(['readRows', 'readGroup'])
+    world.store.put(unorderedRow('a', { created: 0 }))
+    world.store.put(orderedRow('g', 1, { created: 0 }))
+    world.store.put(deadRow(unorderedRow('d')))
+    await expect(world.sweep()).rejects.toThrow('The sweeper could not read 2 shards or groups of the outbox table.')
+    expect(told(world)).toEqual({
+      counts: { pendingRows: 2, oldestPendingMs: 1_700_000_000_000, swept: 0 },
+      log: [
+        line('warn', 'rows could not be read', { rows: 1, reason: 'Error' }),
+        line('warn', 'group could not be read', { reason: 'Error' }),
+      ],
+    })
+    expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
+  })
+
+  it('that the index cannot be read, once for all shards', async () => {
+    const world = failing(['readIndex'])
+    await expect(world.sweep()).rejects.toThrow('The sweeper could not read 72 shards or groups')
+    expect(told(world)).toEqual({
+      counts: { swept: 0 },
+      log: [
+        line('error', 'events that wait for their time could not be read', { shards: 8, reasons: ['Error'] }),
+        line('error', 'the index could not be read', { shards: 64, reasons: ['Error'] }),
+      ],
+    })
+    expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
+  })
+
+  it('that the heartbeat could not be written, and everything else', async () => {
+    const world = createRelayWorld()
+    world.store.fail('writeHeartbeat')
+    world.store.put(deadRow(unorderedRow('d')))
+    expect(await world.sweep()).not.toHaveProperty('deadTotal')
+    expect(told(world)).toEqual({
+      counts: { pendingRows: 0, oldestPendingMs: 0, deadRowsTotal: 1, swept: 0 },
+      log: [line('warn', 'heartbeat could not be written', { reason: 'Error' })],
+    })
+  })
+})

@@ -1,0 +1,113 @@
+import { describe, expect, it } from 'vitest'
+import { createMarker } from '../../../src/relay/marker.ts'
+import { createTimeBudget } from '../../../src/relay/time-budget.ts'
+import { type PendingRow, readRow } from '../../../src/table/read-row.ts'
+import type { MetricKey } from '../../../src/telemetry.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { proves } from '../../support/cases.ts'
+import { keyOfRow, REGION, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { driven } from '../../support/relay-world.ts'
+import { createRowTable } from '../../support/row-table.ts'
+
+function setUp() {
+  const clock = createManualClock()
+  const store = createRowTable(clock)
+  const counts = new Map<MetricKey, number>()
+  const telemetry = {
+    count: (metric: MetricKey, value = 1) => void counts.set(metric, (counts.get(metric) ?? 0) + value),
+  }
+  const silent = () => {}
+  const logger = { info: silent, warn: silent, error: silent }
+  const marker = createMarker({
+    store,
+    clock,
+    telemetry,
+    logger,
+    budget: createTimeBudget(clock, 60_000),
+    keepSeconds: 100,
+  })
+  const put = (key: string): PendingRow => {
+    const image = unorderedRow(key)
+    store.put(image)
+    return pending(image)
+  }
+  return { clock, store, marker, counts, put, flush: () => driven(clock, marker.flush()) }
+}
+
+function pending(image: Parameters<typeof readRow>[0]): PendingRow {
+  const reading = readRow(image, new Set([REGION]))
+  if (reading.kind !== 'pending') throw new Error(reading.kind)
+  return reading.row
+}
+
+describe('createMarker', () => {
+  it('sends 25 marks at a time, and the rest with a flush', async () => {
+    const { store, marker, put, flush, counts, clock } = setUp()
+    for (let n = 0; n < 60; n += 1) marker.mark(put(`k${n}`))
+    await clock.advance(0)
+    expect([store.calls.get('markRelayed'), counts.get('relayed')]).toEqual([2, 50])
+    await flush()
+    expect(store.calls.get('markRelayed')).toBe(3)
+    expect(counts.get('relayed')).toBe(60)
+  })
+
+  it('writes expiry times in seconds', proves('ttl-unit'), async () => {
+    const { store, marker, put, flush, clock } = setUp()
+    const row = put('k')
+    marker.mark(row)
+    await flush()
+    expect(store.get(row)?.['expires']).toEqual({ N: String(Math.floor(clock.now() / 1000) + 100) })
+  })
+
+  it('puts a row into a request only once, even if it is marked several times', async () => {
+    const { marker, put, flush, counts } = setUp()
+    const row = put('k')
+    marker.mark(row)
+    marker.mark(row)
+    await flush()
+    expect(counts.get('relayed')).toBe(1)
+  })
+
+  it('does not count a row that another process has changed, and does not fail', async () => {
+    const { store, marker, flush, counts } = setUp()
+    const image = unorderedRow('k')
+    store.put(relayedRow(image))
+    marker.mark(pending(image))
+    await flush()
+    expect([marker.failed(keyOfRow(image)), counts.size]).toEqual([false, 0])
+  })
+
+  it('does not change a row that was redriven in the meantime', async () => {
+    const { store, marker, flush } = setUp()
+    const image = unorderedRow('k')
+    store.put({ ...image, redrives: { N: '1' } })
+    marker.mark(pending(image))
+    await flush()
+    expect(stateOf(store.get(keyOfRow(image)))).toBe('pending')
+  })
+
+  it('tries only busy rows again, three times in total', async () => {
+    const { store, marker, put, flush, counts } = setUp()
+    store.disturbMarks('busy', 'failed', 'ok', 'busy', 'busy')
+    const rows = ['a', 'b', 'c'].map(put)
+    for (const row of rows) marker.mark(row)
+    await flush()
+    expect(rows.map(marker.failed)).toEqual([true, true, false])
+    expect(store.calls.get('markRelayed')).toBe(3)
+    expect(counts).toEqual(
+      new Map([
+        ['markFailed', 2],
+        ['relayed', 1],
+      ]),
+    )
+  })
+
+  it('never rejects when the table does not answer', async () => {
+    const { store, marker, put, flush, counts } = setUp()
+    store.fail('markRelayed')
+    const row = put('a')
+    marker.mark(row)
+    await flush()
+    expect([marker.failed(row), counts.get('markFailed')]).toEqual([true, 1])
+  })
+})

@@ -1,0 +1,42 @@
+import { describe, expect, it } from 'vitest'
+import { sha256 } from '../../../src/event/event.ts'
+import { outgoingMessage } from '../../../src/relay/destinations.ts'
+import { type PendingRow, readRow } from '../../../src/table/read-row.ts'
+import { proves } from '../../support/cases.ts'
+import { eventId } from '../../support/identity.ts'
+import { orderedRow, REGION, unorderedRow } from '../../support/outbox-rows.ts'
+
+function messageOf(image: Parameters<typeof readRow>[0]) {
+  const reading = readRow(image, new Set([REGION]))
+  if (reading.kind !== 'pending') throw new Error(reading.kind)
+  return outgoingMessage(reading.row satisfies PendingRow)
+}
+
+describe('outgoingMessage', () => {
+  it(
+    'has the event id as deduplication id, and a suffix after each redrive',
+    proves('ids-on-every-path', 'redrive-within-dedup'),
+    () => {
+      const { deduplicationId } = messageOf(unorderedRow('k'))
+      expect(deduplicationId).toBe(eventId({ source: 'shop', key: 'k' }))
+      expect(messageOf(unorderedRow('k', { redrives: 1 })).deduplicationId).toBe(`${deduplicationId}-r1`)
+      expect(messageOf(unorderedRow('k', { redrives: 12 })).deduplicationId).toBe(`${deduplicationId}-r12`)
+    },
+  )
+
+  it('gives each event without a group its own group id, also after a redrive', () => {
+    const { groupId, deduplicationId } = messageOf(unorderedRow('k'))
+    expect(groupId).toBe(deduplicationId)
+    expect(messageOf(unorderedRow('k', { redrives: 1 })).groupId).toBe(groupId)
+  })
+
+  it('uses source and group as the group id, or a hash if they have more than 128 characters', () => {
+    const fits = 'g'.repeat(123)
+    expect(messageOf(orderedRow(fits, 1)).groupId).toBe(`shop/${fits}`)
+    expect(messageOf(orderedRow(`${fits}g`, 1)).groupId).toBe(`h-${sha256(`shop/${fits}g`)}`)
+  })
+
+  it('uses a hash for a foreign group that a queue would refuse', () => {
+    expect(messageOf(orderedRow('größe 1', 1, { extra: { v: undefined } })).groupId).toBe(`h-${sha256('shop/größe 1')}`)
+  })
+})

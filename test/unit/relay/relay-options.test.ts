@@ -1,0 +1,64 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { SQSClient } from '@aws-sdk/client-sqs'
+import { describe, expect, it } from 'vitest'
+import { type RelayOptions, wireRelay } from '../../../src/relay/run.ts'
+import { createFakeQueue } from '../../support/fake-queue.ts'
+
+const queue = createFakeQueue('q', { now: () => 0 })
+const options: RelayOptions = {
+  client: new DynamoDBClient({ region: 'eu-west-1' }),
+  tableName: 'outbox',
+  routes: [{ to: queue }],
+}
+const wire = (more: object = {}) => wireRelay('createRelay', { ...options, ...more } as RelayOptions)
+
+describe('the options of a relay', () => {
+  it('select the client’s Region or another one, and the Regions that are taken over', async () => {
+    expect(await wire()()).toMatchObject({ region: 'eu-west-1', regions: new Set(['eu-west-1']) })
+    expect(await wire({ region: 'us-east-1', takeOverRegions: ['eu-west-1'] })()).toMatchObject({
+      region: 'us-east-1',
+      regions: new Set(['us-east-1', 'eu-west-1']),
+    })
+  })
+
+  it('keep relayed rows for a week, or for a day at least', async () => {
+    expect((await wire()()).keepSeconds).toBe(7 * 86_400)
+    expect((await wire({ keepRelayedSeconds: 86_400 })()).keepSeconds).toBe(86_400)
+  })
+
+  it.each<[object, string]>([
+    [{ table: 'x' }, 'createRelay: "table" is not an option; allowed are client, tableName, routes,'],
+    [{ client: new SQSClient({ region: 'eu-west-1' }) }, 'client must be a client of DynamoDB'],
+    [{ tableName: '' }, 'tableName must be the name of the outbox table.'],
+    [{ tableName: 7 }, 'tableName must be the name of the outbox table.'],
+    [{ region: '' }, 'region must be the name of a Region.'],
+    [{ region: 7 }, 'region must be the name of a Region.'],
+    [{ takeOverRegions: 'eu-west-1' }, 'takeOverRegions must be an array of names of Regions.'],
+    [{ takeOverRegions: ['eu-west-1', ''] }, 'takeOverRegions must be an array of names of Regions.'],
+    [{ keepRelayedSeconds: 86_399 }, 'keepRelayedSeconds must be a whole number of seconds from 86400'],
+    [{ routes: undefined }, 'routes must be an array with at least one route.'],
+    [{ routes: [] }, 'routes must be an array with at least one route.'],
+    [
+      { routes: [{ to: queue }, { to: { ...queue } }] },
+      'routes[1].to.name is also the name of another destination; give each its own name.',
+    ],
+    [
+      { routes: [{ to: { ...queue, publish: 1 } }] },
+      'routes[0].to must be a destination, for example made by createSqsPublisher',
+    ],
+    [
+      { routes: [{ to: { ...queue, sizeOf: 1 } }] },
+      'routes[0].to must be a destination, for example made by createSqsPublisher',
+    ],
+    [{ routes: [{ to: { ...queue, name: '' } }] }, '1 to 64'],
+    [{ routes: [{ to: [null] }] }, 'routes[0].to must be a destination, for example made by createSqsPublisher'],
+    [{ routes: [{ to: queue, types: 'a' }] }, 'routes[0]: "types" is not an option; allowed are source, type, to'],
+    [{ routes: [{ to: queue, source: '' }] }, 'routes[0].source must be a non-empty string, or an array of them.'],
+    [{ routes: [{ to: queue, type: ['a', ''] }] }, 'routes[0].type must be a non-empty string, or an array of them.'],
+    [{ routes: [{ to: queue, type: [7] }] }, 'routes[0].type must be a non-empty string, or an array of them.'],
+  ])('are refused if they are wrong: %o', (more, message) => {
+    expect(() => wire(more)).toThrow(
+      expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) }),
+    )
+  })
+})

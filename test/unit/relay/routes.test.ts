@@ -1,0 +1,28 @@
+import { describe, expect, it } from 'vitest'
+import { compileRoutes } from '../../../src/relay/destinations.ts'
+import { createFakeQueue } from '../../support/fake-queue.ts'
+
+const queue = (name: string) => createFakeQueue(name, { now: () => 0 })
+
+describe('compileRoutes', () => {
+  it('sends a row once to each destination of all routes that match it', () => {
+    const [one, two, three] = [queue('one'), queue('two'), queue('three')]
+    const { publishers, destinationsOf } = compileRoutes([
+      { source: 'shop', to: one },
+      { source: ['shop', 'bank'], type: ['a', 'b'], to: [one, two] },
+      { type: 'c', to: three },
+    ])
+    expect(publishers).toEqual([one, two, three])
+    expect(destinationsOf({ source: 'shop', type: 'a' })).toEqual(['one', 'two'])
+    expect(destinationsOf({ source: 'shop', type: 'c' })).toEqual(['one', 'three'])
+    expect(destinationsOf({ source: 'bank', type: 'b' })).toEqual(['one', 'two'])
+    expect(destinationsOf({ source: 'bank', type: 'z' })).toBeUndefined()
+    expect(destinationsOf({ source: 'Shop', type: 'a' })).toBeUndefined()
+  })
+
+  it('sends a foreign row without source and type only by routes that need neither', () => {
+    expect(compileRoutes([{ to: queue('q') }]).destinationsOf({})).toEqual(['q'])
+    expect(compileRoutes([{ source: 's', to: queue('q') }]).destinationsOf({ type: 't' })).toBeUndefined()
+    expect(compileRoutes([{ type: 't', to: queue('q') }]).destinationsOf({ source: 's' })).toBeUndefined()
+  })
+})

@@ -1,0 +1,173 @@
+import { describe, expect, it } from 'vitest'
+import type { OutgoingMessage } from '../../../src/relay/destinations.ts'
+import { createPause, createSender } from '../../../src/relay/sender.ts'
+import { createTimeBudget } from '../../../src/relay/time-budget.ts'
+import type { MetricKey } from '../../../src/telemetry.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { proves } from '../../support/cases.ts'
+import { createFakeQueue } from '../../support/fake-queue.ts'
+import { driven } from '../../support/relay-world.ts'
+
+const message = (n: number | string, groupId = `g${n}`, body = '{}'): OutgoingMessage => ({
+  deduplicationId: `d${n}`,
+  groupId,
+  body,
+})
+
+function setUp(remainingMs = 120_000) {
+  const clock = createManualClock()
+  const queue = createFakeQueue('q', clock)
+  const counts = new Map<MetricKey, number>()
+  const telemetry = {
+    count: (metric: MetricKey, value = 1) => void counts.set(metric, (counts.get(metric) ?? 0) + value),
+  }
+  const silent = () => {}
+  const logger = { info: silent, warn: silent, error: silent }
+  const sender = createSender({
+    publisher: queue,
+    pause: createPause(clock),
+    clock,
+    budget: createTimeBudget(clock, remainingMs),
+    telemetry,
+    logger,
+  })
+  const sendAll = (messages: readonly OutgoingMessage[], notAfter = Number.POSITIVE_INFINITY) =>
+    driven(clock, Promise.all(messages.map((one) => sender.send(one, notAfter))))
+  return { clock, queue, sender, sendAll, counts }
+}
+
+describe('createSender', () => {
+  it('collects the messages of one turn of the event loop into full requests, at most ten at once', async () => {
+    const { queue, sendAll } = setUp()
+    await sendAll(Array.from({ length: 205 }, (_, n) => message(n)))
+    expect(queue.requests.map((request) => request.length)).toEqual([...Array(20).fill(10), 5])
+    expect(queue.concurrent()).toBe(10)
+  })
+
+  it('also sends the next messages of all lanes together, without a timer', async () => {
+    const { queue, sender, clock } = setUp()
+    const lane = async (group: string) => {
+      for (let n = 0; n < 7; n += 1) await sender.send(message(`${group}${n}`, group), Number.POSITIVE_INFINITY)
+    }
+    await driven(clock, Promise.all(Array.from({ length: 20 }, (_, n) => lane(`g${n}`))))
+    expect(queue.requests.map((request) => request.length)).toEqual(Array(14).fill(10))
+  })
+
+  it(
+    'sends the messages of a group one after the other, even if all are ready',
+    proves('group-never-overtaken'),
+    async () => {
+      const { queue, sendAll } = setUp()
+      await sendAll(Array.from({ length: 5 }, (_, n) => message(n, 'same')))
+      expect(queue.requests.map((request) => request.map(({ deduplicationId }) => deduplicationId))).toEqual([
+        ['d0'],
+        ['d1'],
+        ['d2'],
+        ['d3'],
+        ['d4'],
+      ])
+    },
+  )
+
+  it('tries a failed message again before a later one of its group, and gives up after three tries', async () => {
+    const { queue, sendAll, counts } = setUp()
+    queue.fails = ({ deduplicationId }) => (deduplicationId === 'd0' ? 'InternalError' : undefined)
+    expect(await sendAll([message(0, 'same'), message(1, 'same'), message(2)])).toEqual([
+      { status: 'failed', reason: 'InternalError' },
+      { status: 'accepted' },
+      { status: 'accepted' },
+    ])
+    expect(queue.requests.map((request) => request.map(({ deduplicationId }) => deduplicationId))).toEqual([
+      ['d0', 'd2'],
+      ['d0'],
+      ['d0'],
+      ['d1'],
+    ])
+    expect(counts).toEqual(
+      new Map([
+        ['sent', 2],
+        ['sendFailed', 1],
+      ]),
+    )
+  })
+
+  it('never throws, even if a publisher throws or returns too few outcomes', async () => {
+    const { queue, sendAll } = setUp()
+    const { publish } = queue
+    const answers = [
+      async () => Promise.reject(Object.assign(new Error('x'), { name: 'Odd' })),
+      async () => [],
+      async () => new Promise<never>(() => {}),
+    ]
+    Object.assign(queue, {
+      publish: async (...given: Parameters<typeof publish>) => (answers.shift() ?? publish)(...given),
+    })
+    expect(await sendAll([message(0)])).toEqual([{ status: 'failed', reason: 'TimeoutError' }])
+  })
+
+  it('aborts the request when its time is up', async () => {
+    const { queue, sendAll } = setUp()
+    const reasons: unknown[] = []
+    queue.before = (_, signal) =>
+      new Promise((__, reject) => signal?.addEventListener('abort', () => reject(reasons.push(signal.reason))))
+    await sendAll([message(0)])
+    expect(reasons).toMatchObject([{ name: 'TimeoutError' }, { name: 'TimeoutError' }])
+  })
+
+  it('pauses a destination that does not answer for 30 seconds, then tries one request', async () => {
+    const { queue, sendAll, sender, clock } = setUp()
+    queue.outage = 'AccessDenied'
+    const outcomes = await sendAll(Array.from({ length: 500 }, (_, n) => message(n)))
+    expect(outcomes.filter(({ status }) => status === 'unsent').length).toBeGreaterThan(300)
+    expect([sender.paused(), sender.tried(), sender.answered()]).toEqual([true, true, false])
+    expect(await sendAll([message(1)])).toEqual([{ status: 'unsent', reason: 'paused' }])
+    const many = Array.from({ length: 50 }, (_, n) => message(1000 + n))
+    const { length } = queue.requests
+    await clock.advance(30_000)
+    await sendAll(many)
+    expect(queue.requests.slice(length).map((request) => request.length)).toEqual([10])
+    queue.outage = undefined
+    await clock.advance(30_000)
+    expect(new Set((await sendAll(many)).map(({ status }) => status))).toEqual(new Set(['accepted']))
+  })
+
+  it('pauses a destination that stops answering after it has accepted messages', async () => {
+    const { queue, sendAll, sender } = setUp()
+    await sendAll([message(0)])
+    queue.outage = 'AccessDenied'
+    await sendAll(Array.from({ length: 50 }, (_, n) => message(n + 1)))
+    expect([sender.paused(), sender.answered()]).toEqual([true, true])
+  })
+
+  it('does not pause a destination that throttles some requests and accepts others in the meantime', () => {
+    const pause = createPause({ now: () => 2 })
+    pause.note({ ids: ['a'], outcomes: [{ status: 'accepted' }], begun: 1 })
+    const outcomes = [{ status: 'failed', reason: 'ThrottlingException' }] as const
+    for (const id of ['b', 'c', 'd']) pause.note({ ids: [id], outcomes, begun: 1 })
+    expect(pause.paused()).toBe(false)
+  })
+
+  it('does not pause for one message that keeps failing', async () => {
+    const { queue, sendAll, sender } = setUp()
+    queue.fails = ({ deduplicationId }) => (deduplicationId === 'dbad' ? 'SomethingNew' : undefined)
+    for (let n = 0; n < 5; n += 1) await sendAll([message('bad')])
+    expect(sender.paused()).toBe(false)
+    expect(await sendAll([message(1)])).toEqual([{ status: 'accepted' }])
+  })
+
+  it('sends no row that was read too long ago, and nothing when the time is up', async () => {
+    const { queue, sendAll, clock } = setUp(10_000)
+    expect(await sendAll([message(0)], clock.now() - 1)).toEqual([{ status: 'unsent', reason: 'stale' }])
+    await clock.advance(8_000)
+    expect(await sendAll([message(1)])).toEqual([{ status: 'unsent', reason: 'time' }])
+    expect(queue.requests).toEqual([])
+  })
+
+  it('does not try a refused message again', async () => {
+    const { queue, sendAll, counts } = setUp()
+    queue.refuses = () => 'too long'
+    expect(await sendAll([message(0)])).toEqual([{ status: 'refused', reason: 'too long' }])
+    expect(queue.requests).toHaveLength(1)
+    expect(counts.get('refused')).toBe(1)
+  })
+})

@@ -1,0 +1,106 @@
+import { describe, expect, it } from 'vitest'
+import { createTimeBudget } from '../../../src/relay/time-budget.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+
+const never = () => new Promise<never>(() => {})
+
+describe('createTimeBudget', () => {
+  it('is over five seconds before the end, or after three quarters of a short time', async () => {
+    const clock = createManualClock()
+    const [long, short] = [createTimeBudget(clock, 60_000), createTimeBudget(clock, 4_000)]
+    await clock.advance(2_999)
+    expect(short.over()).toBe(false)
+    await clock.advance(1)
+    expect([short.over(), long.over()]).toEqual([true, false])
+    await clock.advance(52_000)
+    expect(long.over()).toBe(true)
+  })
+
+  it('lets a call take five seconds, or half of the time left, and aborts its signal then', async () => {
+    const clock = createManualClock()
+    const budget = createTimeBudget(clock, 60_000)
+    let aborted: unknown
+    const call = budget.call((signal) => {
+      signal.addEventListener('abort', () => {
+        aborted = signal.reason
+      })
+      return never()
+    })
+    const outcome = expect(call).rejects.toMatchObject({ name: 'TimeoutError', message: 'no answer within 5000 ms' })
+    await clock.advance(5_000)
+    await outcome
+    expect(aborted).toMatchObject({ name: 'TimeoutError' })
+
+    await clock.advance(54_000)
+    const last = expect(budget.call(never)).rejects.toMatchObject({ message: 'no answer within 500 ms' })
+    await clock.advance(500)
+    await last
+  })
+
+  it('returns the answer or the error, and stops its timer', async () => {
+    const clock = createManualClock()
+    const budget = createTimeBudget(clock, 60_000)
+    expect(await budget.call(async () => 5)).toBe(5)
+    await expect(budget.call(async () => Promise.reject(new Error('x')))).rejects.toThrow('x')
+    expect(clock.sleepers()).toBe(0)
+  })
+
+  it('gives each of several calls its own time, with one timer for all', async () => {
+    const clock = createManualClock()
+    const budget = createTimeBudget(clock, 60_000)
+    const ends: string[] = []
+    const begin = (name: string) => budget.call(never).catch(({ name: error }: Error) => ends.push(`${name} ${error}`))
+    const calls = [begin('first')]
+    await clock.advance(1_000)
+    calls.push(begin('second'), begin('third'))
+    expect(clock.sleepers()).toBe(1)
+    await clock.advance(4_000)
+    expect(ends).toEqual(['first TimeoutError'])
+    await clock.advance(1_000)
+    expect(ends.slice(1)).toEqual(['second TimeoutError', 'third TimeoutError'])
+    await Promise.all(calls)
+    expect(clock.sleepers()).toBe(0)
+  })
+
+  it('also limits a call that starts after all others have ended', async () => {
+    const clock = createManualClock()
+    const budget = createTimeBudget(clock, 60_000)
+    expect(await budget.call(async () => 'answer')).toBe('answer')
+    await clock.advance(1_000)
+    expect(clock.sleepers()).toBe(0)
+    const late = expect(budget.call(never)).rejects.toMatchObject({ name: 'TimeoutError' })
+    await clock.advance(5_000)
+    await late
+  })
+
+  it('does not abort a call that was answered while others go on', async () => {
+    const clock = createManualClock()
+    const budget = createTimeBudget(clock, 60_000)
+    let signal: AbortSignal | undefined
+    const long = budget.call(never).catch((error: Error) => error.name)
+    await budget.call(async (given) => {
+      signal = given
+    })
+    await clock.advance(5_000)
+    expect(await long).toBe('TimeoutError')
+    expect(signal?.aborted).toBe(false)
+  })
+
+  it('never sleeps for a negative time, even if a call has no time left', async () => {
+    const clock = createManualClock()
+    const slept: number[] = []
+    let late = 0
+    const slow = {
+      ...clock,
+      now: () => clock.now() + 10 * late++,
+      sleep: (ms: number, signal?: AbortSignal) => {
+        slept.push(ms)
+        return clock.sleep(ms, signal)
+      },
+    }
+    const call = expect(createTimeBudget(slow, 20).call(never)).rejects.toMatchObject({ name: 'TimeoutError' })
+    await clock.advance(0)
+    await call
+    expect(slept).toEqual([0])
+  })
+})

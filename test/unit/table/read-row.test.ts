@@ -1,0 +1,67 @@
+import { describe, expect, it } from 'vitest'
+import { readRow } from '../../../src/table/read-row.ts'
+import { eventId } from '../../support/identity.ts'
+import { deadRow, orderedRow, REGION, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
+
+const OWN = new Set([REGION])
+const read = (image: Parameters<typeof readRow>[0]) => readRow(image, OWN)
+
+describe('readRow', () => {
+  it('reads a row without a group, with everything that is needed to send and mark it', () => {
+    const image = unorderedRow('k', { redrives: 2, accepted: ['a', 'b'], body: '{}' })
+    expect(read(image)).toEqual({
+      kind: 'pending',
+      key: { pk: 'K#shop/k', sk: '-' },
+      row: {
+        pk: 'K#shop/k',
+        sk: '-',
+        id: eventId({ source: 'shop', key: 'k' }),
+        derivedId: false,
+        source: 'shop',
+        type: 'order.placed',
+        body: '{}',
+        shard: image['shard']?.S,
+        redrives: 2,
+        redrivesStored: true,
+        accepted: new Set(['a', 'b']),
+        created: 1_700_000_000_000,
+        due: 1_700_000_120_000,
+        forgotten: false,
+      },
+    })
+  })
+
+  it('reads a row with its group', () => {
+    expect(read(orderedRow('g/1', 5))).toMatchObject({
+      kind: 'pending',
+      row: { group: 'shop/g/1', id: eventId({ source: 'shop', group: 'g/1', sequence: 5 }) },
+    })
+  })
+
+  it('tells relayed, dead, workers’, newer and other Regions’ rows apart', () => {
+    expect(read(relayedRow(unorderedRow('k'))).kind).toBe('settled')
+    expect(read(deadRow(unorderedRow('k'))).kind).toBe('settled')
+    expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('passed')
+    expect(read(unorderedRow('k', { extra: { v: { N: '2' } } })).kind).toBe('newer')
+    expect(read(unorderedRow('k', { region: 'eu-west-1' })).kind).toBe('elsewhere')
+    expect(readRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')
+  })
+
+  it('returns the round of a malformed row if it can be read', () => {
+    const malformed = (redrives?: object) => read(unorderedRow('k', { extra: { body: undefined, redrives } }))
+    expect(malformed({ N: '2' })).toMatchObject({ kind: 'malformed', redrives: 2 })
+    expect(malformed()).toMatchObject({ kind: 'malformed', redrives: 0 })
+    expect(malformed({ S: '2' })).not.toHaveProperty('redrives')
+  })
+
+  it('says whether a round of 0 is stored or missing', () => {
+    const reading = read(unorderedRow('k', { extra: { redrives: { N: '0' } } }))
+    expect(reading).toMatchObject({ row: { redrives: 0, redrivesStored: true } })
+    expect(read(unorderedRow('k'))).toMatchObject({ row: { redrives: 0, redrivesStored: false } })
+  })
+
+  it('cannot read a row whose key is not text', () => {
+    expect(read({}).kind).toBe('unreadable')
+    expect(read(unorderedRow('k', { extra: { sk: { N: '1' } } })).kind).toBe('unreadable')
+  })
+})

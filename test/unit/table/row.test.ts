@@ -1,0 +1,98 @@
+import { describe, expect, it } from 'vitest'
+import {
+  ALL_DEAD_SHARDS,
+  ALL_PENDING_SHARDS,
+  deadShard,
+  isDueAt,
+  isOrderedKey,
+  keyText,
+  pendingShard,
+  rowKey,
+  rowNames,
+  rowState,
+} from '../../../src/table/row.ts'
+import type { Identity } from '../../support/identity.ts'
+
+const unordered: Identity = { source: 'shop', key: 'a/bc' }
+const ordered: Identity = { source: 'shop', group: 'order/7', sequence: 42 }
+
+describe('the key of a row', () => {
+  it('has two forms, and says which event it belongs to', () => {
+    expect(rowKey(unordered)).toEqual({ pk: 'K#shop/a/bc', sk: '-' })
+    expect(rowKey(ordered)).toEqual({ pk: 'G#shop/order/7', sk: '0000000000000042' })
+    for (const identity of [unordered, ordered]) expect(rowNames(rowKey(identity))).toEqual(identity)
+  })
+
+  it.each([
+    { pk: 'K#shop', sk: '-' },
+    { pk: 'K#/k', sk: '-' },
+    { pk: 'K#shop/', sk: '-' },
+    { pk: 'K#shop/k', sk: '0000000000000042' },
+    { pk: 'G#shop/g', sk: '-' },
+    { pk: 'G#shop/g', sk: '000000000000042' },
+    { pk: 'G#shop/g', sk: '00000000000000042' },
+    { pk: 'G#shop/g', sk: '00000000000000x2' },
+    { pk: 'G#shop/g', sk: '9007199254740992' },
+    { pk: 'X#shop/g', sk: '0000000000000042' },
+  ])('in another form belongs to no event: %j', (key) => {
+    expect(rowNames(key)).toBeUndefined()
+  })
+
+  it('belongs to a group if it begins with G# and has sixteen digits', () => {
+    expect(isOrderedKey({ pk: 'G#x', sk: '9999999999999999' })).toBe(true)
+    expect(isOrderedKey({ pk: 'K#x', sk: '9999999999999999' })).toBe(false)
+    expect(isOrderedKey({ pk: 'xG#', sk: '9999999999999999' })).toBe(false)
+  })
+
+  it('has a unique text, also if it contains separators', () => {
+    const keys = [
+      { pk: 'a', sk: 'b c' },
+      { pk: 'a b', sk: 'c' },
+      { pk: 'a ', sk: 'b c' },
+      { pk: '1 a', sk: 'b' },
+    ]
+    expect(new Set(keys.map(keyText)).size).toBe(keys.length)
+  })
+})
+
+describe('the shard of a row', () => {
+  it('says its state', () => {
+    expect([undefined, 'p#00', 'd#0', 'w#shop#0', 't#0'].map((shard) => rowState(shard))).toEqual([
+      'relayed',
+      'pending',
+      'dead',
+      'worker',
+      'waiting',
+    ])
+    expect(rowState(undefined, 'by a call')).toBe('canceled')
+  })
+
+  it('is one of 64 for pending rows and one of 8 for dead rows, and all are used', () => {
+    expect(ALL_PENDING_SHARDS).toHaveLength(64)
+    expect([ALL_PENDING_SHARDS[0], ALL_PENDING_SHARDS[7], ALL_PENDING_SHARDS[63]]).toEqual(['p#00', 'p#07', 'p#63'])
+    expect(ALL_DEAD_SHARDS).toEqual(Array.from({ length: 8 }, (_, n) => `d#${n}`))
+    const keys = Array.from({ length: 2000 }, (_, n) => rowKey({ source: 'shop', key: `k${n}` }))
+    expect([...new Set(keys.map(pendingShard))].toSorted()).toEqual(ALL_PENDING_SHARDS)
+    expect([...new Set(keys.map(deadShard))].toSorted()).toEqual(ALL_DEAD_SHARDS)
+  })
+
+  it('is the same for all rows of a group, and never changes for other keys', () => {
+    const group = [1, 2, 3].map((sequence) => rowKey({ source: 'shop', group: 'g', sequence }))
+    expect(new Set(group.map(pendingShard)).size).toBe(1)
+    const foreign = Array.from({ length: 500 }, (_, n) => ({ pk: `table ${n}`, sk: 'x' }))
+    expect(new Set(foreign.map(pendingShard)).size).toBeGreaterThan(50)
+    expect(pendingShard({ pk: 'a|b', sk: 'c' })).toBe(pendingShard({ pk: 'a|b', sk: 'c' }))
+  })
+})
+
+describe('the time of a row', () => {
+  it('has come if it has passed, or if it is more than 10 minutes ahead', () => {
+    const now = 1_800_000_000_000
+    expect([now, now + 1, now + 600_000, now + 600_001].map((due) => isDueAt(due, now))).toEqual([
+      true,
+      false,
+      false,
+      true,
+    ])
+  })
+})

@@ -1,0 +1,62 @@
+import { expect, it } from 'vitest'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createQueueRegistry } from '../../../src/testing/sqs/local-queue.ts'
+
+/** What `queue-source.test.ts` and the contract of SQS do not show of a queue. */
+function start(name = 'queue.fifo') {
+  const clock = createManualClock()
+  const queue = createQueueRegistry(clock).create(name, { VisibilityTimeout: '30' })
+  for (const MessageBody of ['a1', 'b1', 'a2'])
+    queue.accept({ MessageBody, MessageGroupId: MessageBody.slice(0, 1), MessageDeduplicationId: MessageBody })
+  return { clock, queue, bodies: () => queue.receive(10).map(({ body }) => body) }
+}
+
+it('a group stays blocked until all of its received messages are visible again, then keeps its order', async () => {
+  const { clock, queue, bodies } = start()
+  const [a1, a2] = queue.receive(2)
+  expect(queue.changeVisibility(a1?.handle ?? '', 0)).toBe('ok')
+  expect(bodies()).toEqual(['b1'])
+  expect(queue.changeVisibility(a2?.handle ?? '', 10_000)).toBe('ok')
+  await clock.advance(9999)
+  expect(bodies()).toEqual([])
+  await clock.advance(1)
+  expect(bodies()).toEqual(['a1', 'a2'])
+})
+
+it('a receipt handle expires with the visibility timeout, and a later receive does not make it valid again', async () => {
+  const { clock, queue } = start()
+  const firstReceivedAt = clock.now()
+  const handle = queue.receive(1)[0]?.handle ?? ''
+  await clock.advance(30_000)
+  const isExpired = () =>
+    expect([queue.delete(handle), queue.changeVisibility(handle, 0)]).toEqual(['expired', 'expired'])
+  isExpired()
+  expect(queue.receive(1)).toMatchObject([{ body: 'a1', receiveCount: 2, firstReceivedAt }])
+  isExpired()
+})
+
+it('a message can be hidden for at most twelve hours', async () => {
+  const { clock, queue } = start()
+  const handle = queue.receive(1)[0]?.handle ?? ''
+  await clock.advance(1)
+  expect(queue.changeVisibility(handle, 12 * 3_600_000)).toBe('too-long')
+  expect(queue.changeVisibility(handle, 12 * 3_600_000 - 1)).toBe('ok')
+})
+
+it('a delayed message does not block the messages before it', () => {
+  const { queue, bodies } = start()
+  queue.accept({ MessageBody: 'a3', MessageGroupId: 'a', DelaySeconds: 5 })
+  expect(bodies()).toEqual(['a1', 'a2', 'b1'])
+  expect(queue.depth()).toEqual({ visible: 0, invisible: 3, delayed: 1 })
+  queue.purge()
+  expect(queue.depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
+})
+
+it('messages of a standard queue are independent, and an old handle can still delete them', async () => {
+  const { clock, queue, bodies } = start('queue')
+  const [a1] = queue.receive(1)
+  expect(bodies()).toEqual(['b1', 'a2'])
+  await clock.advance(30_005)
+  expect(queue.delete(a1?.handle ?? '')).toBe('ok')
+  expect(queue.depth()).toEqual({ visible: 2, invisible: 0, delayed: 0 })
+})
