@@ -26,7 +26,9 @@ type TableSettings = {
  */
 export function createTable(
   scope: Construct,
-  ...[id, definition, settings]: readonly [id: string, definition: TableDefinition, settings: TableSettings]
+  id: string,
+  definition: TableDefinition,
+  settings: TableSettings,
 ): ITable {
   const { removalPolicy, encryptionKey, tableName } = settings
   const table = new TableV2(scope, id, {

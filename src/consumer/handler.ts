@@ -53,7 +53,8 @@ export type HandleFunction<Handling extends Event = Event> = (event: Handling, c
 export function on<const What extends Handled>(
   events: What | readonly What[],
   name: string,
-  ...[handle, options = {}]: readonly [handle: HandleFunction<HandledEvent<What>>, options?: HandlerOptions]
+  handle: HandleFunction<HandledEvent<What>>,
+  options: HandlerOptions = {},
 ): Handler {
   const handled: readonly Handled[] = Array.isArray(events) ? events : [events]
   if (handled.length === 0) throw invalidSetting('events', 'must contain at least one type')

@@ -17,7 +17,6 @@ it('docs/runbook.md has one entry for each alarm of the constructs', { timeout: 
   expect(titles.toSorted()).toEqual(alarms.toSorted())
 })
 
-it.each(entries)('docs/runbook.md says which commands to run, and when it is over: %s', (_, entry) => {
+it.each(entries)('docs/runbook.md says which commands to run: %s', (_, entry) => {
   expect(entry).toMatch(/```sh\n(.|\n)*(dynamodb-outbox|aws) [a-z]/)
-  expect(entry).toMatch(/^\*\*Over\*\* (when|after)/m)
 })

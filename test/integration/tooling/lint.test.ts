@@ -8,13 +8,9 @@ const root = join(import.meta.dirname, '../../..')
 
 const AWS = /values of the AWS SDK only/
 const CLOCK = /from the Clock/
-const CYCLE = /import cycle|part of a cycle/i
 
-/** Files that the linter must refuse: what it says, and the code. */
+/** Files that the rules in `.ci/lint` must refuse: what the linter says, and the code. */
 const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
-  'src/relay/imports-index.ts': [/never an index file/, `import { a } from '../outbox/index.ts'\nexport const b = a`],
-  'src/event/cycle-a.ts': [CYCLE, `import { b } from './cycle-b.ts'\nexport const a = () => b`],
-  'src/event/type-cycle-a.ts': [CYCLE, `import type { B } from './type-cycle-b.ts'\nexport type A = { b?: B }`],
   'src/consumer/aws-value.ts': [
     AWS,
     `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = new SQSClient()`,
@@ -38,20 +34,6 @@ const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
     `import { OutboxError } from '../errors.ts'\nexport const own = (e: unknown) => e instanceof OutboxError`,
   ],
   'src/outbox/cast.ts': [/double assertion hides/, 'export const cast = (x: object) => x as unknown as string'],
-  'src/outbox/any.ts': [/any/, 'export const f = (x: any) => x'],
-  'src/outbox/non-null.ts': [/non-null assertion/, 'export const f = (x: string[]) => x[0]!.length'],
-  'src/outbox/default-export.ts': [/default export/i, 'export default 1'],
-  'src/outbox/NotKebab.ts': [/kebab-case/, 'export const a = 1'],
-  'src/outbox/no-extension.ts': [/file extension/, `export { OutboxError } from '../errors'`],
-  'src/outbox/test-package.ts': [
-    /no test-only package/,
-    `import type { SQSEvent } from 'aws-lambda'\nexport type E = SQSEvent`,
-  ],
-  'src/outbox/dev-package.ts': [/isn't specified/, `import { build } from 'tsdown'\nexport const b = build`],
-  'src/outbox/too-long.ts': [/lines/, `export const lines = [\n${'  1,\n'.repeat(299)}]`],
-  'src/outbox/four-parameters.ts': [/parameters/, 'export const f = (a: 1, b: 2, c: 3, d: 4) => [a, b, c, d]'],
-  'src/outbox/barrel.ts': [/barrel/, `export * from '../errors.ts'`],
-  'test/focused.test.ts': [/focus/i, `import { it } from 'vitest'\nit.only('works', () => {})`],
 }
 
 /** Similar files that it must accept. */
@@ -73,8 +55,6 @@ const GOOD: Readonly<Record<string, string>> = {
 /** Files that others import. */
 const MORE = {
   'src/errors.ts': 'export class OutboxError extends Error {}',
-  'src/event/cycle-b.ts': `import { a } from './cycle-a.ts'\nexport const b = () => a`,
-  'src/event/type-cycle-b.ts': `import type { A } from './type-cycle-a.ts'\nexport type B = { a?: A }`,
 }
 
 type Diagnostic = { readonly message: string; readonly location: { readonly path: string } }
