@@ -1,4 +1,5 @@
 import { jitter, yieldSeconds } from '../backoff.ts'
+import { pagesOf } from '../pages.ts'
 import { eachAtOnce } from '../pool.ts'
 import { type Delivery, type DeliveryDependencies, deliver, planJobs } from './delivery.ts'
 import type { Invocation } from './invocation.ts'
@@ -174,9 +175,7 @@ async function setVisibility(
   now: number,
 ): Promise<readonly VisibilityOutcome[]> {
   const outcomes: VisibilityOutcome[] = Array(settings.length).fill('failed')
-  const starts = Array.from({ length: Math.ceil(settings.length / MAX_ENTRIES) }, (_, n) => n * MAX_ENTRIES)
-  await eachAtOnce(starts, MAX_CONCURRENT_REQUESTS, async (start) => {
-    const some = settings.slice(start, start + MAX_ENTRIES)
+  await eachAtOnce(pagesOf(settings, MAX_ENTRIES).entries(), MAX_CONCURRENT_REQUESTS, async ([page, some]) => {
     const entries = some.map(({ message: { receiptHandle }, due }) => ({
       receiptHandle,
       seconds: secondsUntil(due, now),
@@ -184,7 +183,7 @@ async function setVisibility(
     try {
       const answers = (await queue.setVisibility(some[0]?.message.queueArn ?? '', entries)) ?? []
       some.forEach((_, n) => {
-        outcomes[start + n] = answers[n] ?? 'failed'
+        outcomes[page * MAX_ENTRIES + n] = answers[n] ?? 'failed'
       })
     } catch {
       // A queue must not throw. If it does, nothing was set, and the messages keep their visibility timeout.

@@ -1,19 +1,18 @@
 import {
   type AttributeValue,
   BatchExecuteStatementCommand,
-  BatchGetItemCommand,
   type BatchStatementRequest,
   type BatchStatementResponse,
   type DynamoDBClient,
-  type KeysAndAttributes,
 } from '@aws-sdk/client-dynamodb'
-import { jitter } from '../backoff.ts'
+import { batchRead } from '../aws/batch-read.ts'
+import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { type Clock, systemClock } from '../clock.ts'
 import { errorName } from '../errors.ts'
 import { checkOptions, inRange, invalidSetting, type Range } from '../options.ts'
 import { createCommitter } from '../outbox/create-outbox.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
-import { type ClientChoice, type InternalWrite, marshalItem, plainItem } from '../outbox/item-forms.ts'
+import type { ClientChoice, InternalWrite } from '../outbox/item-forms.ts'
 import { fromEnvironment, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import { coalesce } from './coalesce.ts'
 import { type Claim, createClaims, type Ledger } from './ledger.ts'
@@ -98,8 +97,6 @@ export function completionAction(tableName: string, claim: Claim, now: number): 
 
 /** The most statements in one `BatchExecuteStatement`. Each must be for another item. */
 const MAX_STATEMENTS = 25
-/** The most keys in one `BatchGetItem`. Each must be for another item. */
-const MAX_KEYS = 100
 /** How often rows are requested that DynamoDB left unprocessed because of throttling. */
 const MAX_READS = 4
 
@@ -151,9 +148,7 @@ export function createDynamoStore(options: DynamoStoreOptions): LedgerStore {
     write: coalesce({ maxJobs: MAX_STATEMENTS, keyOf: keyText, send }),
     read: async (keys) => {
       const distinct = [...new Map(keys.map((key) => [keyText(key), key])).values()]
-      const rows = new Map<string, Item>()
-      for (let n = 0; n < distinct.length; n += MAX_KEYS)
-        for (const [key, item] of await readItems(options, distinct.slice(n, n + MAX_KEYS))) rows.set(key, item)
+      const rows = await readItems(options, distinct)
       return keys.map((key) => fromItem(rows.get(keyText(key)) ?? {}))
     },
   }
@@ -178,26 +173,9 @@ function toAnswer(response: BatchStatementResponse | undefined, read: Item | 'no
  * read.
  */
 async function readItems(options: DynamoStoreOptions, keys: readonly LedgerKey[]): Promise<ReadonlyMap<string, Item>> {
-  const { client, tableName, clock } = options
-  const rows = new Map<string, Item>()
-  let asked: KeysAndAttributes = {
-    Keys: keys.map(({ id, name }) => ({ pk: { S: id }, sk: { S: name } })),
-    ConsistentRead: true,
-  }
-  for (let tries = 1; tries <= MAX_READS; tries++) {
-    const answer = await client.send(new BatchGetItemCommand({ RequestItems: { [tableName]: asked } }))
-    for (const item of answer.Responses?.[tableName] ?? []) {
-      rows.set(keyText({ id: item['pk']?.S ?? '', name: item['sk']?.S ?? '' }), item)
-    }
-    const left = answer.UnprocessedKeys?.[tableName]
-    if (left?.Keys === undefined || left.Keys.length === 0) return rows
-    asked = left
-    await clock.sleep(jitter(tries, clock.random))
-  }
-  throw Object.assign(
-    new Error(`Table ${tableName} did not return all rows in ${MAX_READS} reads. Check whether it is throttled.`),
-    { name: 'UnprocessedKeys' },
-  )
+  const asked = keys.map(({ id, name }) => ({ pk: { S: id }, sk: { S: name } }))
+  const items = await batchRead({ ...options, maxReads: MAX_READS }, asked, { ConsistentRead: true })
+  return new Map(items.map((item) => [keyText({ id: item['pk']?.S ?? '', name: item['sk']?.S ?? '' }), item]))
 }
 
 /** Names contain no space, so the last space ends the id. */

@@ -1,6 +1,6 @@
 import { type AttributeValue, type DynamoDBClient, QueryCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import { plainItem } from '../aws/marshal.ts'
 import { type LedgerKey, type LedgerRow, parseLedgerRow } from '../ledger/ledger-row.ts'
-import { plainItem } from '../outbox/item-forms.ts'
 import { type Attributes, historyValue, type ItemUpdate, updateItem } from './dynamo-update.ts'
 import { type HistoryEntry, readHistory, withEntry } from './inspect/row-summary.ts'
 

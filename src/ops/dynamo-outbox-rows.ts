@@ -1,15 +1,13 @@
 import {
   type AttributeValue,
-  BatchGetItemCommand,
   DescribeTableCommand,
   GetItemCommand,
   QueryCommand,
   ScanCommand,
 } from '@aws-sdk/client-dynamodb'
-import { jitter } from '../backoff.ts'
-import { OutboxError } from '../errors.ts'
+import { batchRead } from '../aws/batch-read.ts'
+import { plainItem } from '../aws/marshal.ts'
 import { given } from '../options.ts'
-import { plainItem } from '../outbox/item-forms.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'
 import { bodyOf, identify, keyOf, numberOf } from '../table/read-row.ts'
 import { itemKey, type RowKey, rowKey } from '../table/row.ts'
@@ -19,10 +17,6 @@ import type { CheckedSystem } from './system.ts'
 
 /** An entry in the index `pending`, which contains all rows that are not relayed yet. */
 export type IndexedRow = RowKey & { readonly id: string; readonly due: number; readonly created?: number }
-
-/** The limit of `BatchGetItem`. */
-const KEYS_PER_READ = 100
-const READ_TRIES = 6
 
 type Item = Record<string, AttributeValue>
 
@@ -70,30 +64,12 @@ function indexedRow(item: Item): IndexedRow[] {
  * rows.
  */
 export async function readSummaries(system: CheckedSystem, keys: readonly RowKey[]): Promise<readonly RowSummary[]> {
-  const found: RowSummary[] = []
-  for (let at = 0; at < keys.length; at += KEYS_PER_READ)
-    found.push(...(await readPage(system, keys.slice(at, at + KEYS_PER_READ))))
-  return found
-}
-
-async function readPage(
-  { dynamo, outboxTable = '', clock }: CheckedSystem,
-  keys: readonly RowKey[],
-): Promise<readonly RowSummary[]> {
-  const items: Item[] = []
-  let asked: Item[] = keys.map(itemKey)
-  for (let tries = 1; tries <= READ_TRIES; tries += 1) {
-    const request = { Keys: asked, ConsistentRead: true, ...PROJECTION }
-    const answer = await dynamo.send(new BatchGetItemCommand({ RequestItems: { [outboxTable]: request } }))
-    items.push(...(answer.Responses?.[outboxTable] ?? []))
-    asked = answer.UnprocessedKeys?.[outboxTable]?.Keys ?? []
-    if (asked.length === 0) return items.flatMap(summaryOf)
-    await clock.sleep(jitter(tries, clock.random))
-  }
-  throw new OutboxError(
-    'UNAVAILABLE',
-    `DynamoDB did not return ${asked.length} of ${keys.length} rows of table ${outboxTable} in ${READ_TRIES} attempts. It is probably throttled. Wait a moment, then try again.`,
-  )
+  const { dynamo: client, outboxTable: tableName = '', clock } = system
+  const items = await batchRead({ client, tableName, clock }, keys.map(itemKey), {
+    ConsistentRead: true,
+    ...PROJECTION,
+  })
+  return items.flatMap(summaryOf)
 }
 
 /**

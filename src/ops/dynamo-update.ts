@@ -1,6 +1,6 @@
 import { type AttributeValue, type DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { marshalItem } from '../aws/marshal.ts'
 import { errorName } from '../errors.ts'
-import { marshalItem } from '../outbox/item-forms.ts'
 import { itemKey, type RowKey } from '../table/row.ts'
 import type { HistoryEntry } from './inspect/row-summary.ts'
 

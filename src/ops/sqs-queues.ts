@@ -9,6 +9,7 @@ import {
 } from '@aws-sdk/client-sqs'
 import { errorName } from '../errors.ts'
 import { isFifo } from '../options.ts'
+import { pagesOf } from '../pages.ts'
 import { type Renamed, redriveEntry } from './dead-letters/read-copy.ts'
 
 /** A queue and its dead-letter queue, both FIFO or both standard. */
@@ -87,10 +88,8 @@ export async function release(
   { client, deadLetterQueueUrl }: DeadLetterQueue,
   receiptHandles: readonly string[],
 ): Promise<void> {
-  for (let at = 0; at < receiptHandles.length; at += MAX_ENTRIES) {
-    const Entries = receiptHandles
-      .slice(at, at + MAX_ENTRIES)
-      .map((ReceiptHandle, n) => ({ Id: String(n), ReceiptHandle, VisibilityTimeout: 0 }))
+  for (const page of pagesOf(receiptHandles, MAX_ENTRIES)) {
+    const Entries = page.map((ReceiptHandle, n) => ({ Id: String(n), ReceiptHandle, VisibilityTimeout: 0 }))
     await client
       .send(new ChangeMessageVisibilityBatchCommand({ QueueUrl: deadLetterQueueUrl, Entries }))
       .catch(() => {})

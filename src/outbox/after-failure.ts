@@ -1,3 +1,4 @@
+import { plainItem } from '../aws/marshal.ts'
 import { memberOf, OutboxError } from '../errors.ts'
 import { given } from '../options.ts'
 import { rowState } from '../table/row.ts'
@@ -6,7 +7,6 @@ import { classifyError, type SendFailure } from './classify-error.ts'
 import type { CommitOutcome, Session } from './commit.ts'
 import { type Decision, decideCancellation, type Found } from './decide-cancellation.ts'
 import { explainInvalid, explainRefusal, explainSilence, tablesOf } from './explain-refusal.ts'
-import { plainItem } from './item-forms.ts'
 import { type Attempt, committed, duplicate, type Findings, type RowAction, type StoredEvent } from './plan-attempt.ts'
 
 /** A try that ended with an error, or without an answer. */

@@ -1,12 +1,7 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
+import { type AttributeItem, isAttributeItem } from '../aws/marshal.ts'
 import { OutboxError } from '../errors.ts'
-import {
-  type AttributeItem,
-  type AttributeWrite,
-  type ClientKind,
-  type ClientWrite,
-  isAttributeItem,
-} from './item-forms.ts'
+import type { AttributeWrite, ClientKind, ClientWrite } from './item-forms.ts'
 
 /** Limits of `TransactWriteItems`. https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/transaction-apis.html */
 const MAX_ACTIONS = 100

@@ -9,6 +9,7 @@ import {
   type TransactWriteItemsInput,
 } from '@aws-sdk/client-dynamodb'
 import { createDynamoClient } from '../aws/dynamo-client.ts'
+import { isAttributeItem, unmarshalNative } from '../aws/marshal.ts'
 import { OutboxError } from '../errors.ts'
 import { SEQUENCE_DIGITS } from '../event/event.ts'
 import { checkClient, invalidSetting } from '../options.ts'
@@ -19,10 +20,8 @@ import {
   type ClientChoice,
   type ClientWrite,
   type DocumentClient,
-  isAttributeItem,
   marshalAction,
   marshalNative,
-  unmarshalNative,
 } from './item-forms.ts'
 
 type ChosenClient =

@@ -1,3 +1,4 @@
+import { marshalItem } from '../aws/marshal.ts'
 import { encodeBody } from '../event/codec.ts'
 import { type EventKey, formatSequence } from '../event/event.ts'
 import { invalidEvent } from '../event/validate.ts'
@@ -22,7 +23,7 @@ import {
 import type { Call, Draft } from './call.ts'
 import { itemSize } from './check-transaction.ts'
 import type { CommitResult } from './commit.ts'
-import { type InternalWrite, marshalItem } from './item-forms.ts'
+import type { InternalWrite } from './item-forms.ts'
 import { type Numbering, type Place, placeEvents } from './number-events.ts'
 
 /** An event that an earlier call has stored under a key of this call. */

@@ -1,7 +1,5 @@
 import {
-  type AttributeValue,
   BatchExecuteStatementCommand,
-  BatchGetItemCommand,
   type BatchStatementResponse,
   type DynamoDBClient,
   GetItemCommand,
@@ -10,9 +8,9 @@ import {
   UpdateItemCommand,
   type UpdateItemCommandInput,
 } from '@aws-sdk/client-dynamodb'
-import { jitter } from '../backoff.ts'
+import { batchRead } from '../aws/batch-read.ts'
 import type { Clock } from '../clock.ts'
-import { errorName, OutboxError } from '../errors.ts'
+import { errorName } from '../errors.ts'
 import { groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
 import { itemKey } from '../table/row.ts'
@@ -30,9 +28,6 @@ import {
   scheduleUpdate,
   type WriteResult,
 } from '../table/transitions.ts'
-
-/** How often unprocessed rows are requested before the read fails. */
-const READ_TRIES = 6
 
 type DynamoRowStoreOptions = {
   readonly client: DynamoDBClient
@@ -53,21 +48,8 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
   }
 
   return {
-    readRows: async (keys, signal, bare) => {
-      const images: RowImage[] = []
-      let asked: Record<string, AttributeValue>[] = keys.map(itemKey)
-      for (let tries = 1; tries <= READ_TRIES; tries += 1) {
-        const RequestItems = { [tableName]: { Keys: asked, ...(bare ? STATE_ONLY : {}) } }
-        const command = new BatchGetItemCommand({ RequestItems })
-        const { Responses, UnprocessedKeys } = await client.send(command, { abortSignal: signal })
-        images.push(...(Responses?.[tableName] ?? []))
-        asked = UnprocessedKeys?.[tableName]?.Keys ?? []
-        if (asked.length === 0) return images
-        await clock.sleep(jitter(tries, clock.random), signal)
-      }
-      const message = `Table ${tableName} did not return ${asked.length} of ${keys.length} rows in ${READ_TRIES} reads. Check whether it is throttled.`
-      throw new OutboxError('UNAVAILABLE', message)
-    },
+    readRows: (keys, signal, bare) =>
+      batchRead({ client, tableName, clock, signal }, keys.map(itemKey), bare ? STATE_ONLY : {}),
     readGroup: async (range, signal) => {
       const { Items, LastEvaluatedKey } = await client.send(new QueryCommand(groupQuery(tableName, range)), {
         abortSignal: signal,

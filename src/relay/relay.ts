@@ -1,6 +1,7 @@
 import { errorName } from '../errors.ts'
 import { formatSequence } from '../event/event.ts'
 import { checkRecords } from '../options.ts'
+import { pagesOf } from '../pages.ts'
 import { createPool } from '../pool.ts'
 import { keyOf, type RowImage, type RowReading, textOf } from '../table/read-row.ts'
 import { keyText, type RowKey, type RowState, rowState } from '../table/row.ts'
@@ -82,10 +83,6 @@ export async function relayBatch(run: RelayRun, records: readonly StreamRecord[]
   // These rows were sent but not marked, and they are in no index. So the sweeper would never find them.
   const hidden = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
   return report(run, [...left.flat(), ...hidden.map((insert) => ({ insert, why: 'other' as const }))])
-}
-
-function pagesOf<Item>(items: readonly Item[], size: number): readonly (readonly Item[])[] {
-  return Array.from({ length: Math.ceil(items.length / size) }, (_, n) => items.slice(n * size, (n + 1) * size))
 }
 
 async function relaySingle(

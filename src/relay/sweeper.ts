@@ -1,5 +1,6 @@
 import { errorName, OutboxError } from '../errors.ts'
 import { given } from '../options.ts'
+import { pagesOf } from '../pages.ts'
 import { createPool } from '../pool.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import { ALL_DEAD_SHARDS, type RowKey } from '../table/row.ts'
@@ -126,8 +127,9 @@ async function drain(run: RelayRun, first: Look): Promise<number> {
   const seen = new Set<string>()
   let failed = 0
   const startPages = async (entries: readonly IndexEntry[]): Promise<void> => {
-    for (let at = 0; at < entries.length && !run.over(); at += PAGE_ROWS) {
-      const keys = entries.slice(at, at + PAGE_ROWS).filter((entry) => !isHeldUp(run, entry))
+    for (const page of pagesOf(entries, PAGE_ROWS)) {
+      if (run.over()) return
+      const keys = page.filter((entry) => !isHeldUp(run, entry))
       if (keys.length === 0) continue
       await pages.start(async () => {
         if (!(await sweepPage(run, keys))) failed += 1

@@ -2,6 +2,7 @@ import { type Around, checkRegistry, type Handler } from '../consumer/handler.ts
 import { errorName } from '../errors.ts'
 import { checkOptions, inRange } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
+import { pagesOf } from '../pages.ts'
 import { createPool } from '../pool.ts'
 import { relayGroup } from '../relay/relay-group.ts'
 import { openLane, relayRows } from '../relay/relay-rows.ts'
@@ -99,8 +100,8 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       const sequences = some.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)
       await start(pk, () => relayGroup(run, { pk, sequences, bounded: false }))
     }
-    for (let at = 0; at < unordered.length && !signal.aborted; at += PAGE_ROWS) {
-      const keys = unordered.slice(at, at + PAGE_ROWS)
+    for (const keys of pagesOf(unordered, PAGE_ROWS)) {
+      if (signal.aborted) break
       const readAt = clock.now()
       const images = await run.ask((store, abort) => store.readRows(keys, abort)).catch(() => [])
       for (const reading of images.map(run.read))

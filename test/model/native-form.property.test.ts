@@ -3,8 +3,8 @@ import { DynamoDBDocumentClient, NumberValue, TransactWriteCommand } from '@aws-
 import { unmarshall } from '@aws-sdk/util-dynamodb'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { unmarshalNative } from '../../src/aws/marshal.ts'
 import { createSession } from '../../src/outbox/dynamo-session.ts'
-import { unmarshalNative } from '../../src/outbox/item-forms.ts'
 import { runs } from './runs.ts'
 
 class Money {

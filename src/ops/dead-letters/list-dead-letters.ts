@@ -1,5 +1,7 @@
 import type { Message } from '@aws-sdk/client-sqs'
+import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { given } from '../../options.ts'
+import { pagesOf } from '../../pages.ts'
 import { eachAtOnce } from '../../pool.ts'
 import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
 import { indexedRows, readSummaries } from '../dynamo-outbox-rows.ts'
@@ -65,8 +67,9 @@ export async function eachDeadRow(
     }
   })
   keys.sort(byGroupAndNumber)
-  for (let at = 0; at < keys.length && !signal?.aborted; at += 100) {
-    const rows = await readSummaries(system, keys.slice(at, at + 100))
+  for (const page of pagesOf(keys, KEYS_PER_READ)) {
+    if (signal?.aborted) return
+    const rows = await readSummaries(system, page)
     await visit(rows.filter(({ state }) => state === 'dead').sort(byGroupAndNumber))
   }
 }

@@ -120,6 +120,7 @@ const IMPORT = /^import \{([^}]*)\} from '@aws-sdk\/client-([\w-]+)'/gm
 
 function actionsCalledIn(folder: string): ReadonlySet<string> {
   const files = globSync(`src/${folder}/**/*.ts`).filter((file) => !file.includes('create-tables'))
+  if (files.some((file) => readFileSync(file, 'utf8').includes('batchRead('))) files.push('src/aws/batch-read.ts')
   const imports = files.flatMap((file) => [...readFileSync(file, 'utf8').matchAll(IMPORT)])
   const actions = imports.flatMap(([, names = '', client = '']) => {
     const commands = names.match(/\w+(?=Command\b)/g) ?? []

@@ -1,6 +1,6 @@
 import { type AttributeValue, BatchWriteItemCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { marshalItem } from '../../../src/aws/marshal.ts'
 import { sha256 } from '../../../src/event/event.ts'
-import { marshalItem } from '../../../src/outbox/item-forms.ts'
 import { buildRow } from '../../../src/outbox/plan-attempt.ts'
 import { rowKey } from '../../../src/table/row.ts'
 import { type StreamImage, type StreamRecord, streamRecord } from '../../../src/testing/index.ts'

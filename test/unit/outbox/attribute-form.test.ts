@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isAttributeItem, plainItem } from '../../../src/outbox/item-forms.ts'
+import { isAttributeItem, plainItem } from '../../../src/aws/marshal.ts'
 
 const bytes = new Uint8Array([1])
 

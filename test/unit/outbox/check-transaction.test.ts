@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import type { AttributeItem } from '../../../src/aws/marshal.ts'
 import { isOutboxError } from '../../../src/errors.ts'
 import {
   checkTransaction,
@@ -8,7 +9,7 @@ import {
   ROW_RESERVE_BYTES,
   type TransactionParts,
 } from '../../../src/outbox/check-transaction.ts'
-import type { AttributeItem, AttributeWrite } from '../../../src/outbox/item-forms.ts'
+import type { AttributeWrite } from '../../../src/outbox/item-forms.ts'
 import { proves } from '../../support/cases.ts'
 
 function parts(given: Partial<TransactionParts>): TransactionParts {

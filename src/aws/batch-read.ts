@@ -1,0 +1,47 @@
+import { BatchGetItemCommand, type DynamoDBClient, type KeysAndAttributes } from '@aws-sdk/client-dynamodb'
+import { jitter } from '../backoff.ts'
+import type { Clock } from '../clock.ts'
+import { OutboxError } from '../errors.ts'
+import { pagesOf } from '../pages.ts'
+import type { AttributeItem } from './marshal.ts'
+
+/** The most keys in one `BatchGetItem`. */
+export const KEYS_PER_READ = 100
+
+type Reader = {
+  readonly client: Pick<DynamoDBClient, 'send'>
+  readonly tableName: string
+  readonly clock: Clock
+  readonly signal?: AbortSignal
+  /** How often items are requested that DynamoDB left unprocessed. Default: 6. */
+  readonly maxReads?: number
+}
+
+/**
+ * Reads items by their keys, which must all differ. Returns those that exist, in any order. Rejects if some could not
+ * be read: with `UNAVAILABLE` if DynamoDB keeps leaving them unprocessed, else with the error of the AWS SDK.
+ */
+export async function batchRead(
+  reader: Reader,
+  keys: readonly AttributeItem[],
+  settings: Omit<KeysAndAttributes, 'Keys'> = {},
+): Promise<AttributeItem[]> {
+  const { client, tableName, clock, signal, maxReads = 6 } = reader
+  const items: AttributeItem[] = []
+  for (const page of pagesOf(keys, KEYS_PER_READ)) {
+    let Keys = [...page]
+    for (let reads = 0; Keys.length > 0; reads += 1) {
+      if (reads === maxReads)
+        throw new OutboxError(
+          'UNAVAILABLE',
+          `Table ${tableName} did not return ${Keys.length} of ${page.length} rows in ${reads} reads. Check whether it is throttled.`,
+        )
+      if (reads > 0) await clock.sleep(jitter(reads, clock.random), signal)
+      const command = new BatchGetItemCommand({ RequestItems: { [tableName]: { Keys, ...settings } } })
+      const { Responses, UnprocessedKeys } = await client.send(command, signal && { abortSignal: signal })
+      items.push(...(Responses?.[tableName] ?? []))
+      Keys = UnprocessedKeys?.[tableName]?.Keys ?? []
+    }
+  }
+  return items
+}

@@ -1,0 +1,174 @@
+import { types } from 'node:util'
+import type { AttributeValue } from '@aws-sdk/client-dynamodb'
+import { OutboxError } from '../errors.ts'
+
+/** An item, key or set of expression values in DynamoDB's own form. */
+export type AttributeItem = Readonly<Record<string, AttributeValue>>
+
+/** Converts a number, which DynamoDB returns as text. */
+type ReadNumber = (text: string) => unknown
+
+/**
+ * Converts an item to native values: text, numbers, true and false, null, sets, lists and maps. The item may have
+ * native values already.
+ */
+export function plainItem(
+  item: Readonly<Record<string, unknown>>,
+  readNumber: ReadNumber = Number,
+): Record<string, unknown> {
+  if (!isAttributeItem(item)) return { ...item }
+  return Object.fromEntries(Object.entries(item).map(([name, value]) => [name, plainValue(value, readNumber)]))
+}
+
+function plainValue(value: AttributeValue, readNumber: ReadNumber): unknown {
+  if (value.N !== undefined) return readNumber(value.N)
+  if (value.NULL !== undefined) return null
+  if (value.SS !== undefined) return new Set(value.SS)
+  if (value.NS !== undefined) return new Set(value.NS.map(readNumber))
+  if (value.BS !== undefined) return new Set(value.BS)
+  if (value.L !== undefined) return value.L.map((element) => plainValue(element, readNumber))
+  if (value.M !== undefined) return plainItem(value.M, readNumber)
+  return value.S ?? value.BOOL ?? value.B
+}
+
+/** A little more than the deepest nesting that DynamoDB allows, so that DynamoDB itself refuses what is too deep. */
+const MAX_DEPTH = 40
+
+type Check = (content: unknown, depth: number) => boolean
+const isText: Check = (content) => typeof content === 'string'
+const isTruth: Check = (content) => typeof content === 'boolean'
+const isBytes: Check = (content) => ArrayBuffer.isView(content)
+const isValue: Check = (content, depth) => isAttributeValue(content, depth + 1)
+const listOf =
+  (isElement: Check): Check =>
+  (content, depth) =>
+    Array.isArray(content) && content.every((element) => isElement(element, depth))
+
+const CONTENT: ReadonlyMap<string, Check> = new Map<string, Check>([
+  ['S', isText],
+  ['N', isText],
+  ['B', isBytes],
+  ['BOOL', isTruth],
+  ['NULL', isTruth],
+  ['SS', listOf(isText)],
+  ['NS', listOf(isText)],
+  ['BS', listOf(isBytes)],
+  ['L', listOf(isValue)],
+  ['M', (content, depth) => isMap(content) && Object.values(content).every((value) => isValue(value, depth))],
+])
+
+/** Returns whether a value looks like an AttributeValue: one member that names a type, with content of this type. */
+function isAttributeValue(value: unknown, depth = 0): value is AttributeValue {
+  if (!isMap(value) || depth > MAX_DEPTH) return false
+  const [only, ...others] = Object.entries(value).filter(([, content]) => content !== undefined)
+  return only !== undefined && others.length === 0 && CONTENT.get(only[0])?.(only[1], depth) === true
+}
+
+export function isAttributeItem(item: unknown): item is AttributeItem {
+  return isMap(item) && Object.values(item).every((value) => isAttributeValue(value))
+}
+
+function isMap(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}
+
+/*
+ * Converts values as a document client does, with its own options. @aws-sdk/util-dynamodb does the same, but each of its
+ * versions needs a certain version of the client, and your application may have another one.
+ */
+
+export type MarshallOptions = {
+  readonly convertEmptyValues?: boolean
+  readonly removeUndefinedValues?: boolean
+  readonly convertClassInstanceToMap?: boolean
+  readonly allowImpreciseNumbers?: boolean
+}
+export type UnmarshallOptions = { readonly wrapNumbers?: boolean | ((text: string) => unknown) }
+
+/** How the items of this package are converted. */
+const OWN_ITEMS: MarshallOptions = { removeUndefinedValues: true, allowImpreciseNumbers: true }
+
+/** Converts an item, a key or expression values to DynamoDB's own form. Leaves out undefined members. */
+export function marshalItem(item: object, options: MarshallOptions = OWN_ITEMS): Record<string, AttributeValue> {
+  return marshalMembers(item, options, true)
+}
+
+/** Undefined members of an item are always left out. In a map inside the item, that depends on the options. */
+function marshalMembers(container: object, options: MarshallOptions, dropUndefined = false) {
+  const members: readonly [unknown, unknown][] = types.isMap(container) ? [...container] : Object.entries(container)
+  const kept = members.filter(([, value]) => isKept(value, dropUndefined))
+  return Object.fromEntries(kept.map(([name, value]) => [String(name), marshalNativeValue(value, options)]))
+}
+
+function isKept(value: unknown, dropUndefined = false): boolean {
+  return typeof value !== 'function' && !(dropUndefined && value === undefined)
+}
+
+function marshalNativeValue(value: unknown, options: MarshallOptions): AttributeValue {
+  if (value === null) return { NULL: true }
+  if (typeof value === 'string') return value === '' && options.convertEmptyValues ? { NULL: true } : { S: value }
+  if (typeof value === 'boolean') return { BOOL: value }
+  if (typeof value === 'bigint') return { N: String(value) }
+  if (typeof value === 'number') return { N: numberText(value, options) }
+  if (typeof value === 'object') return marshalObject(value, options)
+  throw unsupported(`a value of type ${typeof value}. Remove it. The option removeUndefinedValues removes undefined.`)
+}
+
+function marshalObject(value: object, options: MarshallOptions): AttributeValue {
+  const { removeUndefinedValues, convertEmptyValues, convertClassInstanceToMap } = options
+  if (Array.isArray(value)) {
+    const elements = value.filter((element) => isKept(element, removeUndefinedValues))
+    return { L: elements.map((element) => marshalNativeValue(element, options)) }
+  }
+  if (types.isSet(value)) return marshalSet(value, options)
+  if (types.isBoxedPrimitive(value)) return marshalNativeValue(value.valueOf(), options)
+  const bytes = bytesOf(value)
+  if (bytes !== undefined) return bytes.length === 0 && convertEmptyValues ? { NULL: true } : { B: bytes }
+  // The `NumberValue` of any version of the SDK.
+  if ('toAttributeValue' in value) return { N: String(value) }
+  const kind = value.constructor?.name
+  if (types.isMap(value) || kind === undefined || kind === 'Object' || convertClassInstanceToMap)
+    return { M: marshalMembers(value, options, removeUndefinedValues) }
+  if (kind === 'Date') throw unsupported('a Date. Use text or a number, such as date.toISOString().')
+  throw unsupported(`a ${kind}. Use a plain object, or set the option convertClassInstanceToMap.`)
+}
+
+/** All values of a set have the same type: text, numbers or bytes. */
+function marshalSet(set: ReadonlySet<unknown>, options: MarshallOptions): AttributeValue {
+  const kept = [...set].filter((value) => isKept(value, options.removeUndefinedValues))
+  if (kept.length === 0 && options.convertEmptyValues) return { NULL: true }
+  const values = kept.map((value) => marshalNativeValue(value, { ...options, convertEmptyValues: false }))
+  const SS = values.flatMap(({ S }) => S ?? [])
+  const NS = values.flatMap(({ N }) => N ?? [])
+  const BS = values.flatMap(({ B }) => B ?? [])
+  if (kept.length > 0 && SS.length === kept.length) return { SS }
+  if (kept.length > 0 && NS.length === kept.length) return { NS }
+  if (kept.length > 0 && BS.length === kept.length) return { BS }
+  throw unsupported('this set. It must have at least one value, and all of them must be text, numbers or bytes.')
+}
+
+function bytesOf(value: object): Uint8Array | undefined {
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
+  return types.isAnyArrayBuffer(value) ? new Uint8Array(value) : undefined
+}
+
+function numberText(value: number, { allowImpreciseNumbers }: MarshallOptions): string {
+  if (!Number.isFinite(value)) throw unsupported(`the number ${value}.`)
+  if (Math.abs(value) > Number.MAX_SAFE_INTEGER && !allowImpreciseNumbers)
+    throw unsupported('such a large number exactly. Use a bigint, or a NumberValue of the AWS SDK.')
+  return String(value)
+}
+
+const unsupported = (what: string) => new OutboxError('INVALID_TRANSACTION', `DynamoDB cannot store ${what}`)
+
+/** Converts an item to native values, as the document client with these options does. */
+export function unmarshalNative(item: AttributeItem, options: UnmarshallOptions = {}) {
+  const { wrapNumbers } = options
+  if (typeof wrapNumbers === 'function') return plainItem(item, wrapNumbers)
+  return plainItem(item, wrapNumbers === true ? (text) => ({ value: text, toString: () => text }) : exactNumber)
+}
+
+function exactNumber(text: string): number | bigint {
+  const number = Number(text)
+  return Math.abs(number) > Number.MAX_SAFE_INTEGER && /^-?\d+$/.test(text) ? BigInt(text) : number
+}
