@@ -1,0 +1,22 @@
+import type { Clock } from '../clock.ts'
+import type { Range } from '../options.ts'
+
+/** The option `perSecond` of a rerun. */
+export const PER_SECOND: Range = { min: 1, max: 1000, default: 100, unit: 'events a second' }
+
+/** Await it before you send `events` events. Default: one. */
+export type Pace = (events?: number) => Promise<void>
+
+/**
+ * Spreads events evenly, at most `perSecond` in a second, also over several callers. Without `perSecond`, it never
+ * waits. If `signal` aborts, a wait ends early, so check the signal afterwards.
+ */
+export function createPace(clock: Clock, perSecond = Number.POSITIVE_INFINITY, signal?: AbortSignal): Pace {
+  let next = clock.now()
+  return async (events = 1) => {
+    const now = clock.now()
+    const turn = Math.max(next, now)
+    next = turn + (events * 1000) / perSecond
+    if (turn > now) await clock.sleep(turn - now, signal).catch(() => {})
+  }
+}
