@@ -16,7 +16,7 @@ export function encodeBody({ id, source, type, key, group, sequence, time, heade
   const attributes = {
     specversion: '1.0',
     id,
-    source: encodeSource(source),
+    source: isUriWithSlash(source) ? source : encodeSource(source),
     type,
     ...(key === undefined ? {} : { subject: key }),
     time,
@@ -80,6 +80,18 @@ export function decodeEvent(parsed: unknown): DecodedBody {
     headers: Object.fromEntries(headers.map(([name, value]) => [name, String(value)])),
   }
   return { ok: true, event }
+}
+
+/** The characters of a URI reference (RFC 3986). Before its first `/`, a colon can only end a scheme. */
+const URI_TEXT = /^(?:[\w\-.~!$&'()*+,;=:@/?#]|%[0-9A-Fa-f]{2})+$/
+const URI_PARTS = /^(?:[A-Za-z][A-Za-z0-9+.-]*:|(?![^/?#]*:))(?:\/\/[\w.~-]*(?::\d+)?(?=[/?#]|$)|(?!\/\/))[^#]*#?[^#]*$/
+
+/**
+ * Returns whether a source such as `/billing` or `https://example.org/shop` can stand in the body as it is. Encoded
+ * sources never contain a `/`, so a reader can tell the two apart.
+ */
+function isUriWithSlash(source: string): boolean {
+  return source.includes('/') && URI_TEXT.test(source) && URI_PARTS.test(source)
 }
 
 /**

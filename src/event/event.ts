@@ -3,20 +3,17 @@ import { hash } from 'node:crypto'
 /** An event that you write. A `key` makes it idempotent, and a `group` keeps it in order. */
 export type NewEvent<Data = unknown, Type extends string = string> = {
   /**
-   * The application, tenant or module that the event comes from, such as `shop`. 1–128 ASCII letters, digits and
-   * punctuation marks, without spaces and `/`.
+   * The application, tenant or module that the event comes from, such as `shop` or a URL. 1–256 ASCII letters,
+   * digits, spaces and punctuation marks.
    */
   readonly source: string
-  /**
-   * What happened, such as `order.placed`. 1–128 ASCII letters, digits and punctuation marks. Single spaces are
-   * allowed.
-   */
+  /** What happened, such as `order.placed`. 1–128 characters. Single spaces between words are allowed. */
   readonly type: Type
   /** Any JSON value. */
   readonly data: Data
   /**
-   * Makes the event idempotent: an event with the same source and key is written only once. 1–128 ASCII letters,
-   * digits and punctuation marks, without spaces. Default: none, so the event is never a duplicate.
+   * Makes the event idempotent: an event with the same source and key is written only once. Text of 1–512 bytes
+   * in UTF-8, without control characters. Default: none, so the event is never a duplicate.
    */
   readonly key?: string | undefined
   /**
@@ -31,13 +28,13 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
   readonly sequence?: 'auto' | number | undefined
   /** CloudEvents extension attributes, as text. A name has 1–20 lower-case letters and digits. Default: none. */
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /** When it happened: a date or RFC 3339 text. Default: now. */
-  readonly time?: Date | string | undefined
+  /** When it happened: a date, milliseconds since 1970, or ISO 8601 text with a zone. Default: now. */
+  readonly time?: Date | string | number | undefined
   /**
-   * Deliver the event at this time, at most one year from now: a date or RFC 3339 text. Not for events with a
+   * Deliver the event at this time, at most one year from now. The same forms as `time`. Not for events with a
    * `group`. Until then, you can take it back with `cancels`. Default: now.
    */
-  readonly deliverAt?: Date | string | undefined
+  readonly deliverAt?: Date | string | number | undefined
 }
 
 /** Identifies an event that has a key. */
@@ -66,12 +63,17 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 const MAX_KEY_BYTES = 1024
 
 /**
- * An id that is unique among the events of all sources. CloudEvents ids are unique only within their source, so the
- * source is added. A UUID needs no source.
+ * The id of an event in the ledger. CloudEvents ids are unique only within their source, so the source is added, except
+ * to a UUID. If an event of another source has the same result, the later one gets its {@link sourcedId}.
  */
 export function uniqueId({ source, id }: Pick<Event, 'source' | 'id'>): string {
   const name = UUID.test(id) ? id : `${source}/${id}`
   return Buffer.byteLength(name) > MAX_KEY_BYTES ? sha256(name) : name
+}
+
+/** An id that no event of another source has. */
+export function sourcedId({ source, id }: Pick<Event, 'source' | 'id'>): string {
+  return `${uniqueId({ source, id })}@${sha256(source).slice(0, 16)}`
 }
 
 /** Digits of the highest sequence, `Number.MAX_SAFE_INTEGER`. */

@@ -19,7 +19,7 @@ const MAX_DATA_LENGTH = 1_048_576
  * arrays become null, and `toJSON` is called.
  *
  * Throws `INVALID_EVENT` for values that `JSON.stringify` would lose or change without an error: functions, symbols,
- * NaN, Infinity, Map, Set, bytes, class instances and invalid dates. Also for BigInt, cycles and more than 500 levels.
+ * NaN, Infinity, Map, Set, bytes, errors, promises and invalid dates. Also for BigInt, cycles and more than 500 levels.
  * The error names the path of the value, never the value.
  */
 export function jsonText(value: unknown, path: string): string {
@@ -60,6 +60,7 @@ function write(given: unknown, position: Position): string | undefined {
     if (types.isDate(given) && Number.isNaN(given.getTime())) throw refused(path, 'an invalid date', 'a valid date')
     const { toJSON } = given as { toJSON?: unknown }
     if (typeof toJSON === 'function') value = toJSON.call(given, key)
+    if (types.isBoxedPrimitive(value)) value = (value as object).valueOf()
   }
   switch (typeof value) {
     case 'string':
@@ -96,12 +97,7 @@ function writeObject(value: object, { path, ancestors, room }: Position): string
       parts.push(write(value[n], position) ?? 'null')
     }
   } else {
-    if (!isPlain(value))
-      throw refused(
-        path,
-        'an instance of a class without toJSON',
-        'plain objects, arrays, text, numbers, true, false and null',
-      )
+    checkReadable(value, path)
     for (const [name, member] of Object.entries(value)) {
       const position = { path: memberPath(path, name), key: name, ancestors, room }
       take(position, name.length + 3)
@@ -113,11 +109,22 @@ function writeObject(value: object, { path, ancestors, room }: Position): string
   return Array.isArray(value) ? `[${parts.join(',')}]` : `{${parts.join(',')}}`
 }
 
-/** An object literal, also of another realm, or an object without a prototype. */
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  if (prototype === null) return true
-  return Object.getPrototypeOf(prototype) === null && !types.isMap(value) && !types.isSet(value)
+/** Objects whose content is not in their members: how to recognize them, their name, and what to use instead. */
+const UNREADABLE: readonly (readonly [is: (value: object) => boolean, got: string, allowed: string])[] = [
+  [types.isSet, 'a Set', 'an array: [...set]'],
+  [types.isMap, 'a Map', 'an object: Object.fromEntries(map)'],
+  [types.isPromise, 'a Promise', 'its result: await it'],
+  [types.isNativeError, 'an Error', 'its name and message'],
+  [types.isRegExp, 'a RegExp', 'text'],
+]
+
+/** Throws for an object whose content `JSON.stringify` would lose. */
+function checkReadable(value: object, path: string): void {
+  for (const [is, got, allowed] of UNREADABLE) if (is(value)) throw refused(path, got, allowed)
+  // Other built-in classes, such as Headers, Blob and iterators, have a tag and no members.
+  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
+  if (tag !== 'Object' && Object.keys(value).length === 0)
+    throw refused(path, `an instance of ${tag}`, 'a plain object or an array with its content')
 }
 
 function refused(path: string, got: string, allowed: string): OutboxError {

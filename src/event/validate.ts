@@ -1,14 +1,14 @@
 import { types } from 'node:util'
 import { OutboxError } from '../errors.ts'
+import { parseTime } from '../time.ts'
 import type { EventKey, NewEvent } from './event.ts'
 
-/** The longest `source`, `type`, `key` and `group`. SQS allows as much for group and deduplication ids. */
-const MAX_NAME_LENGTH = 128
-
-const NAME = /^[!-~]{1,128}$/
-const SOURCE = /^[!-.0-~]{1,128}$/
+/** With the longest source, the key of a row then has about half of the 2,048 bytes that DynamoDB allows. */
+const MAX_NAME_BYTES = 512
+/** EventBridge allows 256 characters for a source, and 128 for a type. */
+const SOURCE = /^[ -~]{1,256}$/
 /** Single spaces are allowed, because EventBridge users write `Order Placed`. */
-const TYPE = /^(?=.{1,128}$)[!-~]+( [!-~]+)*$/
+const TYPE = /^(?=.{1,128}$)\S+( \S+)*$/
 const HEADER_NAME = /^[a-z0-9]{1,20}$/
 
 /** The attributes that CloudEvents defines. */
@@ -28,28 +28,33 @@ export const STANDARD_ATTRIBUTES: ReadonlySet<string> = new Set([
 export const OWN_EXTENSIONS: ReadonlySet<string> = new Set(['sequence', 'partitionkey'])
 
 const FORMS = {
-  name: { pattern: NAME, spaces: 'without spaces' },
-  source: { pattern: SOURCE, spaces: 'without spaces and "/"' },
-  type: { pattern: TYPE, spaces: 'with single spaces between them' },
+  name: {
+    fits: (text: string) => text !== '' && Buffer.byteLength(text) <= MAX_NAME_BYTES,
+    rule: `text of 1–${MAX_NAME_BYTES} bytes in UTF-8`,
+  },
+  source: {
+    fits: (text: string) => SOURCE.test(text),
+    rule: '1–256 ASCII letters, digits, spaces and punctuation marks',
+  },
+  type: { fits: (text: string) => TYPE.test(text), rule: '1–128 characters, with single spaces between words' },
 } as const
 type NameForm = keyof typeof FORMS
 
-/**
- * Returns whether this is 1–128 ASCII letters, digits and punctuation marks, without spaces. A source also has no `/`.
- * A type may have single spaces.
- */
+/** Returns whether this can be a source, a type, or the name of a key, group or timer. */
 export function isName(value: unknown, form: NameForm = 'name'): value is string {
-  return typeof value === 'string' && FORMS[form].pattern.test(value)
+  return typeof value === 'string' && FORMS[form].fits(value) && isAttributeText(value)
 }
 
 /** Returns a valid {@link isName name}. Throws `INVALID_EVENT` for anything else. */
 export function checkName(path: string, value: unknown, form: NameForm = 'name'): string {
   if (isName(value, form)) return value
-  const got = typeof value === 'string' ? `other text, ${value.length} characters long` : describe(value)
-  throw invalidEvent(
-    path,
-    `must be 1–${MAX_NAME_LENGTH} ASCII letters, digits and punctuation marks, ${FORMS[form].spaces}; got ${got}`,
-  )
+  const { fits, rule } = FORMS[form]
+  if (typeof value !== 'string') throw invalidEvent(path, `must be ${rule}; got ${describe(value)}`)
+  if (fits(value))
+    throw invalidEvent(path, 'must not contain line breaks, other control characters, lone surrogates or noncharacters')
+  const got =
+    form === 'name' ? `${Buffer.byteLength(value)} bytes` : `other text, ${String(value).length} characters long`
+  throw invalidEvent(path, `must be ${rule}; got ${got}`)
 }
 
 /** Returns the event's headers. They must be CloudEvents extension attributes, with text that CloudEvents allows. */
@@ -84,24 +89,21 @@ export function isAttributeText(value: string): boolean {
   return value.isWellFormed() && !/[\p{Cc}\p{Noncharacter_Code_Point}]/u.test(value)
 }
 
-const RFC_3339 = /^(\d{4})-(\d{2})-(\d{2})T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\d{2})$/
+const RFC_3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\d{2})$/
 
 /**
- * Returns RFC 3339 text for a date. Such text is returned as it is. An invalid date is an error, and never becomes the
+ * Returns RFC 3339 text for a time. Such text is returned as it is. An invalid date is an error, and never becomes the
  * current time.
  */
 function checkTime(path: string, time: unknown): string {
-  const text = types.isDate(time) && !Number.isNaN(time.getTime()) ? time.toISOString() : time
-  if (typeof text === 'string' && isTime(text)) return text
-  const got = typeof text === 'string' ? `text of ${text.length} characters that is not a valid time` : describe(text)
-  throw invalidEvent(path, `must be a valid date or RFC 3339 text such as 2026-01-31T12:00:00Z; got ${got}`)
-}
-
-function isTime(text: string): boolean {
-  const [, year, month, day] = RFC_3339.exec(text) ?? []
-  if (year === undefined || Number.isNaN(Date.parse(text))) return false
-  // `Date.parse` reads 30 February as 1 March.
-  return Number(day) <= new Date(Date.UTC(Number(year), Number(month), 0)).getUTCDate()
+  const parsed = parseTime(time)
+  if (parsed?.hasZone) return typeof time === 'string' && RFC_3339.test(time) ? time : new Date(parsed.at).toISOString()
+  if (parsed !== undefined)
+    throw invalidEvent(path, 'has no time zone. End the time with Z for UTC, or with an offset: 2026-01-31T12:00+01:00')
+  if (typeof time === 'number')
+    throw invalidEvent(path, 'must be milliseconds since 1970, such as Date.now() + 60_000, not seconds or a duration')
+  const got = typeof time === 'string' ? `text of ${time.length} characters that is not a valid time` : describe(time)
+  throw invalidEvent(path, `must be a Date, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}`)
 }
 
 /** The kind of a value, for error messages. They never contain the value. */

@@ -6,7 +6,7 @@ import type { EventKey, NewEvent } from '../event/event.ts'
 import { canonicalJson, jsonText } from '../event/json.ts'
 import { checkEventKey, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
 import { checkOptions, invalidSetting, isText } from '../options.ts'
-import { groupKey } from '../table/row.ts'
+import { groupKey, rowKey } from '../table/row.ts'
 import { checkForm, plainWrite } from './check-transaction.ts'
 import type { CommitRequest, Session } from './commit.ts'
 
@@ -64,7 +64,7 @@ export async function openCall(
   for (const [n, write] of request.writes.entries()) checkForm(write, n, session.kind)
   const hasEvents = request.events.length > 0
   const keys = (request.cancels ?? []).map((one, n) => checkEventKey(one, `cancels[${n}]`))
-  const cancels = [...new Map(keys.map((one) => [`${one.source}/${one.key}`, one])).values()]
+  const cancels = [...new Map(keys.map((one) => [rowKey(one).pk, one])).values()]
   if (outbox === undefined && (hasEvents || cancels.length > 0))
     throw new OutboxError('INVALID_USE', 'Events need an outbox. Create one for this consumer with createOutbox.')
   const created = clock.now()
@@ -144,7 +144,7 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
   const byKey = new Map<string, number>()
   for (const [n, event] of events.entries()) {
     const draft = await draftEvent(event, `events[${n}]`, around)
-    const key = draft.event.key && `${draft.event.source}/${draft.event.key}`
+    const key = draft.event.key && rowKey({ source: draft.event.source, key: draft.event.key }).pk
     const twin = key === undefined ? undefined : byKey.get(key)
     if (twin !== undefined && draft.hash !== drafts[twin]?.hash) return undefined
     if (key !== undefined && twin === undefined) byKey.set(key, drafts.length)

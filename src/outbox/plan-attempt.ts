@@ -13,9 +13,9 @@ import {
   type OutboxRow,
   packBody,
   pendingShard,
-  ROW_VERSION,
   type RowKey,
   rowKey,
+  rowVersion,
   WAITING,
   waitingShard,
   workerShard,
@@ -134,7 +134,7 @@ export function buildRow(
     pk,
     sk,
     id,
-    v: ROW_VERSION,
+    v: rowVersion({ pk, sk }),
     region,
     type,
     created,
@@ -165,7 +165,8 @@ function buildKeyRow({ created }: Call, { event, id, hash }: Draft, sequence: nu
   const { source, key, group } = event
   if (key === undefined || hash === undefined || group === undefined) return undefined
   const expires = Math.ceil(created / 1000) + KEEP_KEY_SECONDS
-  return { ...rowKey({ source, key }), id, v: ROW_VERSION, created, hash, group, sequence, expires }
+  const at = rowKey({ source, key })
+  return { ...at, id, v: rowVersion(at), created, hash, group, sequence, expires }
 }
 
 /** Replaces the row that a cancel has left. The event is now stored, and is never sent. */
@@ -205,7 +206,7 @@ function cancelRow({ cancels, id, created, tableName }: Call, n: number): RowAct
       ExpressionAttributeValues: {
         ':call': id,
         ':expires': Math.ceil(created / 1000) + KEEP_CANCELED_SECONDS,
-        ':v': ROW_VERSION,
+        ':v': rowVersion(key),
         ':now': created,
         ':waiting': WAITING,
       },

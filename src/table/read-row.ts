@@ -3,11 +3,11 @@ import { isName } from '../event/validate.ts'
 import {
   ALL_PENDING_SHARDS,
   isOrderedKey,
-  ROW_VERSION,
   type RowKey,
   type RowNames,
   rowNames,
   rowState,
+  rowVersion,
   unpackBody,
 } from './row.ts'
 
@@ -97,7 +97,7 @@ export function readRow(
   const region = textOf(image['region'])
   if (region !== undefined && !regions.has(region)) return { kind: 'elsewhere', key }
   const version = wholeNumber(image['v'])
-  if (version !== undefined && version > ROW_VERSION) return { kind: 'newer', key }
+  if (version !== undefined && version > rowVersion(key)) return { kind: 'newer', key }
   const { body: stored, accepted } = image
   const body = bodyOf(stored) ?? ''
   const forgotten = stored === undefined && image['forgotten'] !== undefined

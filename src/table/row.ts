@@ -1,11 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { type Event, formatSequence, SEQUENCE_DIGITS, sha256 } from '../event/event.ts'
 
-/**
- * Format version of the rows that this code writes. A newer version of the package writes a higher `v`. Such rows stay
- * pending.
- */
-export const ROW_VERSION = 1
 const PENDING_SHARDS = 64
 const DEAD_SHARDS = 8
 const WORKER_SHARDS = 8
@@ -108,10 +103,27 @@ export type RowNames =
   | { readonly source: string; readonly key: string }
   | { readonly source: string; readonly group: string; readonly sequence: number }
 
+/** In a key, the first `/` ends the source. So a `/` of the source is stored as this character, which no source has. */
+const STORED_SLASH = '¦'
+
+export function storedSource(source: string): string {
+  return source.replaceAll('/', STORED_SLASH)
+}
+
+const VERSION_1_KEY = /^[KG]#[!-.0-~]{1,128}\/[!-~]{1,128}$/
+
+/**
+ * The format version `v` of a row with this key. A relay leaves rows with a higher version pending. Relays that know
+ * only version 1 take short ASCII names, and would make any other row dead. So only such a row has version 2.
+ */
+export function rowVersion({ pk }: RowKey): number {
+  return VERSION_1_KEY.test(pk) ? 1 : 2
+}
+
 /** Without a group: `K#source/key`, `-`. With a group: `G#source/group`, the sequence in 16 digits. */
 export function rowKey(names: RowNames): RowKey {
   return 'key' in names
-    ? { pk: `K#${names.source}/${names.key}`, sk: '-' }
+    ? { pk: `K#${storedSource(names.source)}/${names.key}`, sk: '-' }
     : { pk: groupKey(names), sk: formatSequence(names.sequence) }
 }
 
@@ -127,7 +139,7 @@ export function itemKey({ pk, sk }: RowKey): { pk: { S: string }; sk: { S: strin
 
 /** The partition key of all rows of a group. */
 export function groupKey({ source, group }: { readonly source: string; readonly group: string }): string {
-  return `G#${source}/${group}`
+  return `G#${storedSource(source)}/${group}`
 }
 
 const SEQUENCE = new RegExp(`^\\d{${SEQUENCE_DIGITS}}$`)
@@ -136,7 +148,7 @@ const SEQUENCE = new RegExp(`^\\d{${SEQUENCE_DIGITS}}$`)
 export function rowNames({ pk, sk }: RowKey): RowNames | undefined {
   const slash = pk.indexOf('/')
   if (slash < 3 || slash === pk.length - 1) return undefined
-  const source = pk.slice(2, slash)
+  const source = pk.slice(2, slash).replaceAll(STORED_SLASH, '/')
   const name = pk.slice(slash + 1)
   if (pk.startsWith('K#')) return sk === '-' ? { source, key: name } : undefined
   const sequence = Number(sk)
@@ -177,7 +189,7 @@ export function workerShard(key: RowKey): string {
 
 /** All shards in which workers find the events of a source. */
 export function workerShards(source: string): readonly string[] {
-  return Array.from({ length: WORKER_SHARDS }, (_, n) => `w#${source}#${n}`)
+  return Array.from({ length: WORKER_SHARDS }, (_, n) => `w#${storedSource(source)}#${n}`)
 }
 
 /** Returns whether a time (ms) has come. A time too far in the future comes from a wrong clock, and counts as come. */

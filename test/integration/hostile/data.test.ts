@@ -46,7 +46,7 @@ it.each<[title: string, value: unknown]>([
   ['is a text of 50 MB', 'x'.repeat(50_000_000)],
   ['grows with every toJSON', growing()],
   ['is a proxy of endless depth', ownMember()],
-  ['has a boxed value', { a: new String('x') }],
+  ['has a boxed bigint', { a: Object(1n) }],
   ['is a promise', Promise.resolve(1)],
   ['is a generator', (function* () {})()],
   ['is a WeakMap', new WeakMap()],

@@ -41,9 +41,9 @@ const MALFORMED: ReadonlyArray<[names: string, ...images: RowImage[]]> = [
   ['`accepted`', odd({ accepted: { L: [text('queue')] } }), odd({ accepted: { NS: ['1'] } })],
   ['`redrives`', ...[text('1'), number('-1'), number('1e300')].map((redrives) => odd({ redrives }))],
   ['`shard`', unorderedRow('odd', { shard: 'p#64' }), unorderedRow('odd', { shard: 'p#00 ' })],
-  ['key', ...['X#shop/odd', 'K#/odd', 'K#shop/', 'K#my shop/odd', 'K#shop/😀'].map((pk) => keyed(pk))],
+  ['key', ...['X#shop/odd', 'K#/odd', 'K#shop/', 'K#größe/odd', 'K#shop/\n'].map((pk) => keyed(pk))],
   ['key', keyed('K#shop/odd', '--'), keyed(`K#shop/${'x'.repeat(1000)}`)],
-  ['key', keyed('K#shop/order-1 5')],
+  ['key', keyed('K#shop/order-1\t5')],
 ]
 
 /** Rows without a version. They are sent with this id. */

@@ -113,7 +113,7 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
   ])('are refused with %s', async (_, wrong, path) => {
     const call = outbox.transact({ events: [{ ...timeout(), ...wrong }] })
     await expect(call).rejects.toMatchObject({ code: 'INVALID_EVENT', details: { path } })
-    await expect(outbox.transact({ cancels: [{ source: 'a/b', key: 'k' }] })).rejects.toMatchObject({
+    await expect(outbox.transact({ cancels: [{ source: 'größe', key: 'k' }] })).rejects.toMatchObject({
       code: 'INVALID_EVENT',
       details: { path: 'cancels[0].source' },
     })

@@ -27,14 +27,13 @@ class Money {
   readonly amount = 1
 }
 
-const CLASS_INSTANCE = 'an instance of a class without toJSON'
-const PLAIN = 'plain objects, arrays, text, numbers, true, false and null'
-
 describe('jsonText', () => {
   it.each([
     ['undefined members', { a: undefined, b: 1 }],
     ['undefined and holes in arrays', [undefined, 1]],
     ['numbers JSON can write', [1.23e40, 1e-7, 2 ** 53 + 2, 1e21, -0, 0.1]],
+    ['instances of a plain class', { prices: [new Money(), new (class extends Money {})()] }],
+    ['boxed values', [Object('a'), Object(1), Object(false)]],
     ['dates', { at: new Date(0) }],
     ['toJSON of a class', { price: { toJSON: () => ({ amount: 1, unit: undefined }) } }],
     ['objects without a prototype', Object.assign(Object.create(null), { a: 1 })],
@@ -53,16 +52,23 @@ describe('jsonText', () => {
     ['BigInt', { items: [0, { total: 1n }] }, 'data.items[1].total', 'a bigint', 'text or a number'],
     ['NaN', { a: { b: Number.NaN } }, 'data.a.b', 'NaN', 'a finite number, null or text'],
     ['Infinity', [[Number.NEGATIVE_INFINITY]], 'data[0][0]', '-Infinity', 'a finite number, null or text'],
-    ['a Map', { m: new Map() }, 'data.m', CLASS_INSTANCE, PLAIN],
-    ['a Set', { 'a b': new Set() }, 'data["a b"]', CLASS_INSTANCE, PLAIN],
+    ['a Map', { m: new Map() }, 'data.m', 'a Map', 'an object: Object.fromEntries(map)'],
+    ['a Set', { 'a b': new Set() }, 'data["a b"]', 'a Set', 'an array: [...set]'],
     ['a typed array', { t: new Uint8Array(1) }, 'data.t', 'bytes', 'base64 text'],
     ['a Buffer', { t: Buffer.from('x') }, 'data.t', 'bytes', 'base64 text'],
     ['an ArrayBuffer', { t: new ArrayBuffer(1) }, 'data.t', 'bytes', 'base64 text'],
     ['a function', { f: () => 1 }, 'data.f', 'a function', 'a JSON value, or leave it out'],
     ['a function in an array', [() => 1], 'data[0]', 'a function', 'a JSON value, or leave it out'],
     ['a symbol', { s: Symbol('s') }, 'data.s', 'a symbol', 'a JSON value, or leave it out'],
-    ['a class instance', { m: new Money() }, 'data.m', CLASS_INSTANCE, PLAIN],
-    ['an Error', { e: new Error('x') }, 'data.e', CLASS_INSTANCE, PLAIN],
+    ['a Promise', [Promise.resolve(1)], 'data[0]', 'a Promise', 'its result: await it'],
+    [
+      'Headers',
+      new Headers({ a: 'b' }),
+      'data',
+      'an instance of Headers',
+      'a plain object or an array with its content',
+    ],
+    ['an Error', { e: new Error('x') }, 'data.e', 'an Error', 'its name and message'],
     ['an invalid date', { d: new Date('nonsense') }, 'data.d', 'an invalid date', 'a valid date'],
     ['a cycle', cycle, 'data.self.inner[0]', 'a reference to an outer object (a cycle)', 'data without cycles'],
     ['undefined itself', undefined, 'data', 'undefined', 'a JSON value, or null for "no data"'],
@@ -110,9 +116,9 @@ describe('jsonText', () => {
 
   it('accepts objects of another realm, but not a Map with another prototype', () => {
     expect(jsonText(runInNewContext('({ a: [1] })'), 'data')).toBe('{"a":[1]}')
-    expect(refusal(runInNewContext('new Map()')).message).toContain(CLASS_INSTANCE)
+    expect(refusal(runInNewContext('new Map()')).message).toMatch(/is a (Map|Set)/)
     for (const odd of [new Map(), new Set()]) {
-      expect(refusal(Object.setPrototypeOf(odd, Object.prototype)).message).toContain(CLASS_INSTANCE)
+      expect(refusal(Object.setPrototypeOf(odd, Object.prototype)).message).toMatch(/is a (Map|Set)/)
     }
   })
 

@@ -32,28 +32,29 @@ describe('an event', () => {
   it.each([
     ['source', undefined, 'undefined'],
     ['source', '', characters(0)],
-    ['source', 'a/b', characters(3)],
-    ['source', '/b', characters(2)],
-    ['source', 'b/', characters(2)],
-    ['source', 'x'.repeat(129), characters(129)],
+    ['source', 'é', characters(1)],
+    ['source', 'a¦b', characters(3)],
+    ['source', 'x'.repeat(257), characters(257)],
     ['type', 'x'.repeat(129), characters(129)],
     ['type', 'a  b', characters(4)],
     ['type', 'a ', characters(2)],
     ['type', ['t'], 'an array'],
     ['type', new Date(0), 'a date'],
-    ['key', 'a b', characters(3)],
-    ['key', ' b', characters(2)],
-    ['key', 'a\n', characters(2)],
-    ['key', 'é', characters(1)],
+    ['key', '', '0 bytes'],
+    ['key', 'é'.repeat(257), '514 bytes'],
     ['key', null, 'null'],
     ['key', 7, 'number'],
     ['group', {}, 'an object'],
   ])('is refused for the %s %j', (name, value, got) => {
-    const spaces =
-      { source: 'without spaces and "/"', type: 'with single spaces between them' }[name] ?? 'without spaces'
-    const allowed = `must be 1–128 ASCII letters, digits and punctuation marks, ${spaces}`
+    const source = '1–256 ASCII letters, digits, spaces and punctuation marks'
+    const type = '1–128 characters, with single spaces between words'
+    const allowed = `must be ${{ source, type }[name] ?? 'text of 1–512 bytes in UTF-8'}`
     const event = { ...(name === 'group' ? ordered : good), [name]: value }
     expect(refusal(event)).toBe(`event.${name} ${allowed}; got ${got}.`)
+  })
+
+  it.each(['a\n', '\u001b[2J', '\ud800', '\ufffe'])('is refused for the key %j', (key) => {
+    expect(refusal({ ...good, key })).toContain('event.key must not contain line breaks')
   })
 
   it('is refused for a sequence without a group', () => {
@@ -75,7 +76,7 @@ describe('an event', () => {
   })
 
   it('is never shown in the error message', () => {
-    for (const odd of [{ key: 'secret key' }, { 'secret key': 1 }, { headers: { 'secret key': '1' } }])
+    for (const odd of [{ key: 'secret\nkey' }, { 'secret key': 1 }, { headers: { 'secret key': '1' } }])
       expect(refusal({ ...good, ...odd })).toEqual(expect.not.stringContaining('secret'))
   })
 })
@@ -125,18 +126,42 @@ describe('a time', () => {
     },
   )
 
+  it.each([
+    '2027-03-01T09:00Z',
+    '2027-03-01 09:00:00Z',
+    '2027-03-01t09:00:00z',
+    '2027-03-01T10:00:00+0100',
+    '2027-03-01 10:00:00.000000+01',
+    '2027-03-01 04:00:00 -0500',
+    '2027-03-01 09:00:00 UTC\n',
+    '2027-03-01T10:00+01:00[Europe/Berlin]',
+    'Mon, 01 Mar 2027 09:00:00 GMT',
+    1_803_891_600_000,
+    '1803891600000',
+  ])('is read from %j', (time) => {
+    const read = '2027-03-01T09:00:00.000Z'
+    expect(validateEvent({ ...good, time, deliverAt: time }, 'e')).toMatchObject({ time: read, deliverAt: read })
+  })
+
+  it.each(['2027-03-01T09:00:00', '2027-03-01 09:00', '2027-03-01'])('of %s needs a zone', (deliverAt) => {
+    expect(refusal({ ...good, deliverAt })).toContain('event.deliverAt has no time zone')
+  })
+
+  it.each([0, 60_000, 1_803_891_600, 1_803_891_600_000_000, Number.NaN])('of %d is not milliseconds', (deliverAt) => {
+    expect(refusal({ ...good, deliverAt })).toContain('must be milliseconds since 1970')
+  })
+
   it('given as a date is written in RFC 3339', () => {
     expect(validateEvent({ ...good, time: new Date(0) }, 'e').time).toBe('1970-01-01T00:00:00.000Z')
   })
 
   it.each([
     [new Date('x'), 'an invalid date'],
-    [0, 'number'],
     ['yesterday', 'text of 9 characters that is not a valid time'],
-    [new Date(8.64e15), 'text of 27 characters that is not a valid time'],
+    [new Date(8.64e15), 'a date'],
   ])('is refused if it is %s', (time, got) => {
     expect(refusal({ ...good, time })).toBe(
-      `event.time must be a valid date or RFC 3339 text such as 2026-01-31T12:00:00Z; got ${got}.`,
+      `event.time must be a Date, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}.`,
     )
   })
 
@@ -146,16 +171,11 @@ describe('a time', () => {
     '2025-02-29T12:00:00Z',
     '2026-13-01T12:00:00Z',
     '2026-01-31T25:00:00Z',
-    ' 2026-01-31T12:00:00Z',
-    '2026-01-31T12:00:00Z ',
     '+02026-01-31T12:00:00Z',
     '2026-1-31T12:00:00Z',
     '2026-01-1T12:00:00Z',
-    '2026-01-31T12:00Z',
     '2026-01-31T12:00:00.Z',
-    '2026-01-31T12:00:00.1234567890Z',
     '2026-01-31T12:00:00+2:00',
-    '2026-01-31T12:00:00+0200',
   ])('is refused in the form of %j', (time) => {
     expect(refusal({ ...good, time })).toContain('event.time')
   })

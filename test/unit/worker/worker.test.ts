@@ -345,7 +345,7 @@ describe('a worker', () => {
     [{ name: 'a/b' }, 'name must be 1–64'],
     [{ ignore: 't' }, 'ignore must be an array of types.'],
     [{ client: {} }, 'client must be a client of DynamoDB'],
-    [{ source: 'a/b' }, 'source'],
+    [{ source: 'größe' }, 'source'],
     [{ concurrency: 101 }, 'concurrency must be a whole number of events from 1 to 100.'],
     [{ idleSeconds: 3601 }, 'idleSeconds must be a whole number of seconds from 1 to 3600.'],
     [{ leaseSeconds: 0 }, 'leaseSeconds'],
