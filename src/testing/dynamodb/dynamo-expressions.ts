@@ -9,10 +9,12 @@ import {
   isEqual,
   orderOf,
   plus,
+  refuseInvalidSets,
   TESTS,
   type Value,
   without,
 } from './dynamo-values.ts'
+import { RESERVED_WORDS } from './reserved-words.ts'
 
 /** The names and values of a request, and the parameters of a PartiQL statement. */
 export type Bindings = {
@@ -37,6 +39,9 @@ type Operand = { readonly name?: string; readonly value?: AttributeValue; readon
 /** Parses the expressions of one request. `end` refuses names and values that no expression has used. */
 export function createExpressions(bindings: Bindings) {
   const { ExpressionAttributeNames: names = {}, ExpressionAttributeValues: values = {}, Parameters = [] } = bindings
+  refuseInvalidSets([...Object.values(values), ...Parameters])
+  // PartiQL reserves other words.
+  const isStatement = 'Parameters' in bindings
   const left = new Set([...Object.keys(names), ...Object.keys(values)])
   let parameters = 0
   const bound = <Bound>(from: Readonly<Record<string, Bound>>, token: string): Bound => {
@@ -48,8 +53,10 @@ export function createExpressions(bindings: Bindings) {
   const scope: Scope = {
     nameOf: (token) => {
       if (token.startsWith('#')) return bound(names, token)
+      if (!isStatement && RESERVED_WORDS.has(token.toUpperCase()))
+        throw invalid(`Invalid expression: Attribute name is a reserved keyword; reserved keyword: ${token}`)
       if (/^[A-Za-z]\w*$/.test(token)) return token
-      if (/^".+"$/.test(token)) return token.slice(1, -1)
+      if (isStatement && /^".+"$/.test(token)) return token.slice(1, -1)
       throw invalid(`This fake cannot parse the expression: "${token}" is not a name`)
     },
     boundTo: (token) => {

@@ -152,6 +152,8 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       expressions.end()
       return { slot: tableOf(Get.TableName).slotOf(Get.Key ?? {}), project }
     })
+    if (new Set(reads.map(({ slot }) => slot)).size < reads.length)
+      throw invalid('Transaction request cannot include multiple operations on one item')
     if (reads.some(({ slot }) => slot.pending !== undefined))
       throw cancel(reads.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })))
     return {

@@ -1,6 +1,6 @@
 import type { AttributeValue, CreateTableInput, KeySchemaElement, Projection } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
-import { type DynamoItem, invalid, orderOf, valueText } from './dynamo-values.ts'
+import { type DynamoItem, invalid, orderOf, refuseInvalidSets, valueText } from './dynamo-values.ts'
 
 /** An eventually consistent read returns an item that is at most this old, in ms. */
 export const MAX_LAG_MS = 1000
@@ -114,8 +114,7 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     check: (item) => {
       for (const index of indexes.values()) checkKey(item, index)
       if (itemSize(item) > MAX_ITEM_BYTES) throw invalid('Item size has exceeded the maximum allowed size')
-      if (Object.values(item).some(({ SS, NS, BS }) => (SS ?? NS ?? BS)?.length === 0))
-        throw invalid('An attribute is an empty set')
+      refuseInvalidSets(Object.values(item))
     },
     announce: (slot, after) => {
       if (after !== undefined) for (const index of indexes.values()) place(index, slot, after)

@@ -13,6 +13,17 @@ export function invalid(message: string): Error {
   return dynamoError('ValidationException', message)
 }
 
+/** Throws for a set that is empty or has a member twice, also inside of lists and maps. */
+export function refuseInvalidSets(values: readonly AttributeValue[]): void {
+  for (const { SS, NS, BS, L, M } of values) {
+    const members = SS ?? NS ?? BS?.map((bytes) => Buffer.from(bytes).toString('base64'))
+    if (members?.length === 0) throw invalid('A set may not be empty')
+    if (members !== undefined && new Set(members).size < members.length) throw invalid('A set contains duplicates')
+    if (L !== undefined) refuseInvalidSets(L)
+    if (M !== undefined) refuseInvalidSets(Object.values(M))
+  }
+}
+
 /** Functions that return true or false. */
 export const TESTS: Readonly<Record<string, (one: Value, other: Value) => boolean>> = {
   attribute_exists: (one) => one !== undefined,

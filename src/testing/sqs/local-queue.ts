@@ -54,6 +54,7 @@ export type LocalQueue = {
    * you miss messages that became visible in between.
    */
   readonly nextVisibleAt: (since: number) => number | undefined
+  /** Deletes all messages, and forgets their deduplication ids. */
   readonly purge: () => void
   /** While true, `receive` returns no messages. */
   readonly setOutage: (down: boolean) => void
@@ -191,7 +192,10 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
     },
     depth: () => state.depth(clock.now()),
     nextVisibleAt: state.nextVisibleAt,
-    purge: () => state.purge(),
+    purge: () => {
+      state.purge()
+      known.clear()
+    },
     setOutage: (down) => {
       isDown = down
       changed()

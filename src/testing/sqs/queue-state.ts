@@ -24,7 +24,7 @@ export type StoredMessage = {
 
 export type HandleResult =
   | 'ok'
-  /** The visibility timeout has ended, or the message was received again or deleted. */
+  /** The message was received again or deleted, or its visibility timeout in a FIFO queue has ended. */
   | 'expired'
   /** The queue never returned this handle. */
   | 'unknown'
@@ -57,9 +57,9 @@ export type QueueDepth = { readonly visible: number; readonly invisible: number;
 const LONGEST_INVISIBLE_MS = 12 * 3_600_000
 
 /**
- * Keeps the messages of a queue by the rules of SQS. In a FIFO queue, a group is blocked while one of its messages is
- * in flight. Several messages of a group can be received together, in order. In a standard queue, each message counts
- * as a separate group.
+ * Keeps the messages of a queue by the rules of SQS. In a FIFO queue, a group is blocked from its first hidden
+ * message on. The visible messages before it can be received together, in order. In a standard queue, each message
+ * counts as a separate group.
  */
 export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueState {
   const groups = new Map<string, StoredMessage[]>()
@@ -103,9 +103,8 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     },
     receive: (request) => {
       const taken: StoredMessage[] = []
-      for (const group of [...groups.values()]) {
+      for (const group of fifo ? newGroupsFirst([...groups.values()]) : [...groups.values()]) {
         if (taken.length >= request.max) break
-        if (isBlocked(group, request.now)) continue
         for (const message of [...group]) {
           if (taken.length >= request.max || message.visibleAt > request.now) break
           if (message.receiveCount >= (request.maxReceiveCount ?? Number.POSITIVE_INFINITY)) {
@@ -129,7 +128,7 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     changeVisibility: (handle, visibilityMs, now) => {
       const message = find(handle)
       if (typeof message === 'string') return message
-      if (message.visibleAt <= now) return 'expired'
+      if (fifo && message.visibleAt <= now) return 'expired'
       if (now + visibilityMs > (message.receivedAt ?? now) + LONGEST_INVISIBLE_MS) return 'too-long'
       message.visibleAt = now + visibilityMs
       return 'ok'
@@ -149,9 +148,10 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
   }
 }
 
-/** Only a received message blocks its group. A delayed one blocks only the messages after it. */
-function isBlocked(group: readonly StoredMessage[], now: number): boolean {
-  return group.some((message) => message.receiveCount > 0 && message.visibleAt > now)
+/** A group that becomes visible again comes after groups that were never received. AWS does not promise this. */
+function newGroupsFirst(groups: readonly StoredMessage[][]): StoredMessage[][] {
+  const isNew = (group: readonly StoredMessage[]): boolean => group[0]?.receiveCount === 0
+  return groups.filter(isNew).concat(groups.filter((group) => !isNew(group)))
 }
 
 /** SQS remembers a deduplication id for this time. */
@@ -161,6 +161,7 @@ export const DEDUPLICATION_MS = 5 * 60_000
 type DeduplicationWindow<Value> = {
   readonly get: (key: string, now: number) => Value | undefined
   readonly set: (key: string, value: Value, now: number) => void
+  readonly clear: () => void
 }
 
 export function createDeduplicationWindow<Value>(): DeduplicationWindow<Value> {
@@ -179,5 +180,6 @@ export function createDeduplicationWindow<Value>(): DeduplicationWindow<Value> {
         known.delete(old)
       }
     },
+    clear: () => known.clear(),
   }
 }

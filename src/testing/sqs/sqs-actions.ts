@@ -113,10 +113,10 @@ function single(act: OneMessage): SqsAction {
   return (queue, input, context) => act(queue, { MessageBody: '', ...input, Id: 'single' }, context)
 }
 
-function batch(act: OneMessage, check: (entries: readonly SqsEntry[]) => SqsFault | undefined = batchFault): SqsAction {
+function batch(act: OneMessage, check: typeof sendBatchFault = batchFault): SqsAction {
   return (queue, { Entries = [] }, context) => {
     const entries = Entries.map((entry) => ({ MessageBody: '', ...entry }))
-    const refused = check(entries)
+    const refused = check(entries, queue.rules())
     if (refused !== undefined) return { fault: refused }
     const Successful: object[] = []
     const Failed: object[] = []

@@ -84,19 +84,22 @@ export function batchFault(entries: readonly { readonly Id: string }[]): SqsFaul
   return undefined
 }
 
-/** Like {@link batchFault}, and also checks the size of all messages together. */
-export function sendBatchFault(entries: readonly WireEntry[]): SqsFault | undefined {
+/** Like {@link batchFault}, and also checks the size of all messages together, and that none lacks a deduplication id. */
+export function sendBatchFault(entries: readonly WireEntry[], rules: QueueRules): SqsFault | undefined {
   const bytes = entries.reduce((sum, entry) => sum + messageBytes(entry), 0)
   const tooLong = fault(
     'BatchRequestTooLong',
     `Batch requests cannot be longer than ${MAX_BATCH_BYTES} bytes. You have sent ${bytes} bytes.`,
   )
-  return batchFault(entries) ?? (bytes > MAX_BATCH_BYTES ? tooLong : undefined)
+  const missingId = entries.map((entry) => missingIdFault(entry, rules)).find((found) => found !== undefined)
+  return batchFault(entries) ?? (bytes > MAX_BATCH_BYTES ? tooLong : missingId)
 }
 
 /** Undefined if the message is valid. Otherwise SQS refuses only this entry. */
 export function entryFault(entry: WireEntry, rules: QueueRules): SqsFault | undefined {
-  return contentFault(entry, rules) ?? (rules.fifo ? fifoFault(entry, rules) : standardFault(entry))
+  return (
+    contentFault(entry, rules) ?? groupFault(entry) ?? (rules.fifo ? fifoFault(entry, rules) : standardFault(entry))
+  )
 }
 
 function contentFault(entry: WireEntry, { maxMessageBytes }: QueueRules): SqsFault | undefined {
@@ -120,21 +123,26 @@ function contentFault(entry: WireEntry, { maxMessageBytes }: QueueRules): SqsFau
     : undefined
 }
 
-function fifoFault(entry: WireEntry, { contentBased }: QueueRules): SqsFault | undefined {
+function groupFault({ MessageGroupId: group }: WireEntry): SqsFault | undefined {
+  if (group === undefined || FIFO_ID.test(group)) return undefined
+  return invalid('The parameter MessageGroupId can only include 1 to 128 alphanumeric and punctuation characters.')
+}
+
+function fifoFault(entry: WireEntry, rules: QueueRules): SqsFault | undefined {
   const { MessageGroupId: group, MessageDeduplicationId: id } = entry
   if (group === undefined) return fault('MissingParameter', 'The request must contain the parameter MessageGroupId.')
-  if (!FIFO_ID.test(group))
-    return invalid('The parameter MessageGroupId can only include 1 to 128 alphanumeric and punctuation characters.')
   if (entry.DelaySeconds)
     return invalid('The request include parameter DelaySeconds that is not valid for this queue type.')
-  if (id === undefined && !contentBased) {
-    return invalid(
-      'The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly.',
-    )
-  }
   return id !== undefined && !FIFO_ID.test(id)
     ? invalid('The parameter MessageDeduplicationId can only include 1 to 128 alphanumeric and punctuation characters.')
-    : undefined
+    : missingIdFault(entry, rules)
+}
+
+function missingIdFault(entry: WireEntry, { fifo, contentBased }: QueueRules): SqsFault | undefined {
+  if (!fifo || contentBased || entry.MessageDeduplicationId !== undefined) return undefined
+  return invalid(
+    'The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly.',
+  )
 }
 
 function standardFault(entry: WireEntry): SqsFault | undefined {

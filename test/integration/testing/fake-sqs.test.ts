@@ -93,7 +93,12 @@ describe("SQS's rules for a send", () => {
     ['no group', 'MissingParameter', { MessageGroupId: undefined }],
     ['a group id of 129 characters', 'InvalidParameterValue', { MessageGroupId: 'x'.repeat(129) }],
     ['a deduplication id beyond ASCII', 'InvalidParameterValue', { MessageDeduplicationId: 'é' }],
-    ['no deduplication id', 'InvalidParameterValue', { MessageDeduplicationId: undefined }],
+    [
+      'a space in the group of a standard queue',
+      'InvalidParameterValue',
+      { MessageGroupId: 'a b', MessageDeduplicationId: undefined },
+      { queueName: 'standard' },
+    ],
     ['a delay', 'InvalidParameterValue', { DelaySeconds: 5 }],
     [
       "more than the queue's own maximum",
@@ -113,6 +118,13 @@ describe("SQS's rules for a send", () => {
     const { Successful, Failed } = await sendBatch(fake, { ...entry('0'), ...bad }, good as never)
     expect(Failed).toMatchObject([{ Id: '0', Code, SenderFault: true }])
     expect(Successful).toMatchObject([{ Id: '9' }])
+  })
+
+  it('refuse a whole batch if one entry has no deduplication id', async () => {
+    const fake = createFakeSqs()
+    const sent = sendBatch(fake, entry('0'), { ...entry('1'), MessageDeduplicationId: undefined } as never)
+    await expect(sent).rejects.toMatchObject({ name: 'InvalidParameterValue' })
+    expect(fake.queue.depth().visible).toBe(0)
   })
 
   it.each(['\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀', large.MessageBody])('take %.20s', async (MessageBody) => {

@@ -72,7 +72,7 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
     return accept(queue, entry)
   }
   const sendBatch = (queue: LocalQueue, { Entries = [] }: Input, partial: Part): object => {
-    const whole = sendBatchFault(Entries)
+    const whole = sendBatchFault(Entries, queue.rules())
     if (whole !== undefined) throw thrown(whole)
     const groups = Entries.map(({ MessageGroupId }) => MessageGroupId)
     if (new Set(groups).size < groups.length) onTwice?.(queue.name)

@@ -11,16 +11,40 @@ function start(name = 'queue.fifo') {
   return { clock, queue, bodies: () => queue.receive(10).map(({ body }) => body) }
 }
 
-it('a group stays blocked until all of its received messages are visible again, then keeps its order', async () => {
+it('a group is blocked from its first hidden message on, and the visible messages before it are delivered', async () => {
   const { clock, queue, bodies } = start()
-  const [a1, a2] = queue.receive(2)
+  const [a1, a2] = queue.receive(3)
+  queue.accept({ MessageBody: 'a3', MessageGroupId: 'a' })
   expect(queue.changeVisibility(a1?.handle ?? '', 0)).toBe('ok')
-  expect(bodies()).toEqual(['b1'])
-  expect(queue.changeVisibility(a2?.handle ?? '', 10_000)).toBe('ok')
+  expect(bodies()).toEqual(['a1'])
+  expect(queue.changeVisibility(a1?.handle ?? '', 10_000)).toBe('ok')
+  expect(queue.changeVisibility(a2?.handle ?? '', 0)).toBe('ok')
   await clock.advance(9999)
   expect(bodies()).toEqual([])
   await clock.advance(1)
-  expect(bodies()).toEqual(['a1', 'a2'])
+  expect(bodies()).toEqual(['a1', 'a2', 'a3'])
+})
+
+it('a group that becomes visible again comes after groups that were never received', async () => {
+  const { clock, queue, bodies } = start()
+  queue.receive(1)
+  await clock.advance(30_000)
+  expect(bodies()).toEqual(['b1', 'a1', 'a2'])
+})
+
+it('a purge forgets the deduplication ids', () => {
+  const { queue, bodies } = start()
+  queue.purge()
+  queue.accept({ MessageBody: 'again', MessageGroupId: 'a', MessageDeduplicationId: 'a1' })
+  expect(bodies()).toEqual(['again'])
+})
+
+it('a standard queue hides a message again after its visibility timeout has ended', async () => {
+  const { clock, queue, bodies } = start('queue')
+  const [a1] = queue.receive(1)
+  await clock.advance(30_000)
+  expect(queue.changeVisibility(a1?.handle ?? '', 1000)).toBe('ok')
+  expect(bodies()).toEqual(['b1', 'a2'])
 })
 
 it('a receipt handle expires with the visibility timeout, and a later receive does not make it valid again', async () => {
@@ -31,7 +55,7 @@ it('a receipt handle expires with the visibility timeout, and a later receive do
   const isExpired = () =>
     expect([queue.delete(handle), queue.changeVisibility(handle, 0)]).toEqual(['expired', 'expired'])
   isExpired()
-  expect(queue.receive(1)).toMatchObject([{ body: 'a1', receiveCount: 2, firstReceivedAt }])
+  expect(queue.receive(2)).toMatchObject([{ body: 'b1' }, { body: 'a1', receiveCount: 2, firstReceivedAt }])
   isExpired()
 })
 
