@@ -3,7 +3,7 @@ import { Grant, type IGrantable } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { OUTBOX_TABLE } from '../src/table/definition.ts'
+import type { TableDefinition } from '../src/table/definition.ts'
 
 /**
  * The IAM actions that the code needs, and no others. A transaction needs the actions of its parts, such as `PutItem`.
@@ -28,19 +28,27 @@ export const ACTIONS = {
   operate: [
     'dynamodb:BatchGetItem',
     'dynamodb:DescribeTable',
+    'dynamodb:DescribeTimeToLive',
     'dynamodb:GetItem',
     'dynamodb:Query',
     'dynamodb:Scan',
     'dynamodb:UpdateItem',
+    'dynamodb:UpdateTimeToLive',
   ],
-  operateLedger: ['dynamodb:Query', 'dynamodb:UpdateItem'],
+  operateQueue: ['sqs:GetQueueAttributes', 'sqs:GetQueueUrl', 'sqs:SetQueueAttributes'],
+  operateFunction: ['lambda:GetFunctionConfiguration'],
+  operateMapping: ['lambda:GetEventSourceMapping', 'lambda:UpdateEventSourceMapping'],
+  parameters: ['ssm:GetParametersByPath'],
+  lists: ['cloudwatch:DescribeAlarms', 'lambda:ListEventSourceMappings'],
+  topics: ['sns:GetTopicAttributes'],
+  logs: ['logs:FilterLogEvents'],
+  schedule: ['scheduler:GetSchedule'],
   index: ['dynamodb:Query'],
   stream: ['dynamodb:DescribeStream', 'dynamodb:GetRecords', 'dynamodb:GetShardIterator'],
   streams: ['dynamodb:ListStreams'],
   ledger: ['dynamodb:BatchGetItem', 'dynamodb:PartiQLInsert', 'dynamodb:PartiQLUpdate', 'dynamodb:UpdateItem'],
   send: ['sqs:SendMessage'],
   receive: ['sqs:ChangeMessageVisibility', 'sqs:DeleteMessage', 'sqs:GetQueueAttributes', 'sqs:ReceiveMessage'],
-  depth: ['sqs:GetQueueAttributes'],
   readKey: ['kms:Decrypt', 'kms:DescribeKey'],
   writeKey: [
     'kms:Decrypt',
@@ -50,42 +58,32 @@ export const ACTIONS = {
     'kms:ReEncryptFrom',
     'kms:ReEncryptTo',
   ],
-  sendKey: ['kms:GenerateDataKey'],
+  // AWS's pages disagree on whether a sender needs `Decrypt`.
+  sendKey: ['kms:Decrypt', 'kms:GenerateDataKey'],
   receiveKey: ['kms:Decrypt'],
 } as const satisfies Record<string, readonly string[]>
 
-/** Grants actions on a table. `index`: on its index `pending`. `key`: on its customer-managed key, if it has one. */
+/** Grants actions on resources. */
+export function allow(grantee: IGrantable, actions: readonly string[], ...resourceArns: string[]): Grant {
+  return Grant.addToPrincipal({ grantee, actions: [...actions], resourceArns })
+}
+
+/** Grants actions on a table. `index`: the grantee may query it. `key`: actions on the customer-managed key, if any. */
 export function grantOnTable(
   table: ITable,
   grantee: IGrantable,
-  { actions, index, key }: { actions: readonly string[]; index?: readonly string[]; key: readonly string[] },
+  { actions, index, key }: { actions: readonly string[]; index?: TableDefinition['index']; key: readonly string[] },
 ): Grant {
-  const grant = Grant.addToPrincipal({ grantee, actions: [...actions], resourceArns: [table.tableArn] })
+  const grant = allow(grantee, actions, table.tableArn)
   const withIndex =
-    index === undefined
-      ? grant
-      : grant.combine(
-          Grant.addToPrincipal({
-            grantee,
-            actions: [...index],
-            resourceArns: [`${table.tableArn}/index/${OUTBOX_TABLE.index?.name}`],
-          }),
-        )
+    index === undefined ? grant : grant.combine(allow(grantee, ACTIONS.index, `${table.tableArn}/index/${index.name}`))
   return withKey(withIndex, grantee, { key: table.encryptionKey, actions: key })
 }
 
 /** Grants what an event source mapping needs to read a stream. `ListStreams` applies to all streams of a table. */
 export function grantStream(table: ITable, grantee: IGrantable, streamArn: string): Grant {
-  return Grant.addToPrincipal({
-    grantee,
-    actions: [...ACTIONS.stream],
-    resourceArns: [streamArn],
-  }).combine(
-    Grant.addToPrincipal({
-      grantee,
-      actions: [...ACTIONS.streams],
-      resourceArns: [`${table.tableArn}/stream/*`],
-    }),
+  return allow(grantee, ACTIONS.stream, streamArn).combine(
+    allow(grantee, ACTIONS.streams, `${table.tableArn}/stream/*`),
   )
 }
 
@@ -95,7 +93,7 @@ export function grantOnQueue(
   grantee: IGrantable,
   { actions, key }: { actions: readonly string[]; key: readonly string[] },
 ): Grant {
-  const grant = Grant.addToPrincipal({ grantee, actions: [...actions], resourceArns: [queue.queueArn] })
+  const grant = allow(grantee, actions, queue.queueArn)
   return withKey(grant, grantee, { key: queue.encryptionMasterKey, actions: key })
 }
 

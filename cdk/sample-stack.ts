@@ -2,6 +2,7 @@ import { CfnOutput, type Duration, RemovalPolicy, Stack, type StackProps } from 
 import { AttributeType, Billing, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { EventBus, type IEventBus, Rule } from 'aws-cdk-lib/aws-events'
 import { SqsQueue } from 'aws-cdk-lib/aws-events-targets'
+import { type ITopic, Topic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
 import { given } from '../src/options.ts'
 import { OutboxConsumer } from './consumer/outbox-consumer.ts'
@@ -30,7 +31,8 @@ export class SampleStack extends Stack {
       removalPolicy,
     })
     const bus = new EventBus(this, 'Bus', { description: 'Results of orders' }) as IEventBus
-    const outbox = new TransactionalOutbox(this, 'Outbox', { removalPolicy, ...given({ keepRelayed }) })
+    const alarms = { topic: new Topic(this, 'Alarms', { enforceSSL: true }) as ITopic }
+    const outbox = new TransactionalOutbox(this, 'Outbox', { removalPolicy, alarms, ...given({ keepRelayed }) })
 
     const SHOP_TABLE = shopTable.tableName
     const placeOrder = createSampleFunction(this, 'PlaceOrder', {
@@ -78,6 +80,7 @@ export class SampleStack extends Stack {
       handler: shippingHandlers,
       fifo: false,
       consumerName: 'shipping',
+      alarms,
       removalPolicy,
     })
     outbox.dashboard?.addConsumer(shipping)
@@ -104,6 +107,7 @@ export class SampleStack extends Stack {
       ShippingQueue: shipping.queue.queueUrl,
       ShippingDeadLetterQueue: shipping.deadLetterQueue.queueUrl,
       ShippingLedger: shipping.ledgerTable.tableName,
+      AlarmTopic: alarms.topic.topicArn,
       Bus: bus.eventBusName,
       Dashboard: outbox.dashboard?.dashboard.dashboardName ?? '',
     })

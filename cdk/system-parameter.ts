@@ -2,6 +2,7 @@ import { ScopedAws, Stack } from 'aws-cdk-lib'
 import { type IStringParameter, StringParameter } from 'aws-cdk-lib/aws-ssm'
 import type { Construct } from 'constructs'
 import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployed-names.ts'
+import { deployedStack } from './stacks.ts'
 
 /**
  * Writes the names of a construct's tables, queues and functions to the SSM parameter
@@ -21,9 +22,4 @@ export function writeSystemParameter(scope: Construct, content: OutboxParameter 
     description: 'Names of resources, for the command dynamodb-outbox',
     stringValue: Stack.of(scope).toJsonString(content),
   })
-}
-
-/** The root of nested stacks. CloudFormation generates the names of the others. */
-function deployedStack(stack: Stack): Stack {
-  return stack.nestedStackParent === undefined ? stack : deployedStack(stack.nestedStackParent)
 }

@@ -11,12 +11,14 @@ import { consumerEnvironment } from '../../src/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
 import { isElsewhere, known } from '../destinations/routes.ts'
-import { ACTIONS, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
+import { ACTIONS, allow, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import { type ConsumerAlarmOptions, consumerAlarms } from '../monitoring/consumer-alarms.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
+import { grantDiscovery, withFunctions } from '../operator-grants.ts'
 import type { ITransactionalOutbox } from '../outbox/outbox-base.ts'
 import { CONSUMER_RULES, checkRules } from '../rules.ts'
+import { usesStackOf } from '../stacks.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable } from '../tables.ts'
 import { registerConsumer, setEnvironment, sharedProcess, timeoutOf, visibilityFor } from './consumer-function.ts'
@@ -94,7 +96,7 @@ export type OutboxConsumerProps = {
   readonly consumerName?: string
   /**
    * `false` creates no alarms.
-   * @default - alarms on dead letters and on messages that wait too long. To be notified, set `topic`
+   * @default - alarms on dead letters and on messages that wait too long. They notify the topic of `outbox`, unless you set `topic`
    */
   readonly alarms?: ConsumerAlarmOptions | false
 }
@@ -165,7 +167,11 @@ export class OutboxConsumer extends Construct {
     })
     this.node.addValidation({ validate: () => [...sharedProcess(handler)] })
     const { alarms = {} } = props
-    if (alarms !== false) createAlarms(this, consumerAlarms(this, alarms), alarms)
+    if (alarms === false) return
+    // Only where the reference to the topic cannot close a cycle of stacks.
+    const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
+    const topic = alarms.topic ?? (inherits ? outbox.alarmTopic : undefined)
+    createAlarms(this, consumerAlarms(this, alarms), { ...alarms, ...given({ topic }) })
   }
 
   /** Allows `sqs:SendMessage` on the queue. Also works for a grantee in another account. */
@@ -174,15 +180,18 @@ export class OutboxConsumer extends Construct {
   }
 
   /**
-   * Lets the grantee see, redrive, discard and forget dead letters: `sqs:ReceiveMessage`, `DeleteMessage`,
-   * `ChangeMessageVisibility` and `GetQueueAttributes` on the dead-letter queue, `sqs:SendMessage` and
-   * `GetQueueAttributes` on the queue, `dynamodb:Query` and `UpdateItem` on the ledger.
+   * Lets the grantee use the command and follow the runbook for this consumer, including `doctor --fix`. The grantee can
+   * read the data of dead letters and the function's variables and logs, and can change the settings of the queues.
    */
   grantOperate(grantee: IGrantable): Grant {
-    return grantOnQueue(this.deadLetterQueue, grantee, { actions: ACTIONS.receive, key: ACTIONS.receiveKey })
-      .combine(grantOnQueue(this.queue, grantee, { actions: ACTIONS.depth, key: [] }))
-      .combine(grantOnTable(this.ledgerTable, grantee, { actions: ACTIONS.operateLedger, key: ACTIONS.writeKey }))
+    const { queue, deadLetterQueue, ledgerTable } = this
+    const onLedger = { actions: ACTIONS.operate, index: LEDGER_TABLE.index, key: ACTIONS.writeKey }
+    const grant = grantOnQueue(deadLetterQueue, grantee, { actions: ACTIONS.receive, key: ACTIONS.receiveKey })
+      .combine(allow(grantee, ACTIONS.operateQueue, queue.queueArn, deadLetterQueue.queueArn))
+      .combine(grantOnTable(ledgerTable, grantee, onLedger))
       .combine(this.grantSend(grantee))
+      .combine(grantDiscovery(this, grantee))
+    return withFunctions(grant, grantee, [this.handler], [this.mapping])
   }
 
   /** Returns a metric of `createConsumer`. Undefined without `consumerName`. */

@@ -1,6 +1,10 @@
+import { Names, Resource, Stack } from 'aws-cdk-lib'
+import { Policy, PolicyStatement } from 'aws-cdk-lib/aws-iam'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
-import type { IQueue } from 'aws-cdk-lib/aws-sqs'
-import { grantSend } from '../grants.ts'
+import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
+import { invalidSetting } from '../../src/options.ts'
+import { ACTIONS, allow, grantSend } from '../grants.ts'
+import { usesStackOf } from '../stacks.ts'
 import { ResourceDestination } from './routes.ts'
 
 /**
@@ -9,7 +13,39 @@ import { ResourceDestination } from './routes.ts'
  */
 export class SqsDestination extends ResourceDestination<IQueue> {
   protected connect(queue: IQueue, sender: IFunction) {
+    if (Resource.isOwnedResource(queue) && usesStackOf(queue, sender))
+      return { kind: 'sqs', queueUrl: connectByName(queue, sender) }
     grantSend(queue, sender)
     return { kind: 'sqs', queueUrl: queue.queueUrl }
   }
+}
+
+/** Grants sending to a queue without referring to its stack. Returns its URL. */
+function connectByName(queue: IQueue, sender: IFunction): string {
+  const name: unknown = Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue).queueName)
+  if (typeof name !== 'string')
+    throw invalidSetting(
+      queue.node.path,
+      'needs a fixed name, because its stack uses the outbox too. Create the consumer with outbox.addConsumer, or set queueName. Both replace a queue that is already deployed: see "Upgrades" in docs/deploy.md',
+    )
+  const stack = Stack.of(sender)
+  allow(sender, ACTIONS.send, stack.formatArn({ service: 'sqs', resource: name }))
+  grantKey(queue, sender)
+  return `https://sqs.${stack.region}.${stack.urlSuffix}/${stack.account}/${name}`
+}
+
+/** A key has no fixed name. If it is in the queue's stack, that stack adds the permission to the sender's role. */
+function grantKey(queue: IQueue, sender: IFunction): void {
+  const key = queue.encryptionMasterKey
+  if (key === undefined) return
+  if (!usesStackOf(key, sender)) {
+    key.grant(sender, ...ACTIONS.sendKey)
+    return
+  }
+  const id = `Key${Names.uniqueId(sender)}`
+  if (queue.node.tryFindChild(id) !== undefined) return
+  const statements = [new PolicyStatement({ actions: [...ACTIONS.sendKey], resources: [key.keyArn] })]
+  // The default name is unique only within one stack, but the role gets policies from several.
+  const policyName = Names.uniqueResourceName(queue, { maxLength: 100 }) + sender.node.addr.slice(-8)
+  sender.role?.attachInlinePolicy(new Policy(queue, id, { policyName, statements }))
 }

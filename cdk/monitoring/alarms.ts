@@ -3,6 +3,7 @@ import { Alarm, ComparisonOperator, type IMetric, TreatMissingData } from 'aws-c
 import { SnsAction } from 'aws-cdk-lib/aws-cloudwatch-actions'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import { Construct } from 'constructs'
+import { allowAlarms, warnIfSilent } from './alarm-topic.ts'
 
 /** An alarm as data. It goes off if the metric reaches `threshold`, or with `below`, if it falls below it. */
 export type AlarmSpec = {
@@ -21,8 +22,8 @@ export type AlarmSpec = {
 
 export type AlarmOptions = {
   /**
-   * Gets a message when an alarm goes off, and when it is over. If the topic is encrypted with your own key, the
-   * key must allow `cloudwatch.amazonaws.com`.
+   * Gets a message when an alarm goes off, and when it is over. CloudWatch is added to the policies of the topic
+   * and of its key, unless they are imported.
    * @default - you are not notified
    */
   readonly topic?: ITopic
@@ -39,10 +40,13 @@ type Alarms = { readonly effects: readonly AlarmSpec[]; readonly causes: readonl
 /** The description of each alarm says what it means, and which command to run next. */
 export function createAlarms(scope: Construct, { effects, causes }: Alarms, options: AlarmOptions): void {
   const parent = new Construct(scope, 'Alarms')
-  for (const spec of options.causes ? [...effects, ...causes] : effects) createAlarm(parent, spec, options.topic)
+  const { topic } = options
+  const alarms = (options.causes ? [...effects, ...causes] : effects).map((spec) => createAlarm(parent, spec, topic))
+  if (topic === undefined) warnIfSilent(scope, alarms)
+  else allowAlarms(scope, topic)
 }
 
-function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefined): void {
+function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefined): Alarm {
   const { id, metric, threshold, below, datapoints = [1, 1], missing, meaning, next } = spec
   const alarm = new Alarm(scope, id, {
     metric,
@@ -55,9 +59,10 @@ function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefine
     treatMissingData: missing,
     alarmDescription: `${meaning} Next: ${next}`,
   })
-  if (topic === undefined) return
+  if (topic === undefined) return alarm
   alarm.addAlarmAction(new SnsAction(topic))
   alarm.addOkAction(new SnsAction(topic))
+  return alarm
 }
 
 /**

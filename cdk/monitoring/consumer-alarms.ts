@@ -4,6 +4,7 @@ import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { checkOptions } from '../../src/options.ts'
+import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 
@@ -54,6 +55,6 @@ function consumerCauses({ handler, mapping, ledgerTable }: WatchedConsumer): rea
   return [
     errorsAlarm(handler, watched),
     mappingAlarm(mapping, watched),
-    throttledAlarm(ledgerTable.tableName, undefined, { id: 'Ledger', name: 'ledger table', effect }),
+    throttledAlarm(ledgerTable.tableName, LEDGER_TABLE.index?.name, { id: 'Ledger', name: 'ledger table', effect }),
   ]
 }

@@ -1,10 +1,11 @@
 import { Column, Dashboard, GraphWidget, type IMetric, Row, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct } from 'constructs'
-import { OUTBOX_TABLE } from '../../src/table/definition.ts'
+import { LEDGER_TABLE, OUTBOX_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
+import { usesStackOf } from '../stacks.ts'
 import { busyKeyOf, mappingMetric, throttlesOf } from './metrics.ts'
 
 type OutboxDashboardProps = {
@@ -22,6 +23,7 @@ export class OutboxDashboard extends Construct {
   readonly dashboard: Dashboard
   private readonly queues: Column
   private readonly consumers: Column
+  private readonly shown = new Set<OutboxConsumer>()
 
   constructor(scope: Construct, id: string, props: OutboxDashboardProps) {
     super(scope, id)
@@ -32,15 +34,30 @@ export class OutboxDashboard extends Construct {
     this.dashboard.addWidgets(new Row(rows, new Column(...relayWidgets(props)), this.queues, this.consumers))
   }
 
-  /** Adds a consumer. Only needed for a consumer that you did not create with `outbox.addConsumer`. */
+  /**
+   * Adds a consumer. Only needed for a consumer that you did not create with `outbox.addConsumer`. If its stack uses the
+   * outbox, it gets a dashboard in that stack, because two stacks cannot refer to each other.
+   */
   addConsumer(consumer: OutboxConsumer): void {
+    if (this.shown.has(consumer)) return
+    this.shown.add(consumer)
     const name = consumer.node.id
-    this.queues.addWidget(queueWidget(consumer, name))
-    this.queues.addWidget(graph(`${name}: dead letters`, [consumer.metricDeadLetters({ label: 'messages' })]))
-    this.consumers.addWidget(functionWidget(`${name}: function`, consumer))
-    this.consumers.addWidget(throttlesWidget(`${name}: ledger throttled`, consumer.ledgerTable.tableName))
     const outcomes = CONSUMER_METRICS.flatMap((key) => consumer.metric(key) ?? [])
-    if (outcomes.length > 0) this.consumers.addWidget(graph(`${name}: outcomes`, outcomes))
+    const queues = [
+      queueWidget(consumer, name),
+      graph(`${name}: dead letters`, [consumer.metricDeadLetters({ label: 'messages' })]),
+    ]
+    const handlers = [
+      functionWidget(`${name}: function`, consumer),
+      throttlesWidget(`${name}: ledger throttled`, consumer.ledgerTable.tableName, LEDGER_TABLE.index?.name),
+      ...(outcomes.length > 0 ? [graph(`${name}: outcomes`, outcomes)] : []),
+    ]
+    if (usesStackOf(consumer, this)) {
+      new Dashboard(consumer, 'Dashboard', { widgets: [queues, handlers] })
+      return
+    }
+    for (const widget of queues) this.queues.addWidget(widget)
+    for (const widget of handlers) this.consumers.addWidget(widget)
   }
 }
 

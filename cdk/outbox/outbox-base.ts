@@ -1,17 +1,24 @@
+import { Resource } from 'aws-cdk-lib'
 import type { Metric, MetricOptions } from 'aws-cdk-lib/aws-cloudwatch'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import { Construct } from 'constructs'
 import { VARIABLES } from '../../src/settings.ts'
+import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { type MetricKey, OUTBOX_SERVICE } from '../../src/telemetry.ts'
 import { setEnvironment } from '../consumer/consumer-function.ts'
 import { ACTIONS, grantOnTable } from '../grants.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
+import { grantDiscovery } from '../operator-grants.ts'
+import { noteUse } from '../stacks.ts'
 
 /** An outbox in this app, or one that is already deployed. */
 export type ITransactionalOutbox = Construct & {
   readonly table: ITable
+  /** The topic that its alarms notify, if that is known. */
+  readonly alarmTopic?: ITopic | undefined
   /**
    * Lets a Lambda function write events with `createOutbox()`. Grants the same as `grantEnqueue`, and sets
    * `OUTBOX_TABLE`.
@@ -27,7 +34,7 @@ export type ITransactionalOutbox = Construct & {
    * the index.
    */
   readonly grantRead: (grantee: IGrantable) => Grant
-  /** Lets the grantee redrive, discard and forget rows: the same as `grantRead`, and `dynamodb:UpdateItem`. */
+  /** Lets the grantee use the command and follow the runbook for this outbox. Each consumer has its own grant. */
   readonly grantOperate: (grantee: IGrantable) => Grant
   /** Returns a metric of relay and sweeper. */
   readonly metric: (key: MetricKey, options?: MetricOptions) => Metric
@@ -47,17 +54,21 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
 
   /** Lets the grantee write events. */
   grantEnqueue(grantee: IGrantable): Grant {
+    const role = grantee.grantPrincipal
+    if (Construct.isConstruct(role) && Resource.isOwnedResource(role) && Resource.isOwnedResource(this.table))
+      noteUse(role, this.table)
     return grantOnTable(this.table, grantee, { actions: ACTIONS.enqueue, key: ACTIONS.writeKey })
   }
 
   /** Lets the grantee read events. */
   grantRead(grantee: IGrantable): Grant {
-    return grantOnTable(this.table, grantee, { actions: ACTIONS.read, index: ACTIONS.index, key: ACTIONS.readKey })
+    return grantOnTable(this.table, grantee, { actions: ACTIONS.read, index: OUTBOX_TABLE.index, key: ACTIONS.readKey })
   }
 
-  /** Lets the grantee read, redrive, discard and forget events. */
+  /** Lets the grantee use the command on the outbox table. */
   grantOperate(grantee: IGrantable): Grant {
-    return grantOnTable(this.table, grantee, { actions: ACTIONS.operate, index: ACTIONS.index, key: ACTIONS.writeKey })
+    const onTable = { actions: ACTIONS.operate, index: OUTBOX_TABLE.index, key: ACTIONS.writeKey }
+    return grantOnTable(this.table, grantee, onTable).combine(grantDiscovery(this, grantee))
   }
 
   /** Returns a metric of the relay and the sweeper. */

@@ -1,19 +1,23 @@
 import { Duration, Lazy, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
+import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { EventSourceMapping, Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
+import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
 import { checkOptions, given } from '../../src/options.ts'
 import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
+import { placeConsumer } from '../consumer/place-consumer.ts'
 import { bindRoute, estimatedBytes, isElsewhere, known, type OutboxRoute } from '../destinations/routes.ts'
 import { SqsDestination } from '../destinations/sqs-destination.ts'
-import { ACTIONS, grantOnTable } from '../grants.ts'
+import { ACTIONS, allow, grantOnTable } from '../grants.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
 import { type OutboxAlarmOptions, outboxAlarms } from '../monitoring/outbox-alarms.ts'
 import { OutboxDashboard } from '../monitoring/outbox-dashboard.ts'
+import { withFunctions } from '../operator-grants.ts'
 import { brokenRules, checkRules, OUTBOX_RULES, ROUTES_RULES } from '../rules.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable } from '../tables.ts'
@@ -59,7 +63,7 @@ export type TransactionalOutboxProps = FunctionOptions & {
   readonly maxBatchingWindow?: Duration
   /**
    * Reserves concurrency for the relay, which your other functions then cannot use. The relay cannot use more. The
-   * sweeper then gets 1.
+   * sweeper then gets 1. The deployment fails unless your account has enough left, and a new account may have only 10.
    * @default - both share the concurrency of the account
    */
   readonly reservedConcurrency?: number
@@ -117,6 +121,9 @@ export class TransactionalOutbox extends OutboxBase {
   readonly sweeper: LambdaFunction
   readonly mapping: EventSourceMapping
   readonly dashboard: OutboxDashboard | undefined
+  /** The topic that its alarms notify. */
+  readonly alarmTopic: ITopic | undefined
+  private readonly scheduleArn: string
   private readonly props: TransactionalOutboxProps
   private readonly routes: RouteSetting[] = []
 
@@ -143,7 +150,9 @@ export class TransactionalOutbox extends OutboxBase {
     const streamArn = table.tableStreamArn ?? ''
     const mapped = { table, streamArn, target: relay, takeOverRegions, maxBatchingWindow }
     this.mapping = createStreamMapping(this, 'RelayMapping', mapped)
-    const { scheduleName } = createSweepSchedule(this, 'SweeperSchedule', sweeper)
+    const { scheduleName, scheduleArn } = createSweepSchedule(this, 'SweeperSchedule', sweeper)
+    this.scheduleArn = scheduleArn
+    this.alarmTopic = alarms === false ? undefined : alarms.topic
     const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName }
     if (alarms !== false) createAlarms(this, outboxAlarms(watched, alarms), alarms)
     if (props.dashboard !== false) this.dashboard = new OutboxDashboard(this, 'Dashboard', watched)
@@ -166,13 +175,15 @@ export class TransactionalOutbox extends OutboxBase {
 
   /**
    * Creates a consumer and a route to it. Never change the `id`, because it is stored in rows. The consumer uses the
-   * outbox's encryption key, removal policy and alarm settings, unless you set others.
+   * outbox's encryption key, removal policy and alarm settings, unless you set others. If `handler` is in another
+   * stack, the consumer is created there.
    */
   addConsumer(id: string, { source, type, emitsEvents, handler, ...props }: AddConsumerProps): OutboxConsumer {
     const { encryptionKey, removalPolicy } = this.props
-    const consumer = new OutboxConsumer(this, id, {
+    const { scope, queueName } = placeConsumer(this, id, { handler, ...props })
+    const consumer = new OutboxConsumer(scope, id, {
       handler,
-      ...given({ encryptionKey, removalPolicy }),
+      ...given({ encryptionKey, removalPolicy, queueName }),
       ...given(props),
       alarms: this.consumerAlarms(props.alarms),
       ...(emitsEvents ? { outbox: this } : {}),
@@ -180,6 +191,15 @@ export class TransactionalOutbox extends OutboxBase {
     this.addRoute({ ...given({ source, type }), to: new SqsDestination(consumer.queue, { name: id }) })
     this.dashboard?.addConsumer(consumer)
     return consumer
+  }
+
+  /**
+   * Lets the grantee use the command and follow the runbook for table, relay and sweeper, including `doctor --fix`. Each
+   * consumer has its own grant.
+   */
+  override grantOperate(grantee: IGrantable): Grant {
+    const grant = super.grantOperate(grantee).combine(allow(grantee, ACTIONS.schedule, this.scheduleArn))
+    return withFunctions(grant, grantee, [this.relay, this.sweeper], [this.mapping])
   }
 
   /** The consumer's alarm settings. `topic` and `causes` come from the outbox if they are missing. */
@@ -208,7 +228,7 @@ export class TransactionalOutbox extends OutboxBase {
       encryptionKey: props.encryptionKey,
       options: props,
     })
-    grantOnTable(table, created, { actions: ACTIONS.relay, index: ACTIONS.index, key: ACTIONS.writeKey })
+    grantOnTable(table, created, { actions: ACTIONS.relay, index: OUTBOX_TABLE.index, key: ACTIONS.writeKey })
     return created
   }
 

@@ -134,7 +134,12 @@ describe('with several stacks', () => {
       new OutboxConsumer(stack, 'Stock', props).grantSend(new ArnPrincipal(relay))
     }
     const { KeyPolicy } = resourceOf(synthesise(build, { env: B }), 'AWS::KMS::Key', 'Key').Properties
-    const useKey = { Effect: 'Allow', Principal: { AWS: relay }, Action: 'kms:GenerateDataKey', Resource: '*' }
+    const useKey = {
+      Effect: 'Allow',
+      Principal: { AWS: relay },
+      Action: ['kms:Decrypt', 'kms:GenerateDataKey'],
+      Resource: '*',
+    }
     expect((KeyPolicy as { Statement: unknown }).Statement).toContainEqual(useKey)
 
     const queueArn = 'arn:aws:sqs:eu-central-1:222222222222:stock.fifo'
@@ -147,7 +152,9 @@ describe('with several stacks', () => {
       { env: A },
     )
     for (const name of FUNCTIONS)
-      expect(permissionsOf(template, `${name}RoleDefaultPolicy`)).toContain(`Allow kms:GenerateDataKey on ${keyArn}`)
+      expect(permissionsOf(template, `${name}RoleDefaultPolicy`)).toContain(
+        `Allow kms:Decrypt, kms:GenerateDataKey on ${keyArn}`,
+      )
   })
 
   it('writers can use the key of an imported table', () => {

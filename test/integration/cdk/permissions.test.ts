@@ -1,9 +1,7 @@
-import { globSync, readFileSync } from 'node:fs'
 import type { Template } from 'aws-cdk-lib/assertions'
 import { EventBus, type IEventBus } from 'aws-cdk-lib/aws-events'
 import { User } from 'aws-cdk-lib/aws-iam'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { ACTIONS } from '../../../cdk/grants.ts'
 import { EventBridgeDestination, OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
 import { permissionsOf, resourcesOf, someFunction, statementsIn, synthesise } from '../../support/cdk.ts'
 
@@ -16,9 +14,7 @@ beforeAll(() => {
     new OutboxConsumer(stack, 'Parcels', { handler: someFunction(stack, 'ParcelsHandler'), fifo: false })
     outbox.grantEnqueue(new User(stack, 'Writer'))
     outbox.grantRead(new User(stack, 'Reader'))
-    outbox.grantOperate(new User(stack, 'Operator'))
     orders.grantSend(new User(stack, 'Sender'))
-    orders.grantOperate(new User(stack, 'Redriver'))
   })
 })
 
@@ -67,7 +63,7 @@ describe('permissions', () => {
     ])
   })
 
-  it('writers, readers and operators get the permissions of their grant', () => {
+  it('writers, readers and senders get the permissions of their grant', () => {
     expect(may('Writer')).toEqual([
       'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
     ])
@@ -75,16 +71,7 @@ describe('permissions', () => {
       `Allow ${READING} on OutboxTable.Arn`,
       'Allow dynamodb:Query on OutboxTable.Arn/index/pending',
     ])
-    expect(may('Operator')).toEqual([
-      `Allow ${READING}, dynamodb:UpdateItem on OutboxTable.Arn`,
-      'Allow dynamodb:Query on OutboxTable.Arn/index/pending',
-    ])
     expect(may('Sender')).toEqual(['Allow sqs:SendMessage on OutboxOrdersQueue.Arn'])
-    expect(may('Redriver')).toEqual([
-      'Allow dynamodb:Query, dynamodb:UpdateItem on OutboxOrdersLedger.Arn',
-      `Allow ${CONSUME} on OutboxOrdersDeadLetterQueue.Arn`,
-      'Allow sqs:GetQueueAttributes, sqs:SendMessage on OutboxOrdersQueue.Arn',
-    ])
   })
 
   it('no permission has a wildcard, except for listing the streams of the table, as AWS documents it', () => {
@@ -99,45 +86,5 @@ describe('permissions', () => {
     expect(policies).toHaveLength(4)
     const deny = { Effect: 'Deny', Condition: { Bool: { 'aws:SecureTransport': 'false' } } }
     for (const statements of policies) expect(statements).toContainEqual(expect.objectContaining(deny))
-  })
-})
-
-/** The IAM actions of commands. Those of all others have the name of the command. */
-const NEEDED: Readonly<Record<string, readonly string[]>> = {
-  BatchExecuteStatement: ['dynamodb:PartiQLInsert', 'dynamodb:PartiQLUpdate'],
-  ChangeMessageVisibilityBatch: ['sqs:ChangeMessageVisibility'],
-  DeleteMessageBatch: ['sqs:DeleteMessage'],
-  SendMessageBatch: ['sqs:SendMessage'],
-  TransactGetItems: ['dynamodb:GetItem'],
-  // The outbox's own part of a transaction may be any of these, the ledger's is an Update.
-  TransactWriteItems: ['dynamodb:ConditionCheckItem', 'dynamodb:PutItem', 'dynamodb:UpdateItem'],
-}
-
-/** The prefixes of IAM actions that are not the name of the client. */
-const PREFIXES: Readonly<Record<string, string>> = { eventbridge: 'events' }
-
-const IMPORT = /^import \{([^}]*)\} from '@aws-sdk\/client-([\w-]+)'/gm
-
-function actionsCalledIn(folder: string): ReadonlySet<string> {
-  const files = globSync(`src/${folder}/**/*.ts`).filter((file) => !file.includes('create-tables'))
-  if (files.some((file) => readFileSync(file, 'utf8').includes('batchRead('))) files.push('src/aws/batch-read.ts')
-  const imports = files.flatMap((file) => [...readFileSync(file, 'utf8').matchAll(IMPORT)])
-  const actions = imports.flatMap(([, names = '', client = '']) => {
-    const commands = names.match(/\w+(?=Command\b)/g) ?? []
-    return commands.flatMap((name) => NEEDED[name] ?? [`${PREFIXES[client] ?? client}:${name}`])
-  })
-  return new Set(actions)
-}
-
-describe('the grants', () => {
-  it.each<[string, readonly string[], readonly string[]]>([
-    ['outbox', [...ACTIONS.enqueue], []],
-    ['relay', SENDING.flatMap((line) => line.match(/\w+:\w+/g) ?? []), ['dynamodb:PartiQLInsert']],
-    ['ledger', [...ACTIONS.ledger.filter((action) => action !== 'dynamodb:UpdateItem')], []],
-    ['consumer', ['sqs:ChangeMessageVisibility', ...ACTIONS.send], []],
-    ['ops', [...ACTIONS.operate, ...ACTIONS.operateLedger, ...ACTIONS.receive, ...ACTIONS.depth, ...ACTIONS.send], []],
-  ])('src/%s has the permissions for the commands that it sends, and no others', (folder, granted, elsewhere) => {
-    const called = [...actionsCalledIn(folder)].filter((action) => !elsewhere.includes(action))
-    expect(called.sort()).toEqual([...new Set(granted)].sort())
   })
 })

@@ -1,0 +1,69 @@
+import { Stack } from 'aws-cdk-lib'
+import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { ServicePrincipal } from 'aws-cdk-lib/aws-iam'
+import { Alias, Key } from 'aws-cdk-lib/aws-kms'
+import { type ITopic, Topic, TopicPolicy, type TopicProps } from 'aws-cdk-lib/aws-sns'
+import { expect, it } from 'vitest'
+import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { createApp, resourcesOf, someFunction, statementsIn } from '../../support/cdk.ts'
+
+const CLOUDWATCH = { Service: 'cloudwatch.amazonaws.com' }
+
+function createShop(props: (stack: Stack) => TopicProps = () => ({})) {
+  const app = createApp()
+  const shop = new Stack(app, 'Shop')
+  const topic = new Topic(shop, 'Pager', props(shop)) as ITopic
+  const outbox = new TransactionalOutbox(shop, 'Outbox', { alarms: { topic } })
+  outbox.addConsumer('Orders', { handler: someFunction(shop) })
+  return { app, shop, topic, outbox }
+}
+
+const policiesOf = (stack: Stack) =>
+  Object.values(resourcesOf(Template.fromStack(stack), 'AWS::SNS::TopicPolicy')).map(statementsIn)
+const warnings = (stack: Stack, text: string) =>
+  Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp(text))
+
+it('a topic without a policy keeps its default policy', () => {
+  expect(policiesOf(createShop().shop)).toEqual([])
+})
+
+it.each<[string, TopicProps, (topic: ITopic) => unknown]>([
+  ['enforceSSL', { enforceSSL: true }, () => {}],
+  ['a later grant', {}, (topic) => topic.grantPublish(new ServicePrincipal('budgets.amazonaws.com'))],
+  ['a policy of its own', {}, (topic) => new TopicPolicy(topic.stack, 'Own', { topics: [topic], enforceSSL: true })],
+])('alarms of this account may publish to a topic with %s, which keeps its statement', (_, props, later) => {
+  const { shop, topic } = createShop(() => props)
+  later(topic)
+  const Condition = { StringEquals: { 'aws:SourceAccount': { Ref: 'AWS::AccountId' } } }
+  expect(policiesOf(shop)).toMatchObject([
+    [{ Action: 'sns:Publish' }, { Effect: 'Allow', Action: 'sns:Publish', Principal: CLOUDWATCH, Condition }],
+  ])
+})
+
+it('alarms may use the key of their topic', () => {
+  const { shop } = createShop((stack) => ({ masterKey: new Key(stack, 'Key') }))
+  const allowed = Match.objectLike({ Principal: CLOUDWATCH, Action: ['kms:Decrypt', 'kms:GenerateDataKey*'] })
+  Template.fromStack(shop).hasResourceProperties('AWS::KMS::Key', {
+    KeyPolicy: { Statement: Match.arrayWith([allowed]) },
+  })
+  expect(warnings(shop, 'may not reach')).toEqual([])
+})
+
+it('a key that cannot be changed gives a warning', () => {
+  const { shop } = createShop((stack) => ({ masterKey: Alias.fromAliasName(stack, 'Key', 'alias/aws/sns') }))
+  expect(warnings(shop, 'alias/aws/sns never does')).not.toEqual([])
+})
+
+it('a consumer in another stack gets the topic of the outbox, or a warning if that would be a cycle', () => {
+  const { app, outbox } = createShop()
+  const [added, writing, routed] = [new Stack(app, 'Added'), new Stack(app, 'Writing'), new Stack(app, 'Routed')]
+  outbox.addConsumer('Added', { handler: someFunction(added) })
+  const writer = new OutboxConsumer(writing, 'C', { handler: someFunction(writing), outbox, queueName: 'w.fifo' })
+  outbox.addRoute({ to: new SqsDestination(writer.queue, { name: 'writer' }) })
+  outbox.addRoute({ to: new SqsDestination(new OutboxConsumer(routed, 'C', { handler: someFunction(routed) }).queue) })
+  for (const stack of [added, writing]) {
+    Template.fromStack(stack).allResourcesProperties('AWS::CloudWatch::Alarm', { AlarmActions: [Match.anyValue()] })
+    expect(warnings(stack, 'notify no one')).toEqual([])
+  }
+  expect(warnings(routed, 'notify no one')).toHaveLength(1)
+})

@@ -1,0 +1,58 @@
+import { Stack } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { User } from 'aws-cdk-lib/aws-iam'
+import { Key } from 'aws-cdk-lib/aws-kms'
+import { expect, it } from 'vitest'
+import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { createApp, permissionsOf, resourceOf, resourcesOf, someFunction } from '../../support/cdk.ts'
+import { environmentOf, relayMay } from './kit.ts'
+
+const env = { account: '111111111111', region: 'eu-central-1' }
+
+function createStacks() {
+  const app = createApp()
+  const [shop, shipping] = [new Stack(app, 'Shop', { env }), new Stack(app, 'Shipping', { env })]
+  return { app, shop, shipping, outbox: new TransactionalOutbox(shop, 'Outbox') }
+}
+
+it('a consumer in another stack can write events, have its own key, and be shown and operated', () => {
+  const { shop, shipping, outbox } = createStacks()
+  const [handler, encryptionKey] = [someFunction(shipping, 'Parcels'), new Key(shipping, 'Key')]
+  const consumer = outbox.addConsumer('Parcels', { handler, encryptionKey, emitsEvents: true })
+  outbox.dashboard?.addConsumer(consumer)
+  consumer.grantOperate(new User(shipping, 'Operator'))
+  consumer.grantOperate(handler)
+  const [there, here] = [Template.fromStack(shop), Template.fromStack(shipping)]
+  expect(shop.dependencies).toEqual([])
+  const { QueueName } = resourceOf(here, 'AWS::SQS::Queue', 'ParcelsQueue').Properties
+  // Another name would replace deployed queues.
+  expect(QueueName).toBe('Shipping-Parcels-95f278bd.fifo')
+  expect(relayMay(there).join()).toContain(`arn:aws:sqs:eu-central-1:111111111111:${QueueName}`)
+  expect(environmentOf(there, 'OutboxRelay')['OUTBOX_ROUTES']).toContain(`/111111111111/${QueueName}"`)
+  const keyPolicies = Object.keys(resourcesOf(here, 'AWS::IAM::Policy')).filter((id) => id.includes('QueueKey'))
+  expect(keyPolicies.flatMap((id) => permissionsOf(here, id))).toEqual(
+    Array(2).fill('Allow kms:Decrypt, kms:GenerateDataKey on Key.Arn'),
+  )
+  expect(permissionsOf(here, 'OperatorDefaultPolicy').join()).toMatch(/kms:Decrypt.*kms:GenerateDataKey.* on Key/)
+  here.resourceCountIs('AWS::CloudWatch::Dashboard', 1)
+})
+
+it('two services with an outbox each can handle the events of each other', () => {
+  const { app, shop, shipping, outbox } = createStacks()
+  const other = new TransactionalOutbox(shipping, 'Outbox')
+  const [ship, close] = [someFunction(shipping), someFunction(shop)]
+  outbox.addConsumer('Ship', { handler: ship })
+  other.addProducer(ship)
+  other.addConsumer('Close', { handler: close, fifo: false })
+  outbox.addProducer(close)
+  app.synth()
+  expect([shop.dependencies, shipping.dependencies]).toEqual([[], []])
+})
+
+it('says what to do instead of a dependency cycle, or of a function in another account', () => {
+  const { app, shipping, outbox } = createStacks()
+  const { queue } = new OutboxConsumer(shipping, 'Consumer', { handler: someFunction(shipping), outbox })
+  expect(() => outbox.addRoute({ to: new SqsDestination(queue) })).toThrow(/addConsumer, or set queueName/)
+  const handler = someFunction(new Stack(app, 'Far', { env: { ...env, account: '222222222222' } }))
+  expect(() => outbox.addConsumer('Far', { handler })).toThrow(/Create an OutboxConsumer there/)
+})
