@@ -2,7 +2,7 @@ import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import { unitTests } from './test/support/tooling/unit-tests.ts'
 
-const unit = [...(await unitTests())]
+const unit = (await unitTests()).filter((file) => !file.startsWith('test/e2e/'))
 
 /**
  * Runs all tests that need no deployment. `--mode quick` tries fewer random plans.
@@ -32,7 +32,7 @@ export default defineConfig(({ mode }) => ({
           name: 'integration',
           globalSetup: './test/support/tooling/test-files.ts',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/e2e/deploy/**', ...unit],
+          exclude: ['test/e2e/deploy/**', 'test/e2e/upgrade/**', ...unit],
         },
       },
     ],

@@ -1,0 +1,45 @@
+import { Stack } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { expect, it } from 'vitest'
+import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
+import { load, RELEASES, type Release, type Untyped } from '../../support/released.ts'
+
+/** For each table and queue of an app: the properties that CloudFormation cannot change in place. */
+async function storesOf(version: Release | 'main', context: Record<string, unknown> = {}) {
+  const { TransactionalOutbox, OutboxConsumer } = await load(version, 'cdk/index.ts')
+  const stack = new Stack(createApp({ context }), 'Stack')
+  const outbox = new TransactionalOutbox(stack, 'Outbox')
+  outbox.addConsumer('Orders', { handler: someFunction(stack, 'Orders'), emitsEvents: true })
+  new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack, 'Mail'), fifo: false })
+  const resources = Object.entries<Resource>(Template.fromStack(stack).toJSON()['Resources'])
+  const stores = resources.filter(([, { Type }]) => /::(GlobalTable|Table|Queue)$/.test(Type))
+  return Object.fromEntries(
+    stores.map(([id, { Type, Properties }]) => {
+      const {
+        TableName,
+        KeySchema,
+        StreamSpecification,
+        QueueName,
+        FifoQueue,
+        GlobalSecondaryIndexes = [],
+      } = Properties as Untyped
+      const indexes = GlobalSecondaryIndexes.map(({ IndexName, KeySchema, Projection }: Untyped) => [
+        IndexName,
+        { KeySchema, Projection },
+      ])
+      return [
+        id,
+        { Type, TableName, KeySchema, StreamSpecification, QueueName, FifoQueue, indexes: Object.fromEntries(indexes) },
+      ]
+    }),
+  )
+}
+
+it.each(RELEASES.slice(1))('cdk deploy replaces no table, index, stream or queue of %s', async (release) => {
+  const [old, now] = [await storesOf(release), await storesOf('main')]
+  expect(Object.keys(old).length).toBeGreaterThanOrEqual(7)
+  expect(now).toMatchObject(old)
+  // CloudFormation adds only one index to a table in each deployment.
+  for (const [id, { indexes }] of Object.entries(old))
+    expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
+})

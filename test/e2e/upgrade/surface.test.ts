@@ -1,0 +1,57 @@
+import { Command } from 'commander'
+import { describe, expect, it, vi } from 'vitest'
+import { folderOf, load, RELEASES, type Release } from '../../support/released.ts'
+import { compareTypes, type Sources } from './compare-types.ts'
+
+async function sourcesOf(version: Release | 'main'): Promise<Sources> {
+  const { default: builds } = await load(version, 'tsdown.config.ts')
+  return { folder: folderOf(version), entries: builds[0].entry }
+}
+
+/** Everything that can be typed, also if the help hides it: `list`, `list --state <>`, `list --state dead`. */
+async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
+  const { runCli } = await load(version, 'src/cli/run-cli.ts')
+  const parse = vi.spyOn(Command.prototype, 'parseAsync')
+  await runCli(['--version'], { out: () => {}, err: () => {}, env: {}, columns: 80 }, '0')
+  const program = parse.mock.contexts[0] as Command
+  parse.mockRestore()
+  return program.commands.flatMap((command) => {
+    const flags = command.options.flatMap(({ long, short, required, optional, variadic, argChoices = [] }) => {
+      const values = [
+        ...(required ? [] : ['']),
+        ...(required || optional ? ['<>'] : []),
+        ...(variadic ? ['<> <>'] : []),
+      ]
+      return [long, short].flatMap((flag) =>
+        flag ? [...values, ...argChoices].map((value) => `${flag} ${value}`) : [],
+      )
+    })
+    const args = command.registeredArguments.flatMap(({ argChoices = [] }, n) => [`argument ${n}`, ...argChoices])
+    return ['', ...flags, ...args].map((rest) => `${command.name()} ${rest}`.trim())
+  })
+}
+
+describe.each(RELEASES.slice(1))('a program for %s', (release) => {
+  it('finds every export, option and result field in the types', async () => {
+    expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual([])
+  })
+
+  it('can import every value', async () => {
+    const { entries } = await sourcesOf('main')
+    for (const [entry, file] of Object.entries((await sourcesOf(release)).entries)) {
+      const [old, now] = [await load(release, file), await load('main', entries[entry] ?? '')]
+      expect
+        .soft(
+          Object.keys(old).filter((name) => typeof old[name] !== typeof now[name]),
+          entry,
+        )
+        .toEqual([])
+    }
+  })
+
+  it('can use every command and flag', async () => {
+    const [old, now] = [await commandLinesOf(release), await commandLinesOf('main')]
+    expect(old).toContain('redrive --yes')
+    expect(old.filter((line) => !now.includes(line))).toEqual([])
+  })
+})

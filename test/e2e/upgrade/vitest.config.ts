@@ -1,0 +1,13 @@
+import { defineConfig } from 'vitest/config'
+
+/** The tests that need released code from the git history: `npm run test:upgrade`. */
+export default defineConfig({
+  test: {
+    include: ['test/e2e/upgrade/**/*.test.ts'],
+    globalSetup: './test/support/tooling/test-files.ts',
+    isolate: false,
+    experimental: { viteModuleRunner: false, nodeLoader: false },
+    testTimeout: 120_000,
+    hookTimeout: 120_000,
+  },
+})

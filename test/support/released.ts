@@ -1,0 +1,53 @@
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+
+/** Released code, from the git history. `npm test` must not use this: it also runs where there is no history. */
+
+export const ROOT = join(import.meta.dirname, '../..')
+
+const COMMITS = {
+  cf28da9: 'cf28da94700fb10a41010f589020a1bc224f824f',
+  a141603: 'a1416037ee77b6bedf8b26f9cc3fe993fbe36faf',
+}
+export type Release = keyof typeof COMMITS
+export const RELEASES = Object.keys(COMMITS) as Release[]
+
+/** Inside the repository, so that released code finds the installed packages. Git ignores it. */
+const PARENT = join(ROOT, '.vitest/released')
+const FILES = ['src', 'cdk', 'functions', 'cdk.json', 'package.json', 'tsconfig.json', 'tsdown.config.ts']
+
+/** The folder with the sources of a release. `main` is this checkout. */
+export function folderOf(version: Release | 'main'): string {
+  if (version === 'main') return ROOT
+  const folder = join(PARENT, version)
+  if (existsSync(folder)) return folder
+  const archive = spawnSync('git', ['archive', COMMITS[version], ...FILES], { cwd: ROOT, maxBuffer: 2 ** 26 })
+  if (archive.status !== 0) {
+    throw new Error(
+      `This test needs the commit ${version} from the git history. Run it in a clone, after \`git fetch --unshallow\`.`,
+      { cause: archive.error ?? String(archive.stderr) },
+    )
+  }
+  mkdirSync(PARENT, { recursive: true })
+  const unfinished = mkdtempSync(`${folder}-`)
+  execFileSync('tar', ['-x', '-f', '-'], { cwd: unfinished, input: archive.stdout })
+  try {
+    renameSync(unfinished, folder)
+  } catch (error) {
+    // Another test may have been faster.
+    rmSync(unfinished, { recursive: true })
+    if (!existsSync(folder)) throw error
+  }
+  return folder
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: the compiler does not see the types of released code
+export type Untyped = any
+
+/** Imports files of a version, and returns all their exports: `load('a141603', 'src/index.ts', 'src/ops/index.ts')`. */
+export async function load(version: Release | 'main', ...files: string[]): Promise<Untyped> {
+  const modules = await Promise.all(files.map((file) => import(pathToFileURL(join(folderOf(version), file)).href)))
+  return Object.assign({}, ...modules)
+}
