@@ -1,0 +1,15 @@
+import { PER_SECOND } from '../ops/pace.ts'
+import { usageError } from './io.ts'
+
+/** Reads a flag such as `--limit 20`. Throws a usage error if it is not a whole number in the range. */
+export function wholeNumber(flag: string, text: string, min: number, max?: number): number {
+  const value = text.trim() === '' ? Number.NaN : Number(text)
+  if (Number.isSafeInteger(value) && value >= min && value <= (max ?? value)) return value
+  const range = max === undefined ? `, at least ${min}` : ` from ${min} to ${max.toLocaleString('en')}`
+  throw usageError(`${flag} must be a whole number${range}.`)
+}
+
+/** Reads `--per-second`. */
+export function perSecondOf(text: string | undefined): number | undefined {
+  return text === undefined ? undefined : wholeNumber('--per-second', text, PER_SECOND.min, PER_SECOND.max)
+}
