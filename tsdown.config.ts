@@ -15,6 +15,7 @@ export default defineConfig([
       ops: 'src/ops/index.ts',
       testing: 'src/testing/index.ts',
       functions: 'functions/index.ts',
+      middy: 'functions/middleware.ts',
       cdk: 'cdk/index.ts',
     },
     format: ['esm', 'cjs'],

@@ -13,7 +13,7 @@ import { type Bundle, bundle } from './bundle.ts'
 const ROOT = join(import.meta.dirname, '..')
 const FUNCTIONS = ['relay', 'sweeper'] as const
 /** How many bytes the relay may add to the AWS clients that it uses. Both are gzipped. */
-const BUDGET_BYTES = 30 * 1024
+const BUDGET_BYTES = 32 * 1024
 
 async function main(): Promise<void> {
   const { values } = parseArgs({ options: { out: { type: 'string' }, quiet: { type: 'boolean' } } })

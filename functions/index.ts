@@ -11,7 +11,7 @@ export type { Destinations }
  * Throws `INVALID_SETTING` if an environment variable of the construct is missing or wrong.
  */
 export function createFunctions(destinations: Destinations): { readonly relay: Relay; readonly sweeper: Sweeper } {
-  const { options, instrument } = relayFromEnvironment(destinations)
-  const relay = instrument(createRelay(options)) as Relay
-  return { relay, sweeper: instrument(createSweeper(options)) as Sweeper }
+  const { options, onMiddy } = relayFromEnvironment(destinations)
+  const relay = onMiddy(createRelay(options)) as Relay
+  return { relay, sweeper: onMiddy(createSweeper(options)) as Sweeper }
 }

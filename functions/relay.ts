@@ -1,7 +1,7 @@
 import { createRelay } from '../src/relay/index.ts'
 import { relayFromEnvironment } from './runtime/relay-options.ts'
 
-const { options, instrument } = relayFromEnvironment()
+const { options, onMiddy } = relayFromEnvironment()
 
 /** Runs on the stream of the outbox table, and sends new events. */
-export const handler = instrument(createRelay(options))
+export const handler = onMiddy(createRelay(options))

@@ -1,7 +1,7 @@
 import { createSweeper } from '../src/relay/index.ts'
 import { relayFromEnvironment } from './runtime/relay-options.ts'
 
-const { options, instrument } = relayFromEnvironment()
+const { options, onMiddy } = relayFromEnvironment()
 
 /** Runs every minute. Sends events that the relay missed, and counts pending and dead rows. */
-export const handler = instrument(createSweeper(options))
+export const handler = onMiddy(createSweeper(options))

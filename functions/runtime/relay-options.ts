@@ -1,20 +1,27 @@
+import middy from '@middy/core'
+import type { Context } from 'aws-lambda'
 import { createDynamoClient } from '../../src/aws/dynamo-client.ts'
 import type { RelayOptions } from '../../src/relay/index.ts'
 import { readRelaySettings } from '../../src/settings.ts'
 import { OUTBOX_SERVICE } from '../../src/telemetry.ts'
 import { connectRoutes, type Destinations } from './destinations.ts'
-import { createInstruments, type Instruments } from './instruments.ts'
+import { createPowertools } from './powertools.ts'
+
+type LambdaHandler<Event, Result> = (event: Event, context: Context) => Promise<Result>
 
 /**
- * Reads the options of relay and sweeper from the environment. Throws `INVALID_SETTING` at the start of the function if
- * a variable is missing or wrong.
+ * Reads the options of relay and sweeper from the environment. `onMiddy` adds logs and metrics to a handler that has
+ * these options. Throws `INVALID_SETTING` at the start of the function if a variable is missing or wrong.
  */
 export function relayFromEnvironment(own?: Destinations): {
   readonly options: RelayOptions
-  readonly instrument: Instruments['instrument']
+  readonly onMiddy: <Event, Result>(handler: LambdaHandler<Event, Result>) => LambdaHandler<Event, Result>
 } {
   const { routes, ...settings } = readRelaySettings(process.env)
-  const { logger, telemetry, instrument } = createInstruments(OUTBOX_SERVICE, settings.tableName)
-  const options = { ...settings, client: createDynamoClient(), routes: connectRoutes(routes, own), logger, telemetry }
-  return { options, instrument }
+  const { logger, telemetry, middleware } = createPowertools(OUTBOX_SERVICE, settings.tableName)
+  return {
+    options: { ...settings, client: createDynamoClient(), routes: connectRoutes(routes, own), logger, telemetry },
+    // An early timeout would answer Lambda while events are being sent. They would continue in a later invocation.
+    onMiddy: (handler) => middy(handler, { timeoutEarlyInMillis: 0 }).use(middleware),
+  }
 }

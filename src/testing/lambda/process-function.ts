@@ -106,7 +106,7 @@ function startSandbox(options: ProcessFunctionOptions, env: Readonly<Record<stri
     process.execPath,
     [...nodeArgs, '--input-type=commonjs', '-e', PROCESS_RUNNER, String(url), name],
     {
-      env: { ...process.env, ...env },
+      env: { ...process.env, AWS_LAMBDA_INITIALIZATION_TYPE: 'on-demand', ...env },
       stdio: ['ignore', output, output, 'ipc'],
     },
   )

@@ -1,6 +1,6 @@
 import { DynamoDBDocumentClient, GetCommand, UpdateCommand } from '@aws-sdk/lib-dynamodb'
-import type { Mailer } from '../../../functions/sample/send-confirmation.ts'
-import { createShopConsumer } from '../../../functions/sample/shop-consumer.ts'
+import type { Mailer } from '../../../examples/shop/src/send-confirmation.ts'
+import { createShopConsumer } from '../../../examples/shop/src/shop-consumer.ts'
 import { createLedger, createSqsQueue } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { connectLocalAws } from '../../../src/testing/index.ts'

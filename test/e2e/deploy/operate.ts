@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { PurgeQueueCommand, SQSClient } from '@aws-sdk/client-sqs'
-import { SOURCE } from '../../../functions/sample/events.ts'
+import { SOURCE } from '../../../examples/shop/src/events.ts'
 import type { DeadGroup, OutboxStatus, RedriveSummary, ReplaySummary } from '../../../src/ops/index.ts'
 import { killRepeatedly, outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'

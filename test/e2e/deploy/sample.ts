@@ -11,8 +11,8 @@ import {
   UpdateEventSourceMappingCommand,
 } from '@aws-sdk/client-lambda'
 import { DeleteCommand, DynamoDBDocumentClient, PutCommand, paginateScan } from '@aws-sdk/lib-dynamodb'
-import { ConfirmationRequested, SOURCE } from '../../../functions/sample/events.ts'
-import type { Order } from '../../../functions/sample/place-order.ts'
+import { ConfirmationRequested, SOURCE } from '../../../examples/shop/src/events.ts'
+import type { Order } from '../../../examples/shop/src/place-order.ts'
 import { systemClock } from '../../../src/clock.ts'
 import { createOutbox } from '../../../src/index.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'

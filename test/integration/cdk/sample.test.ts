@@ -7,7 +7,7 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { AwsSolutionsChecks } from 'cdk-nag'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
-import { SampleStack } from '../../../cdk/sample-stack.ts'
+import { ShopStack } from '../../../examples/shop/shop-stack.ts'
 import { createApp, permissionsOf } from '../../support/cdk.ts'
 
 let app: App
@@ -15,7 +15,7 @@ let template: Template
 beforeAll(() => {
   // The deployment test bundles the functions of the sample. CloudFormation's own rules check the template.
   app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: true })
-  template = Template.fromStack(new SampleStack(app, 'Sample'))
+  template = Template.fromStack(new ShopStack(app, 'Sample'))
 }, 60_000)
 
 describe('the AwsSolutions checks of cdk-nag', () => {

@@ -45,7 +45,7 @@ function bundled(name: string) {
 function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl = '' }: LocalQueueInfo) {
   const { ledgerTable, outboxTable } = aws
   const settings = consumerEnvironment({ ledgerTable, queueUrl, deadLetterQueueUrl, outboxTable })
-  const module = join(import.meta.dirname, '../../../functions/sample', `${name}.ts`)
+  const module = join(import.meta.dirname, '../../../examples/shop/functions', `${name}.ts`)
   return processFunction({ module, env: { ...settings, ...QUIET, SHOP_TABLE: 'shop' } })
 }
 
@@ -69,9 +69,9 @@ describe('the functions as they are deployed', () => {
     for (const [name, value] of Object.entries({ ...aws.env, ...QUIET, ...tables })) vi.stubEnv(name, value)
     await shop.stockUp('tea', 3)
     await aws.startRelay({ handler: bundled('relay') })
-    aws.startConsumer({ queue: orders, consumer: sample('shop-function', orders) })
+    aws.startConsumer({ queue: orders, consumer: sample('shop', orders) })
 
-    const placeOrder = await import('../../../functions/sample/place-order-function.ts')
+    const placeOrder = await import('../../../examples/shop/functions/place-order.ts')
     const context = { functionName: 'place-order', getRemainingTimeInMillis: () => 30_000 } as never
     const place = (orderId: string) =>
       placeOrder.handler({ orderId, customerId: 'ann', sku: 'tea', quantity: 2 }, context)
@@ -105,7 +105,7 @@ describe('the functions as they are deployed', () => {
     const detail: unknown = JSON.parse(String(row?.['body']))
     const MessageBody = JSON.stringify({ version: '0', id: 'e', 'detail-type': event.type, source: 'shop', detail })
     for (let n = 0; n < 2; n += 1) await aws.sqs.send(new SendMessageCommand({ QueueUrl: queue.url, MessageBody }))
-    const consumer = aws.startConsumer({ queue, consumer: sample('shipping-function', queue) })
+    const consumer = aws.startConsumer({ queue, consumer: sample('shipping', queue) })
     await waitFor(() => consumer.pending().length === 0, { timeoutMs: 30_000 })
     expect(await shop.item('PARCEL#o-9')).toMatchObject({ sku: 'tea', prepared: 1 })
     await consumer.stop()

@@ -7,7 +7,7 @@ import { ListQueuesCommand } from '@aws-sdk/client-sqs'
 import type { Context } from 'aws-lambda'
 import fc from 'fast-check'
 import { afterEach, expect, it, vi } from 'vitest'
-import { createInstruments } from '../../../../functions/runtime/instruments.ts'
+import { relayFromEnvironment } from '../../../../functions/runtime/relay-options.ts'
 import { createDynamoClient } from '../../../../src/aws/dynamo-client.ts'
 import { createSqsClient } from '../../../../src/aws/sqs-client.ts'
 import { CLIENT_SETTINGS } from '../../../../src/settings.ts'
@@ -27,7 +27,9 @@ const run = fc.record({
 
 it('a function answers when its handler has ended, and never before, also if little time is left', async () => {
   for (const stream of [process.stdout, process.stderr]) vi.spyOn(stream, 'write').mockImplementation(() => true)
-  const { instrument } = createInstruments('shop', 'table')
+  vi.stubEnv('OUTBOX_TABLE', 'table')
+  vi.stubEnv('OUTBOX_ROUTES', '[{ "to": [] }]')
+  const { onMiddy } = relayFromEnvironment()
   await fc.assert(
     fc.asyncProperty(fc.array(run, { minLength: 1, maxLength: 8 }), async (runs) => {
       const seen = await Promise.all(
@@ -35,7 +37,7 @@ it('a function answers when its handler has ended, and never before, also if lit
           const until = performance.now() + remainingMs
           const context = { getRemainingTimeInMillis: () => Math.max(0, until - performance.now()) } as Context
           let hasEnded = false
-          const handle = instrument(async () => {
+          const handle = onMiddy(async () => {
             await delay(runsMs)
             hasEnded = true
             if (ends === 'badly') throw new Error('of its own')

@@ -1,4 +1,4 @@
-import type { Outbox } from '../../src/index.ts'
+import type { Outbox } from 'dynamodb-outbox'
 import { ConfirmationRequested, OrderPlaced, OrderUnpaid, SOURCE } from './events.ts'
 import { PAYMENT_MS, unpaidKey } from './payment.ts'
 

@@ -1,5 +1,5 @@
-import type { HandlerContext } from '../../src/consumer/index.ts'
-import { type Event, isOutboxError } from '../../src/index.ts'
+import { type Event, isOutboxError } from 'dynamodb-outbox'
+import type { HandlerContext } from 'dynamodb-outbox/consumer'
 import { SOURCE, StockRejected, StockReserved } from './events.ts'
 import type { Order } from './place-order.ts'
 

@@ -1,5 +1,5 @@
-import type { HandlerContext } from '../../src/consumer/index.ts'
-import type { Event } from '../../src/index.ts'
+import type { Event } from 'dynamodb-outbox'
+import type { HandlerContext } from 'dynamodb-outbox/consumer'
 
 /** A mail service that sends only one mail for each idempotency key, as many services do. */
 export type Mailer = {

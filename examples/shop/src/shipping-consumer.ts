@@ -1,5 +1,5 @@
-import { type ConsumerOptions, createConsumer, type HandlerContext, on } from '../../src/consumer/index.ts'
-import type { Event } from '../../src/index.ts'
+import type { Event } from 'dynamodb-outbox'
+import { type ConsumerOptions, createConsumer, type HandlerContext, on } from 'dynamodb-outbox/consumer'
 import { StockReserved } from './events.ts'
 
 /**

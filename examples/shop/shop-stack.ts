@@ -4,13 +4,10 @@ import { EventBus, type IEventBus, Rule } from 'aws-cdk-lib/aws-events'
 import { SqsQueue } from 'aws-cdk-lib/aws-events-targets'
 import { type ITopic, Topic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
-import { given } from '../src/options.ts'
-import { OutboxConsumer } from './consumer/outbox-consumer.ts'
-import { EventBridgeDestination } from './destinations/event-bridge-destination.ts'
-import { TransactionalOutbox } from './outbox/transactional-outbox.ts'
-import { createSampleFunction } from './sample-function.ts'
+import { EventBridgeDestination, OutboxConsumer, TransactionalOutbox } from 'dynamodb-outbox/cdk'
+import { createFunction } from './create-function.ts'
 
-type SampleStackProps = StackProps & {
+type ShopStackProps = StackProps & {
   readonly keepRelayed?: Duration
 }
 
@@ -18,8 +15,8 @@ type SampleStackProps = StackProps & {
  * The sample shop. Orders go through a FIFO queue to the shop's consumer, which reserves stock. The results go to an
  * event bus. A rule sends them on to the consumer of another team, through a standard queue.
  */
-export class SampleStack extends Stack {
-  constructor(scope: Construct, id: string, props: SampleStackProps = {}) {
+export class ShopStack extends Stack {
+  constructor(scope: Construct, id: string, props: ShopStackProps = {}) {
     super(scope, id, props)
     const { keepRelayed } = props
     // Deletes all data with the stack. Leave this out in production.
@@ -32,27 +29,31 @@ export class SampleStack extends Stack {
     })
     const bus = new EventBus(this, 'Bus', { description: 'Results of orders' }) as IEventBus
     const alarms = { topic: new Topic(this, 'Alarms', { enforceSSL: true }) as ITopic }
-    const outbox = new TransactionalOutbox(this, 'Outbox', { removalPolicy, alarms, ...given({ keepRelayed }) })
+    const outbox = new TransactionalOutbox(this, 'Outbox', {
+      removalPolicy,
+      alarms,
+      ...(keepRelayed && { keepRelayed }),
+    })
 
     const SHOP_TABLE = shopTable.tableName
-    const placeOrder = createSampleFunction(this, 'PlaceOrder', {
-      file: 'place-order-function.ts',
+    const placeOrder = createFunction(this, 'PlaceOrder', {
+      file: 'place-order.ts',
       description: 'Writes an order and its events in one transaction',
       environment: { SHOP_TABLE },
     })
     outbox.addProducer(placeOrder)
     shopTable.grant(placeOrder, 'dynamodb:PutItem')
 
-    const payOrder = createSampleFunction(this, 'PayOrder', {
-      file: 'pay-order-function.ts',
+    const payOrder = createFunction(this, 'PayOrder', {
+      file: 'pay-order.ts',
       description: 'Saves a payment, and takes back the event that would cancel the order',
       environment: { SHOP_TABLE },
     })
     outbox.addProducer(payOrder)
     shopTable.grant(payOrder, 'dynamodb:UpdateItem')
 
-    const shop = createSampleFunction(this, 'ShopHandlers', {
-      file: 'shop-function.ts',
+    const shop = createFunction(this, 'ShopHandlers', {
+      file: 'shop.ts',
       description: 'Reserves stock, sends confirmations, cancels unpaid orders',
       environment: { SHOP_TABLE },
     })
@@ -70,8 +71,8 @@ export class SampleStack extends Stack {
       type: ['stock.reserved', 'stock.rejected'],
       to: new EventBridgeDestination(bus, { name: 'bus' }),
     })
-    const shippingHandlers = createSampleFunction(this, 'ShippingHandlers', {
-      file: 'shipping-function.ts',
+    const shippingHandlers = createFunction(this, 'ShippingHandlers', {
+      file: 'shipping.ts',
       description: 'Prepares a parcel with the reserved items',
       environment: { SHOP_TABLE },
     })

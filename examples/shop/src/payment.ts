@@ -1,5 +1,5 @@
-import type { HandlerContext } from '../../src/consumer/index.ts'
-import { type Event, type EventKey, isOutboxError, type Outbox } from '../../src/index.ts'
+import { type Event, type EventKey, isOutboxError, type Outbox } from 'dynamodb-outbox'
+import type { HandlerContext } from 'dynamodb-outbox/consumer'
 import { SOURCE } from './events.ts'
 
 /** How long an order waits for its payment, in ms. */

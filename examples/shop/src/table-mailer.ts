@@ -1,5 +1,5 @@
 import { type DynamoDBDocumentClient, GetCommand, UpdateCommand } from '@aws-sdk/lib-dynamodb'
-import { permanentError } from '../../src/consumer/index.ts'
+import { permanentError } from 'dynamodb-outbox/consumer'
 import type { Mailer } from './send-confirmation.ts'
 
 /**

@@ -1,20 +1,22 @@
+import middy from '@middy/core'
 import type { Context } from 'aws-lambda'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { createInstruments } from '../../../../functions/runtime/instruments.ts'
+import { createPowertools } from '../../../../functions/runtime/powertools.ts'
+import { listenToOutput } from '../../../support/output.ts'
 
-/** What reaches the log: Powertools writes to standard output and error, past the console. */
-function listen(): () => Record<string, unknown>[] {
-  const streams = [process.stdout, process.stderr]
-  const writes = streams.map((stream) => vi.spyOn(stream, 'write').mockImplementation(() => true))
-  return () => writes.flatMap(({ mock }) => mock.calls.map(([line]) => JSON.parse(String(line))))
-}
 afterEach(() => vi.restoreAllMocks())
 
 const CONTEXT = { functionName: 'relay', awsRequestId: 'request-1' } as Context
 
-describe('createInstruments', () => {
+function createInstruments(service: string, table: string) {
+  const { middleware, ...powertools } = createPowertools(service, table)
+  const instrument = <Event>(handler: (event: Event) => Promise<unknown>) => middy<Event>(handler).use(middleware)
+  return { ...powertools, instrument }
+}
+
+describe('Powertools on middy', () => {
   it('writes the metrics of an invocation in one line, in the namespace and dimensions of the alarms', async () => {
-    const lines = listen()
+    const lines = listenToOutput()
     const { telemetry, instrument } = createInstruments('outbox', 'orders-outbox')
     const handler = instrument(async (event: number) => {
       telemetry.count('sent', event)
@@ -40,13 +42,13 @@ describe('createInstruments', () => {
   })
 
   it('writes nothing for an invocation that counted nothing', async () => {
-    const lines = listen()
+    const lines = listenToOutput()
     await createInstruments('outbox', 't').instrument(async () => 1)({}, CONTEXT)
     expect(lines()).toEqual([])
   })
 
   it('writes the metrics of an invocation that fails, and lets it fail', async () => {
-    const lines = listen()
+    const lines = listenToOutput()
     const { telemetry, instrument } = createInstruments('outbox', 't')
     const handler = instrument(async () => {
       telemetry.count('markFailed')
@@ -57,7 +59,7 @@ describe('createInstruments', () => {
   })
 
   it('logs with the request’s id', async () => {
-    const lines = listen()
+    const lines = listenToOutput()
     const { logger, instrument } = createInstruments('outbox', 't')
     await instrument(async () => logger.warn('destination did not accept events', { entries: 3 }))({}, CONTEXT)
     const line = { level: 'WARN', service: 'outbox', message: 'destination did not accept events', entries: 3 }

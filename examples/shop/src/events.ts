@@ -1,5 +1,5 @@
+import { defineEvent } from 'dynamodb-outbox'
 import * as v from 'valibot'
-import { defineEvent } from '../../src/index.ts'
 
 /** The events of the shop. Producers and handlers share these definitions, so `data` is typed and checked on both sides. */
 

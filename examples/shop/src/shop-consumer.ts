@@ -1,4 +1,4 @@
-import { type ConsumerOptions, createConsumer, on } from '../../src/consumer/index.ts'
+import { type ConsumerOptions, createConsumer, on } from 'dynamodb-outbox/consumer'
 import { ConfirmationRequested, OrderPlaced, OrderUnpaid } from './events.ts'
 import { createCancelUnpaid } from './payment.ts'
 import { createReserveStock } from './reserve-stock.ts'

@@ -1,17 +1,26 @@
-import { join } from 'node:path'
+import { resolve } from 'node:path'
 import { Duration, RemovalPolicy } from 'aws-cdk-lib'
 import { Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import { Architecture, Runtime } from 'aws-cdk-lib/aws-lambda'
-import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
+import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import type { Construct } from 'constructs'
-import { BUNDLING } from './outbox/bundled-function.ts'
 
-/** `cdk` runs the app in the folder of `cdk.json`. */
-const ROOT = process.cwd()
+/** Bundles an ES module for Node 24, with the AWS SDK. */
+const BUNDLING: BundlingOptions = {
+  format: OutputFormat.ESM,
+  target: 'node24',
+  // Prefers the ES modules of the SDK, so that esbuild can remove unused code.
+  mainFields: ['module', 'main'],
+  minify: true,
+  logLevel: LogLevel.WARNING,
+  bundleAwsSDK: true,
+  // CommonJS dependencies load Node's modules with `require`.
+  banner: "import{createRequire}from'node:module';const require=createRequire(import.meta.url);",
+}
 
-/** Creates a function of the sample. The installed esbuild bundles it, without Docker. */
-export function createSampleFunction(
+/** Creates a function from a file in `functions`. The installed esbuild bundles it, without Docker. */
+export function createFunction(
   scope: Construct,
   id: string,
   props: { readonly file: string; readonly description: string; readonly environment: Record<string, string> },
@@ -25,9 +34,7 @@ export function createSampleFunction(
   logGroup.grantWrite(role)
   return new NodejsFunction(scope, id, {
     description,
-    entry: join(ROOT, 'functions/sample', file),
-    projectRoot: ROOT,
-    depsLockFilePath: join(ROOT, 'package-lock.json'),
+    entry: resolve(import.meta.dirname, 'functions', file),
     runtime: Runtime.NODEJS_24_X,
     architecture: Architecture.ARM_64,
     memorySize: 512,

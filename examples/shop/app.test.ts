@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
+import { createOutbox } from 'dynamodb-outbox'
+import { createSqsPublisher } from 'dynamodb-outbox/relay'
+import { startLocalAws } from 'dynamodb-outbox/testing'
+import { createPlaceOrder } from './src/place-order.ts'
+
+const aws = await startLocalAws({ tables: { shop: ['pk'] } })
+after(() => aws.stop())
+Object.assign(process.env, aws.env)
+
+const orders = await aws.createQueue('orders', { deadLetter: true })
+const shipping = await aws.createQueue('shipping', { deadLetter: true })
+aws.startConsumer({ queue: orders, consumer: (await import('./functions/shop.ts')).handler })
+aws.startConsumer({ queue: shipping, consumer: (await import('./functions/shipping.ts')).handler })
+const to = (queueUrl: string) => createSqsPublisher({ client: aws.sqs, queueUrl })
+await aws.startRelay({
+  routes: [
+    { type: ['order.placed', 'order.confirmation-requested', 'order.unpaid'], to: to(orders.url) },
+    { type: 'stock.reserved', to: to(shipping.url) },
+  ],
+})
+
+const table = DynamoDBDocument.from(aws.dynamo)
+const read = async (pk: string) => (await table.get({ TableName: 'shop', Key: { pk } })).Item
+const placeOrder = createPlaceOrder({ outbox: createOutbox(), shopTable: 'shop', now: Date.now })
+
+test('an order that is placed twice takes its stock once, and gets one parcel', async () => {
+  await table.put({ TableName: 'shop', Item: { pk: 'STOCK#tea', available: 5 } })
+  const order = { orderId: '1', customerId: 'ann', sku: 'tea', quantity: 2 }
+  assert.deepEqual([await placeOrder(order), await placeOrder(order)], [{ placed: true }, { placed: false }])
+  await aws.idle()
+
+  assert.equal((await read('STOCK#tea'))?.available, 3)
+  assert.equal((await read('PARCEL#1'))?.prepared, 1)
+})
