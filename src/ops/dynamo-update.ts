@@ -1,4 +1,9 @@
-import { type AttributeValue, type DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import {
+  type AttributeValue,
+  type DynamoDBClient,
+  UpdateItemCommand,
+  type UpdateItemCommandInput,
+} from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../aws/marshal.ts'
 import { errorName } from '../errors.ts'
 import { itemKey, type RowKey } from '../table/row.ts'
@@ -31,17 +36,23 @@ export async function updateItem(
     ...(remove.length === 0 ? [] : [`REMOVE ${remove.map((name) => `#${name}`).join(', ')}`]),
   ]
   const assigned = Object.fromEntries(Object.entries(set).map(([name, value]) => [`:${name}`, value]))
-  const command = new UpdateItemCommand({
+  return sendUpdate(dynamo, {
     TableName: tableName,
     Key: itemKey(key),
     UpdateExpression: clauses.join(' '),
     ConditionExpression: condition,
     ExpressionAttributeNames: Object.fromEntries(names.map((name) => [`#${name}`, name])),
     ExpressionAttributeValues: { ...assigned, ...values },
-    ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
   })
+}
+
+/** Sends a conditional update. Returns the same as {@link updateItem}. */
+export async function sendUpdate(
+  dynamo: DynamoDBClient,
+  input: UpdateItemCommandInput,
+): Promise<Attributes | undefined> {
   try {
-    await dynamo.send(command)
+    await dynamo.send(new UpdateItemCommand({ ...input, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' }))
     return undefined
   } catch (error) {
     if (errorName(error) !== 'ConditionalCheckFailedException') throw error

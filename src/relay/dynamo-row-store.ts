@@ -6,28 +6,17 @@ import {
   QueryCommand,
   TransactGetItemsCommand,
   UpdateItemCommand,
-  type UpdateItemCommandInput,
 } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../aws/batch-read.ts'
 import type { Clock } from '../clock.ts'
 import { errorName } from '../errors.ts'
-import { groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
+import { type Change, type ExpectedRow, guardedUpdate } from '../table/guard.ts'
+import { heartbeatKey, heartbeatUpdate, readHeartbeat } from '../table/heartbeat.ts'
+import { countQuery, groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
 import { itemKey } from '../table/row.ts'
-import {
-  acceptUpdate,
-  countQuery,
-  deadLetterUpdate,
-  fireUpdate,
-  heartbeatKey,
-  heartbeatUpdate,
-  type MarkAnswer,
-  markStatements,
-  type RowStore,
-  readHeartbeat,
-  scheduleUpdate,
-  type WriteResult,
-} from '../table/transitions.ts'
+import type { MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
+import { fireUpdate, markStatements, toAccept, toDeadLetter, toSchedule } from '../table/transitions.ts'
 
 type DynamoRowStoreOptions = {
   readonly client: DynamoDBClient
@@ -37,9 +26,9 @@ type DynamoRowStoreOptions = {
 
 /** Stores rows in DynamoDB. The client retries after throttling and lost connections, until the signal aborts. */
 export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStoreOptions): RowStore {
-  const update = async (input: UpdateItemCommandInput, signal: AbortSignal): Promise<WriteResult> => {
+  const update = async (guard: ExpectedRow, change: Change, signal: AbortSignal): Promise<WriteResult> => {
     try {
-      await client.send(new UpdateItemCommand(input), { abortSignal: signal })
+      await client.send(new UpdateItemCommand(guardedUpdate(tableName, guard, change)), { abortSignal: signal })
       return 'written'
     } catch (error) {
       if (errorName(error) === 'ConditionalCheckFailedException') return 'stale'
@@ -71,9 +60,9 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
       const { Responses } = await client.send(command, { abortSignal: signal })
       return marks.map((_, n) => markAnswer(Responses?.[n]))
     },
-    addAccepted: (guard, destinations, signal) => update(acceptUpdate(tableName, guard, destinations), signal),
-    deadLetter: (guard, change, signal) => update(deadLetterUpdate(tableName, guard, change), signal),
-    schedule: (guard, due, signal) => update(scheduleUpdate(tableName, guard, due), signal),
+    addAccepted: (guard, destinations, signal) => update(guard, toAccept(destinations), signal),
+    deadLetter: (guard, change, signal) => update(guard, toDeadLetter(guard, change), signal),
+    schedule: (guard, due, signal) => update(guard, toSchedule(due), signal),
     fire: async (guard, firing, signal) => {
       try {
         const command = new UpdateItemCommand(fireUpdate(tableName, guard, firing))

@@ -4,7 +4,8 @@ import { errorName } from '../errors.ts'
 import { createPool } from '../pool.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
-import type { Mark, RowStore } from '../table/transitions.ts'
+import type { RowStore } from '../table/row-store.ts'
+import type { Mark } from '../table/transitions.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
 import type { TimeBudget } from './time-budget.ts'
 
@@ -80,9 +81,9 @@ export function createMarker({ store, clock, budget, telemetry, logger, keepSeco
     await Promise.all(requests)
   }
   return {
-    mark: ({ pk, sk, shard, redrives, redrivesStored }) => {
+    mark: ({ pk, sk, shard, storedId, redrives, redrivesStored }) => {
       const expires = Math.floor(clock.now() / 1000) + keepSeconds
-      gathered.set(keyText({ pk, sk }), { pk, sk, shard, redrives, redrivesStored, expires })
+      gathered.set(keyText({ pk, sk }), { pk, sk, shard, storedId, redrives, redrivesStored, expires })
       if (gathered.size >= MARKS_PER_REQUEST) void flush()
     },
     flush,

@@ -1,5 +1,4 @@
 import { errorName, failureReason } from '../errors.ts'
-import { given } from '../options.ts'
 import type { PendingRow, RowReading } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
 import type { Answer, Destination, RelayRun } from './run.ts'
@@ -181,7 +180,7 @@ async function deadLetterInTurn(
   lane.marked = []
   if (!isMarked) return false
   const { pk, sk } = reading.key
-  const guard = { pk, sk, shard: row.shard, ...given({ redrives: row.redrives }) }
+  const guard = { pk, sk, shard: row.shard, storedId: row.storedId, redrives: row.redrives }
   const reason = failureReason(cause)
   const change = {
     shard: deadShard({ pk, sk }),

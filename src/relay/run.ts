@@ -4,7 +4,7 @@ import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../o
 import { createPool } from '../pool.ts'
 import { type PendingRow, type RowImage, type RowReading, readRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
-import type { RowStore } from '../table/transitions.ts'
+import type { RowStore } from '../table/row-store.ts'
 import { type Logger, type MetricKey, type Telemetry, unfailing } from '../telemetry.ts'
 import { compileRoutes, outgoingMessage, type Route, type Routing } from './destinations.ts'
 import { createDynamoRowStore } from './dynamo-row-store.ts'

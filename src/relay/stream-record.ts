@@ -1,4 +1,14 @@
-import { type Attribute, keyOf, numberOf, type RowImage, type RowReading, readRow, textOf } from '../table/read-row.ts'
+import type { ExpectedRow } from '../table/guard.ts'
+import {
+  type Attribute,
+  keyOf,
+  numberOf,
+  type RowImage,
+  type RowReading,
+  readRow,
+  storedIdOf,
+  textOf,
+} from '../table/read-row.ts'
 import { GRACE_MS, isOrderedKey, type RowKey } from '../table/row.ts'
 
 /** A batch of a DynamoDB stream, as Lambda passes it on. The type `DynamoDBStreamEvent` of other packages fits too. */
@@ -40,7 +50,7 @@ export type InsertedRow = {
   /** The record's number in its shard. The relay reports it to Lambda if the record has to come again. */
   readonly number: string
   /** Only for a foreign row without `due`. It is in no index, so the sweeper cannot find it. */
-  readonly notInIndex?: { readonly shard: string }
+  readonly notInIndex?: Pick<ExpectedRow, 'shard' | 'storedId'>
 } & (
   | { readonly kind: 'group'; readonly reading?: RowReading }
   | { readonly kind: 'image'; readonly reading: RowReading }
@@ -65,7 +75,9 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
   const number = change.SequenceNumber ?? ''
   const shard = textOf(image?.['shard'])
   const taken =
-    shard === undefined || image?.['due'] !== undefined ? { key, number } : { key, number, notInIndex: { shard } }
+    shard === undefined || image?.['due'] !== undefined
+      ? { key, number }
+      : { key, number, notInIndex: { shard, storedId: storedIdOf(image) } }
   if (image === undefined) return { ...taken, kind: isOrderedKey(key) ? 'group' : 'read-back' }
   const reading = readRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
   if (reading.kind === 'settled' || reading.kind === 'passed' || reading.kind === 'elsewhere') return { kind: 'skip' }

@@ -117,3 +117,7 @@ export function shardQuery(tableName: string, shard: string): QueryCommandInput 
     ExpressionAttributeValues: { ':shard': { S: shard } },
   }
 }
+
+export function countQuery(tableName: string, shard: string): QueryCommandInput {
+  return { ...shardQuery(tableName, shard), Select: 'COUNT' }
+}

@@ -1,5 +1,6 @@
 import { sha256 } from '../event/event.ts'
 import { isName } from '../event/validate.ts'
+import type { ExpectedRow } from './guard.ts'
 import {
   ALL_PENDING_SHARDS,
   isOrderedKey,
@@ -29,6 +30,7 @@ export type PendingRow = RowKey & {
   readonly id: string
   /** True if the row has no id, so that one was derived from its key. Only rows of other programs have none. */
   readonly derivedId: boolean
+  readonly storedId?: ExpectedRow['storedId']
   /** The event as JSON text, also if it is stored as gzip. */
   readonly body: string
   /** Only with a group: the sequence of the row before it, as far as its writer knew it. 0: there was none. */
@@ -78,6 +80,7 @@ type MalformedRow = {
   readonly kind: 'malformed'
   readonly key: RowKey
   readonly shard: string
+  readonly storedId: ExpectedRow['storedId']
   readonly redrives?: number
   readonly reason: string
 }
@@ -103,14 +106,16 @@ export function readRow(
   const forgotten = stored === undefined && image['forgotten'] !== undefined
   const names = rowNames(key)
   const redrives = image['redrives'] === undefined ? 0 : wholeNumber(image['redrives'])
+  const storedId = storedIdOf(image)
   const fault = faultOf(image, names, body !== '' || forgotten)
   if (fault !== undefined || redrives === undefined) {
     const reason = fault ?? '`redrives` is not a whole number'
-    return { kind: 'malformed', key, shard, reason, ...(redrives === undefined ? {} : { redrives }) }
+    return { kind: 'malformed', key, shard, storedId, reason, ...(redrives === undefined ? {} : { redrives }) }
   }
   const row = {
     ...key,
     ...identify(image, key, names),
+    storedId,
     body,
     shard,
     redrives,
@@ -151,6 +156,11 @@ export function keyOf(image: RowImage | undefined): RowKey | undefined {
 export function textOf(attribute: Attribute | undefined): string | undefined {
   const text: unknown = attribute?.S
   return typeof text === 'string' ? text : undefined
+}
+
+/** What a change of this row requires of its attribute `id`. */
+export function storedIdOf(image: RowImage | undefined): ExpectedRow['storedId'] {
+  return image?.['id'] === undefined ? null : textOf(image['id'])
 }
 
 /** The number of an attribute, undefined if it has none. */

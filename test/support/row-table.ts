@@ -1,7 +1,7 @@
 import { createDynamoRowStore } from '../../src/relay/dynamo-row-store.ts'
 import type { RowImage } from '../../src/table/read-row.ts'
 import type { RowKey } from '../../src/table/row.ts'
-import type { RowStore } from '../../src/table/transitions.ts'
+import type { RowStore } from '../../src/table/row-store.ts'
 import type { ManualClock } from '../../src/testing/clocks.ts'
 import type { PartFault } from '../../src/testing/dynamodb/dynamo-writes.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'

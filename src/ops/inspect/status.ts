@@ -1,7 +1,7 @@
 import { given } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
+import type { Heartbeat } from '../../table/heartbeat.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
-import type { Heartbeat } from '../../table/transitions.ts'
 import { type IndexedRow, indexedRows, readHeartbeats } from '../dynamo-outbox-rows.ts'
 import { type QueueDepth, readQueueDepth } from '../sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'

@@ -1,8 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../src/clock.ts'
 import { createDynamoRowStore } from '../../../src/relay/dynamo-row-store.ts'
-import type { RowImage } from '../../../src/table/read-row.ts'
-import { HEARTBEAT_PK, type RowStore } from '../../../src/table/transitions.ts'
+import { HEARTBEAT_PK } from '../../../src/table/heartbeat.ts'
+import { type RowImage, storedIdOf } from '../../../src/table/read-row.ts'
+import type { RowStore } from '../../../src/table/row-store.ts'
 import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { deadRow, keyOfRow, orderedRow, relayedRow, sk, unorderedRow } from '../../support/outbox-rows.ts'
 
@@ -22,6 +23,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   const guardOf = (image: RowImage, redrives?: number) => ({
     ...keyOfRow(image),
     shard: image['shard']?.S ?? '',
+    storedId: storedIdOf(image),
     ...(redrives === undefined ? {} : { redrives }),
   })
   const markOf = (image: RowImage, redrives = 0) => ({
@@ -29,6 +31,32 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     redrives,
     redrivesStored: redrives > 0 || image['redrives']?.N === '0',
     expires: 1_800_000_000,
+  })
+
+  describe('every change', () => {
+    const changes = {
+      mark: async (image: RowImage) => (await store.markRelayed([markOf(image)], signal))[0],
+      accept: (image: RowImage) => store.addAccepted(guardOf(image, 0), ['one'], signal),
+      schedule: (image: RowImage) => store.schedule(guardOf(image, 0), 7, signal),
+      deadLetter: (image: RowImage) =>
+        store.deadLetter(guardOf(image, 0), { shard: 'd#3', reason: 'refused', at: 5, accepted: [] }, signal),
+    }
+
+    it.each(Object.entries(changes))('%s is refused if another event has replaced the row', async (_, change) => {
+      const other = orderedRow('g', 1, { extra: { id: { S: 'other' } } })
+      await put(other)
+      expect(await change(orderedRow('g', 1))).toBe('stale')
+      expect(await change(orderedRow('g', 1, { extra: { id: undefined } }))).toBe('stale')
+      expect(await get(keyOfRow(other))).toEqual(other)
+    })
+
+    it.each(Object.entries(changes))('%s works on a foreign row with any id, or none', async (_, change) => {
+      for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
+        const image = unorderedRow('a', { extra: { id, v: undefined } })
+        await put(image)
+        expect(await change(image)).toBe('written')
+      }
+    })
   })
 
   describe('marks', () => {

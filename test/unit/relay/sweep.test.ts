@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { beginRun } from '../../../src/relay/run.ts'
 import { sweep } from '../../../src/relay/sweeper.ts'
-import { HEARTBEAT_PK } from '../../../src/table/transitions.ts'
+import { HEARTBEAT_PK } from '../../../src/table/heartbeat.ts'
 import { proves } from '../../support/cases.ts'
 import { arrivals } from '../../support/fake-queue.ts'
 import { deadRow, keyOfRow, orderedRow, REGION, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'

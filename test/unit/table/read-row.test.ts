@@ -16,6 +16,7 @@ describe('readRow', () => {
         pk: 'K#shop/k',
         sk: '-',
         id: eventId({ source: 'shop', key: 'k' }),
+        storedId: image['id']?.S,
         derivedId: false,
         source: 'shop',
         type: 'order.placed',

@@ -1,0 +1,57 @@
+import type { UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import { given } from '../options.ts'
+import { numberOf, type RowImage } from './read-row.ts'
+import { itemKey, type RowKey } from './row.ts'
+
+/**
+ * Partition key of the sweeper's heartbeat. Its sort key is the Region. Keys of events begin with `K#` or `G#`, so they
+ * cannot collide.
+ */
+export const HEARTBEAT_PK = 'H#sweeper'
+
+/**
+ * What the sweeper found when it last looked at the whole index. It is stored in the outbox table, without `shard` and
+ * `expires`.
+ */
+export type Heartbeat = {
+  /** When that run ended, in ms. */
+  readonly at: number
+  /** How many pending rows it saw, up to a limit. */
+  readonly pending: number
+  /** Age of the oldest of them, in ms. */
+  readonly oldestPendingMs: number
+  /** How many dead rows there were at the last count, up to a limit, and when that was (ms). */
+  readonly dead?: number
+  readonly deadCountedAt?: number
+}
+
+/**
+ * Has no condition, because the last process that writes is also the last one that ran. The number of dead rows stays
+ * until the next count.
+ */
+export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
+  const fields = Object.entries(beat).filter((field): field is [string, number] => field[1] !== undefined)
+  return {
+    TableName: tableName,
+    Key: itemKey(heartbeatKey(region)),
+    UpdateExpression: `SET ${fields.map(([name]) => `#${name} = :${name}`).join(', ')}`,
+    ExpressionAttributeNames: Object.fromEntries(fields.map(([name]) => [`#${name}`, name])),
+    ExpressionAttributeValues: Object.fromEntries(fields.map(([name, value]) => [`:${name}`, { N: String(value) }])),
+  }
+}
+
+export function heartbeatKey(region: string): RowKey {
+  return { pk: HEARTBEAT_PK, sk: region }
+}
+
+/** Reads the sweeper's heartbeat. Undefined if there is none, or if the row is not from this package. */
+export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined {
+  const at = numberOf(item?.['at'])
+  if (item === undefined || at === undefined) return undefined
+  return {
+    at,
+    pending: numberOf(item['pending']) ?? 0,
+    oldestPendingMs: numberOf(item['oldestPendingMs']) ?? 0,
+    ...given({ dead: numberOf(item['dead']), deadCountedAt: numberOf(item['deadCountedAt']) }),
+  }
+}
