@@ -150,13 +150,51 @@ export function failureReason(text: string): string {
   return clean.slice(0, end) || 'no reason given'
 }
 
-/** Name and message of a thrown value, prepared to be stored. A handler can throw any value. */
+/** Name and message of a thrown value and of its root cause, prepared to be stored. A handler can throw any value. */
 export function thrownReason(error: unknown): string {
+  if (isOutboxError(error, 'PERMANENT')) return thrownMessage(error)
+  const texts = [error, ...causesOf(error).slice(-1)].map((one) =>
+    memberOf(one, 'message') === undefined ? thrownMessage(one) : `${errorName(one)}: ${thrownMessage(one)}`,
+  )
+  return failureReason(texts.join('; caused by '))
+}
+
+/** The message of a thrown value, or else the value itself, prepared to be stored. Never throws. */
+export function thrownMessage(error: unknown): string {
   try {
-    const message = memberOf(error, 'message')
-    if (message === undefined) return failureReason(String(error))
-    return failureReason(isOutboxError(error, 'PERMANENT') ? String(message) : `${errorName(error)}: ${message}`)
+    return failureReason(sketch(memberOf(error, 'message') ?? error, 2))
   } catch {
     return 'the thrown value cannot be shown as text'
   }
+}
+
+/** HTTP clients throw objects that contain the request, with its credentials. */
+const SECRET = /auth|cookie|credential|key|passw|secret|token/i
+const MAX_MEMBERS = 12
+
+/** Shows the first members of an object that has no text of its own. */
+function sketch(value: unknown, depth: number): string {
+  if (typeof value !== 'object' || value === null) return String(value)
+  if (value.toString !== undefined && !/\[object \w+\]/.test(String(value))) return String(value)
+  if (depth === 0) return '…'
+  // The status of a `Response` is not an own member.
+  const names = new Set([...('status' in value ? ['status'] : []), ...Object.keys(value).slice(0, MAX_MEMBERS)])
+  const members = [...names].map(
+    (name) => `${name}: ${SECRET.test(name) ? '…' : sketch(memberOf(value, name), depth - 1)}`,
+  )
+  return `{ ${members.join(', ')} }`
+}
+
+const MAX_CAUSES = 20
+
+/** The causes of a thrown value, the root cause last. The cause of an `AggregateError` is its first error. */
+export function causesOf(error: unknown): readonly unknown[] {
+  const chain = [error]
+  while (chain.length <= MAX_CAUSES) {
+    const last = chain.at(-1)
+    const cause = memberOf(last, 'cause') ?? memberOf(memberOf(last, 'errors'), '0')
+    if (cause === undefined || chain.includes(cause)) break
+    chain.push(cause)
+  }
+  return chain.slice(1)
 }

@@ -1,4 +1,7 @@
-import { isText } from '../options.ts'
+import { causeOf } from '../event/cause.ts'
+import { type Event, sha256, uniqueId } from '../event/event.ts'
+import { given, isText } from '../options.ts'
+import type { Thrown } from '../thrown.ts'
 
 /**
  * One row of the ledger. It says what happened to one event in one handler. In the table, `pk` is the event id (of a
@@ -32,6 +35,86 @@ export type LedgerRow = LedgerKey & {
    * still exists.
    */
   readonly expires: number
+} & Partial<RowDetails>
+
+/** What a row may have besides its state. A row that an older version wrote has none of it. */
+type RowDetails = {
+  readonly event: EventNames
+  /** The last failed attempts, oldest first. */
+  readonly errors: readonly FailedAttempt[]
+  /** When the event first failed or had to wait, in ms since 1970. */
+  readonly since: number
+  /** The last run gave the event back without using up an attempt. */
+  readonly waits: true
+  /** The message is stored as a letter of so many parts. Then the row does not expire. */
+  readonly letter: number
+  /** The name of the queue that the letter came from. */
+  readonly queue: string
+  /** How long the row is kept once its letter is gone, in seconds. */
+  readonly keep: number
+  /** The hold that the event is in, and its position there. */
+  readonly hold: string
+  readonly position: number
+  /** The events that the handler has committed. */
+  readonly wrote: readonly WrittenEvent[]
+  /** The handler has finished this event in an earlier round. */
+  readonly finished: true
+  /** The row is done, but not by its handler. `moved`: the event goes on under another id or name. */
+  readonly closed: 'discarded' | 'forgotten' | 'moved'
+  /** The sort key of the index `open`. */
+  readonly openKey: string
+}
+
+/** What leads from a ledger row to the event's row in the outbox table. */
+export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequence'> & {
+  /** The event's own id, if it is not the id in the ledger. */
+  readonly id?: string
+  /** The ledger id of the event whose handler wrote this one. */
+  readonly cause?: string
+}
+
+export type WrittenEvent = EventNames & { readonly id: string }
+
+/** `at` is in ms since 1970. `attempt` counts from 1 in each round. */
+export type FailedAttempt = Thrown & { readonly at: number; readonly attempt: number }
+
+const MAX_NAME_BYTES = 512
+
+/** Names an event. A foreign event can have names of any length: a long one is stored as its hash. */
+export function nameEvent(event: Event): EventNames {
+  const short = (name: string): string =>
+    Buffer.byteLength(name) > MAX_NAME_BYTES ? sha256(name) : name.toWellFormed()
+  const optional = (name: unknown): string | undefined => (isText(name) ? short(name) : undefined)
+  return {
+    source: short(event.source),
+    type: short(event.type),
+    ...given({
+      id: uniqueId(event) === event.id ? undefined : short(event.id),
+      key: optional(event.key),
+      group: optional(event.group),
+      sequence: Number.isSafeInteger(event.sequence) ? event.sequence : undefined,
+      cause: optional(causeOf(event).cause),
+    }),
+  }
+}
+
+/** The `expires` of an item that must stay: the end of the year 9999. */
+export const FOREVER = 253_402_300_799
+
+/** Whether a row counts as missing. Older versions give a row with a letter an expiry, which does not count. */
+export function isExpired(row: LedgerRow, now: number): boolean {
+  return row.expires * 1000 <= now && row.letter === undefined
+}
+
+/** `waiting`: the last run used up no attempt. `parked`: behind a dead letter of its group, and not tried yet. */
+export type OpenState = 'retrying' | 'waiting' | 'running' | 'parked' | 'dead' | 'done'
+
+/** Says what a row means to an operator. */
+export function openState({ status, due, position, waits }: LedgerRow): OpenState {
+  if (status !== 'failed') return status === 'alone' ? 'running' : status
+  if (due === NEVER) return 'dead'
+  if (position !== undefined && due === 0) return 'parked'
+  return waits ? 'waiting' : 'retrying'
 }
 
 /** The `due` of a row after its last attempt. */
@@ -56,7 +139,33 @@ export function parseLedgerRow(row: Readonly<Record<string, unknown>>): LedgerRo
   const numbers = { lease, attempts, runs, due, changed, round, expires }
   if (!isText(id) || !isText(name) || !isText(token) || !STATUSES.has(status)) return undefined
   if (!Object.values(numbers).every(Number.isFinite)) return undefined
-  return { id, name, token, status: status as LedgerRow['status'], ...numbers, ...(isText(failure) ? { failure } : {}) }
+  const state = { id, name, token, status: status as LedgerRow['status'], ...numbers }
+  return { ...state, ...(isText(failure) ? { failure } : {}), ...parseDetails(row) }
+}
+
+const isNames = (value: unknown): boolean => isText(Object(value).source) && isText(Object(value).type)
+const isAttempt = (value: unknown): boolean =>
+  Array.isArray(Object(value).frames) && Array.isArray(Object(value).causes)
+
+const DETAILS = Object.entries({
+  event: isNames,
+  errors: (value) => Array.isArray(value) && value.every(isAttempt),
+  since: Number.isFinite,
+  waits: (value) => value === true,
+  letter: Number.isSafeInteger,
+  queue: isText,
+  keep: Number.isSafeInteger,
+  hold: isText,
+  position: Number.isSafeInteger,
+  wrote: (value) => Array.isArray(value) && value.every(isNames),
+  finished: (value) => value === true,
+  closed: isText,
+  openKey: isText,
+} satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
+
+/** Reads the details of a row or a letter. Leaves out those that have another form. */
+export function parseDetails(item: Readonly<Record<string, unknown>>): Partial<RowDetails> {
+  return Object.fromEntries(DETAILS.filter(([name, fits]) => fits(item[name])).map(([name]) => [name, item[name]]))
 }
 
 /** One conditional write to one row. */
@@ -67,6 +176,8 @@ export type LedgerWrite = LedgerKey & {
    */
   readonly expect: Pick<LedgerRow, 'token' | 'status'> | undefined
   readonly set: Change
+  /** Attributes to remove from a row that exists. */
+  readonly remove?: readonly string[]
 }
 
 export type Change = Partial<Omit<LedgerRow, 'id' | 'name'>> & Pick<LedgerRow, 'status'>

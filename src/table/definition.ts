@@ -13,9 +13,11 @@ export type TableDefinition = {
   readonly index?: {
     readonly name: string
     readonly partitionKey: { readonly name: string; readonly type: 'S' }
-    readonly sortKey: { readonly name: string; readonly type: 'N' }
+    readonly sortKey: { readonly name: string; readonly type: 'N' | 'S' }
     /** Attributes that the index has besides the keys. */
     readonly include: readonly string[]
+    /** Events are handled without this index too. Only the commands need it. */
+    readonly optional?: true
   }
 }
 
@@ -36,11 +38,42 @@ export const OUTBOX_TABLE: TableDefinition = {
   },
 }
 
-/** The ledger table has one row for each event and handler. It says who has claimed the event, and how that ended. */
+/** The index of the ledger that lists retries and dead letters. */
+export const OPEN_INDEX = 'open'
+
+/**
+ * The ledger table has one row for each event and handler. It says who has claimed the event, and how that ended. An
+ * event that succeeds at once never gets into its index.
+ */
 export const LEDGER_TABLE: TableDefinition = {
   partitionKey: { name: 'pk', type: 'S' },
   sortKey: { name: 'sk', type: 'S' },
   timeToLiveAttribute: 'expires',
+  index: {
+    name: OPEN_INDEX,
+    partitionKey: { name: 'openShard', type: 'S' },
+    sortKey: { name: 'openKey', type: 'S' },
+    include: [
+      'status',
+      'token',
+      'lease',
+      'attempts',
+      'runs',
+      'due',
+      'changed',
+      'round',
+      'expires',
+      'failure',
+      'event',
+      'since',
+      'waits',
+      'letter',
+      'queue',
+      'hold',
+      'position',
+    ],
+    optional: true,
+  },
 }
 
 /** The `CreateTable` input of a definition, with on-demand capacity. */
@@ -77,7 +110,7 @@ export function tableDifference(table: TableDescription, definition: TableDefini
   const { partitionKey, sortKey, index, stream } = definition
   if (!sameKeys(table.KeySchema, [partitionKey.name, sortKey.name]))
     return `the keys ${partitionKey.name} and ${sortKey.name}`
-  if (index !== undefined) {
+  if (index !== undefined && !index.optional) {
     const found = table.GlobalSecondaryIndexes?.find(({ IndexName }) => IndexName === index.name)
     if (!sameKeys(found?.KeySchema, [index.partitionKey.name, index.sortKey.name])) return `the index ${index.name}`
   }

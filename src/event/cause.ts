@@ -1,0 +1,39 @@
+import { given } from '../options.ts'
+import type { Event, NewEvent } from './event.ts'
+import { isAttributeText } from './validate.ts'
+
+/** Where an event stands in a chain of events. The ids are those of the ledger. */
+type Cause = {
+  /** The event whose handler wrote this one. */
+  readonly cause?: string
+  /** The first event of the chain, unless a writer has set a `correlationid` of its own. */
+  readonly first?: string
+  /** How many events came before it, since the first one or the last one with `deliverAt`. */
+  readonly depth: number
+}
+
+/** Reads the CloudEvents extensions that `ctx.commit` gives an event. */
+export function causeOf({ headers }: Pick<Event, 'headers'>): Cause {
+  const { causationid: cause, correlationid: first, causationdepth = '' } = headers
+  return { ...given({ cause, first }), depth: /^\d{1,9}$/.test(causationdepth) ? Number(causationdepth) : 0 }
+}
+
+/**
+ * Marks an event as caused by the one that is being handled. A header of the writer wins, unless it was only copied
+ * from the handled event: `headers: event.headers` must not hide a loop.
+ */
+export function causedBy(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent): NewEvent {
+  const own = event?.headers === undefined ? {} : event.headers
+  // The outbox refuses these, and says why.
+  if (!isRecord(event) || !isRecord(own)) return event
+  const { first = handled.id, depth } = causeOf(handled)
+  const causationdepth = String(event.deliverAt === undefined ? depth + 1 : 0)
+  const added = Object.entries({ causationid: handled.id, correlationid: first, causationdepth })
+    .filter(([name]) => own[name] === undefined || own[name] === handled.headers[name])
+    .filter(([, value]) => typeof value === 'string' && isAttributeText(value))
+  return { ...event, headers: { ...own, ...Object.fromEntries(added) } }
+}
+
+function isRecord(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && !(Symbol.iterator in value)
+}

@@ -1,0 +1,110 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { errorName } from '../errors.ts'
+import { isText } from '../options.ts'
+import { readItems, readPartition } from './dynamo-reads.ts'
+import { toUpdate } from './dynamo-transactions.ts'
+import { type Item, type LedgerTable, pauseKey } from './items.ts'
+import { NEVER } from './ledger-row.ts'
+
+/** The pauses that are in force for a handler or a consumer. Times are in ms since 1970. */
+export type Pause = {
+  /** `consumer/handler`, or `consumer` for all its handlers. */
+  readonly name: string
+  /** Without `until`, it lasts until an operator ends it. */
+  readonly operator?: { readonly by: string; readonly reason?: string; readonly since: number; readonly until?: number }
+  /** The handler has paused itself until then. */
+  readonly until?: number
+  readonly reason?: string
+}
+
+function parsePause(item: Item, now: number): Pause | undefined {
+  const { operator, until = 0, reason } = item as Partial<Pause>
+  const pause = {
+    ...(isText(operator?.by) && (operator.until ?? NEVER) > now && { operator }),
+    ...(until > now && { until, ...(isText(reason) && { reason }) }),
+  }
+  return Object.keys(pause).length === 0 ? undefined : { name: String(item['sk']).slice(2), ...pause }
+}
+
+export async function listPauses(table: LedgerTable): Promise<readonly Pause[]> {
+  const items = await readPartition(table, pauseKey('').pk)
+  return items.flatMap((item) => parsePause(item, table.clock.now()) ?? [])
+}
+
+export async function setPause(
+  table: LedgerTable,
+  name: string,
+  operator: NonNullable<Pause['operator']>,
+): Promise<void> {
+  await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set: { operator } })))
+}
+
+/** Ends the pause of an operator, and that of the handler. */
+export async function endPause(table: LedgerTable, name: string): Promise<void> {
+  const set = { operator: undefined, until: undefined, reason: undefined }
+  await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
+}
+
+/** What one process knows about pauses. Names are `consumer/handler`. */
+export type Pauses = {
+  /** Reads the pauses again, unless the last answer is recent. If that fails, the last answer holds. */
+  readonly refresh: (names: readonly string[]) => Promise<void>
+  /** When the pause of a handler ends, by the last answer, in ms since 1970. 0: it had none. */
+  readonly until: (name: string) => number
+  /** Pauses a handler, and never shortens a pause. If it rejects, the pause may only hold in this process. */
+  readonly extend: (name: string, until: number, reason: string) => Promise<void>
+}
+
+const REFRESH_MS = 10_000
+
+type Known = { until: number; readAgainAt: number; reading: Promise<void> | undefined; extensions: number }
+
+export function createPauses(table: LedgerTable): Pauses {
+  const { client, tableName, clock } = table
+  const all = new Map<string, Known>()
+  const known = (scope: string): Known => {
+    const found = all.get(scope) ?? { until: 0, readAgainAt: 0, reading: undefined, extensions: 0 }
+    all.set(scope, found)
+    return found
+  }
+  const scopesOf = (name: string): readonly string[] => [name, name.replace(/\/.*/, '')]
+  /** At the end of a pause it is read at once, because another process may have made it longer. */
+  const learn = (one: Known, until: number): void => {
+    one.until = until > clock.now() ? until : 0
+    one.readAgainAt = Math.min(clock.now() + REFRESH_MS, one.until || NEVER)
+  }
+
+  const read = async (scopes: readonly string[]): Promise<void> => {
+    const before = scopes.map((scope) => known(scope).extensions)
+    const items = await readItems(table, scopes.map(pauseKey)).catch(() => undefined)
+    for (const [n, one] of scopes.map(known).entries()) {
+      const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
+      const isCurrent = items !== undefined && one.extensions === before[n]
+      learn(one, Math.max(until, operator ? (operator.until ?? NEVER) : 0, isCurrent ? 0 : one.until))
+      one.reading = undefined
+    }
+  }
+
+  return {
+    refresh: async (names) => {
+      const scopes = [...new Set(names.flatMap(scopesOf))]
+      const stale = scopes.filter((scope) => !known(scope).reading && known(scope).readAgainAt <= clock.now())
+      const reading = stale.length === 0 ? undefined : read(stale)
+      for (const scope of stale) known(scope).reading = reading
+      await Promise.all(scopes.map((scope) => known(scope).reading))
+    },
+    until: (name) => Math.max(...scopesOf(name).map((scope) => known(scope).until)),
+    extend: async (name, until, reason) => {
+      const one = known(name)
+      one.extensions += 1
+      learn(one, Math.max(one.until, until))
+      const update = toUpdate(tableName, { key: pauseKey(name), set: { until, reason } })
+      try {
+        const ConditionExpression = 'attribute_not_exists(#until) OR #until < :until'
+        await client.send(new UpdateItemCommand({ ...update, ConditionExpression }))
+      } catch (error) {
+        if (errorName(error) !== 'ConditionalCheckFailedException') throw error
+      }
+    },
+  }
+}

@@ -1,0 +1,138 @@
+import { type AttributeValue, QueryCommand, type QueryInput } from '@aws-sdk/client-dynamodb'
+import { batchRead } from '../aws/batch-read.ts'
+import { marshalItem, plainItem } from '../aws/marshal.ts'
+import { OutboxError } from '../errors.ts'
+import {
+  type Hold,
+  holdKey,
+  type Item,
+  type ItemKey,
+  type LedgerTable,
+  parseHold,
+  parsePartKey,
+  partKey,
+  positionKey,
+  rowKey,
+  tombstoneKey,
+} from './items.ts'
+import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
+import { type Letter, unpackLetter } from './letter.ts'
+
+/* Consistent reads of the ledger table. They reject with the errors of the AWS SDK. Only operators may query. */
+
+/** How often items are requested that DynamoDB left unprocessed because of throttling. */
+const MAX_READS = 4
+
+/** Returns the items in the order of their keys, and undefined where there is none. */
+export async function readItems(table: LedgerTable, keys: readonly ItemKey[]): Promise<readonly (Item | undefined)[]> {
+  const textOf = ({ pk, sk }: Item): string => JSON.stringify([pk, sk])
+  const distinct = new Map(keys.map((key) => [textOf(key), marshalItem(key)]))
+  const items = await batchRead({ ...table, maxReads: MAX_READS }, [...distinct.values()], { ConsistentRead: true })
+  const found = new Map(items.map((item) => plainItem(item)).map((item) => [textOf(item), item]))
+  return keys.map((key) => found.get(textOf(key)))
+}
+
+/** Also returns rows that have expired and still exist. */
+export async function readRows(
+  table: LedgerTable,
+  keys: readonly LedgerKey[],
+): Promise<readonly (LedgerRow | undefined)[]> {
+  return (await readItems(table, keys.map(rowKey))).map((item) => parseLedgerRow(item ?? {}))
+}
+
+export async function readLetter(table: LedgerTable, key: LedgerKey): Promise<Letter | undefined> {
+  const [first] = await readItems(table, [partKey(key, 0)])
+  return wholeLetter(table, key, first)
+}
+
+async function wholeLetter(table: LedgerTable, key: LedgerKey, first: Item = {}): Promise<Letter | undefined> {
+  const { letter: parts } = parseDetails(first)
+  if (parts === undefined) return undefined
+  const rest = await readItems(
+    table,
+    Array.from({ length: parts - 1 }, (_, n) => partKey(key, n + 1)),
+  )
+  try {
+    return unpackLetter([first, ...rest].map((part) => part?.['data'] as Uint8Array))
+  } catch (cause) {
+    const message = `A stored message in table ${table.tableName} was changed while it was read, or is damaged. Try again.`
+    throw new OutboxError('UNAVAILABLE', message, { cause })
+  }
+}
+
+export const isTombstone = (item: Item | undefined): boolean => item?.['forgotten'] !== undefined
+
+export async function isForgotten(table: LedgerTable, id: string): Promise<boolean> {
+  return (await readItems(table, [tombstoneKey(id)])).some(isTombstone)
+}
+
+export async function readHold(table: LedgerTable, id: string): Promise<Hold> {
+  const [item] = await readItems(table, [holdKey(id)])
+  return parseHold(id, item)
+}
+
+/** What stands at a position of a hold. A letter without a row has an unknown outcome. */
+export type Held = LedgerKey & { readonly row: LedgerRow | undefined; readonly letter: Letter | undefined }
+
+/** Undefined if the event has left this position. */
+export async function readPosition(table: LedgerTable, hold: string, position: number): Promise<Held | undefined> {
+  const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
+  if (typeof id !== 'string' || typeof name !== 'string') return undefined
+  const key = { id, name }
+  const [item = {}, first] = await readItems(table, [rowKey(key), partKey(key, 0)])
+  const row = parseLedgerRow(item)
+  if (row !== undefined && (row.hold !== hold || row.position !== position)) return undefined
+  return { ...key, row, letter: await wholeLetter(table, key, first) }
+}
+
+/** The first event of a hold that is not finished. Undefined if none is left. */
+export async function firstInHold(table: LedgerTable, hold: string): Promise<Held | undefined> {
+  const { head, tail } = await readHold(table, hold)
+  for (let position = head; position < tail; position++) {
+    const held = await readPosition(table, hold, position)
+    if (held?.letter !== undefined && held.row?.status !== 'done') return held
+  }
+  return undefined
+}
+
+/** Yields the pages of a query, and reads the next one only when it is needed. */
+export async function* queryPages(
+  { client, tableName }: LedgerTable,
+  input: Omit<QueryInput, 'TableName'>,
+): AsyncGenerator<readonly Item[]> {
+  let from: Record<string, AttributeValue> | undefined
+  do {
+    const page = await client.send(new QueryCommand({ ...input, TableName: tableName, ExclusiveStartKey: from }))
+    yield (page.Items ?? []).map((item) => plainItem(item))
+    from = page.LastEvaluatedKey
+  } while (from !== undefined)
+}
+
+export async function readPartition(table: LedgerTable, pk: string): Promise<readonly Item[]> {
+  const query = { KeyConditionExpression: 'pk = :pk', ExpressionAttributeValues: { ':pk': { S: pk } } }
+  const items: Item[] = []
+  for await (const page of queryPages(table, { ...query, ConsistentRead: true })) items.push(...page)
+  return items
+}
+
+type EventItems = {
+  /** `history` is what operators have stored in the row. */
+  readonly rows: readonly (LedgerRow & { readonly history: unknown })[]
+  readonly letters: readonly (LedgerKey & { readonly parts: number })[]
+  readonly forgotten: boolean
+}
+
+/** Everything that the ledger has about one event. */
+export async function readEventItems(table: LedgerTable, id: string): Promise<EventItems> {
+  const items = await readPartition(table, id)
+  const parts = items.filter(({ data }) => data !== undefined).flatMap((item) => parsePartKey(item) ?? [])
+  const lastParts = new Map(parts.map(({ name, part }) => [name, part]))
+  return {
+    rows: items.flatMap((item) => {
+      const row = parseLedgerRow(item)
+      return row === undefined ? [] : [{ ...row, history: item['history'] }]
+    }),
+    letters: [...lastParts].map(([name, part]) => ({ id, name, parts: part + 1 })),
+    forgotten: items.some(isTombstone),
+  }
+}

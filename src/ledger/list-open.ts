@@ -1,0 +1,121 @@
+import { marshalItem } from '../aws/marshal.ts'
+import { errorName, memberOf } from '../errors.ts'
+import { given, invalidSetting } from '../options.ts'
+import { OPEN_INDEX } from '../table/definition.ts'
+import { queryPages, readRows } from './dynamo-reads.ts'
+import { type Item, type LedgerTable, parsePartKey } from './items.ts'
+import {
+  isExpired,
+  type LedgerKey,
+  type LedgerRow,
+  type OpenState,
+  openState,
+  parseDetails,
+  parseLedgerRow,
+} from './ledger-row.ts'
+import { groupAt, groupHash, letterPlace, OPEN_SHARDS, type OpenList, shardName, shardOf } from './open-index.ts'
+
+/** An event that a handler has not finished, or whose letter is still stored. */
+export type OpenEntry = LedgerKey &
+  Pick<LedgerRow, 'event' | 'queue'> & {
+    /** `unknown`: a letter without a row. `done`: a letter that is no longer needed. */
+    readonly state: OpenState | 'unknown'
+    /** As the index has it: perhaps a moment old, and without some details. Read it again before you change it. */
+    readonly row?: LedgerRow
+    /** When the event first failed or had to wait, in ms since 1970. */
+    readonly since: number
+    /** The parts of its letter. 0: it has none. */
+    readonly parts: number
+    /** The same for all events that have to stay in order. */
+    readonly groupHash: string
+    /** Pass it as `after` to go on behind this entry. */
+    readonly cursor: string
+  }
+
+type ListOptions = {
+  readonly list: OpenList
+  /** `consumer/handler`, or `consumer` for all its handlers. */
+  readonly handler?: string | undefined
+  readonly group?: { readonly source: string; readonly group: string } | undefined
+  readonly after?: string | undefined
+  /** Index items in one request. A dead letter has two. */
+  readonly pageSize?: number | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Sorts behind all characters of a place. */
+const END = '\u007f'
+
+/**
+ * Lists the index `open`, shard by shard. The events of one handler and group come together, in their order. It reads
+ * only as far as the caller iterates, and rejects if the signal aborts.
+ */
+export async function* listOpen(table: LedgerTable, options: ListOptions): AsyncGenerator<OpenEntry> {
+  const { list, handler, after = '0 ', pageSize = 500, signal } = options
+  if (!/^\d /.test(after)) throw invalidSetting('after', 'must be the cursor of an earlier page')
+  const group = options.group && groupHash(options.group)
+  const prefix = prefixOf(handler, group)
+  const first = Number(after[0])
+  for (let shard = first; shard < OPEN_SHARDS; shard++) {
+    if (group !== undefined && shard !== shardOf(group)) continue
+    const start = shard === first && after.slice(2) > prefix ? after.slice(2) : prefix
+    const range = { ':shard': shardName(list, shard), ':from': start || ' ', ':to': prefix + END }
+    const pages = queryPages(table, {
+      IndexName: OPEN_INDEX,
+      KeyConditionExpression: 'openShard = :shard AND openKey BETWEEN :from AND :to',
+      ExpressionAttributeValues: marshalItem(range),
+      Limit: pageSize,
+    })
+    const isListed = createFilter(group, table.clock.now())
+    for await (const page of pages) {
+      signal?.throwIfAborted()
+      const entries = await entriesOf(table, page.filter(isListed), shard)
+      yield* entries.filter(({ state }) => list === 'dead' || state !== 'dead')
+    }
+  }
+}
+
+/** Gets the items of a shard in order. Keeps open rows, and letters that do not stand behind such a row. */
+function createFilter(group: string | undefined, now: number): (item: Item) => boolean {
+  let listedLetter: string | undefined
+  return (item) => {
+    const place = String(item['openKey'])
+    if (place === listedLetter || (group !== undefined && groupAt(place) !== group)) return false
+    const row = parseLedgerRow(item)
+    // Older versions finish a row without taking it out of the index.
+    if (row !== undefined && (row.status === 'done' || isExpired(row, now))) return false
+    if (row?.letter !== undefined) listedLetter = letterPlace(place)
+    return true
+  }
+}
+
+function prefixOf(handler: string | undefined, group = ''): string {
+  if (handler === undefined) return ''
+  return handler.includes('/') ? `${handler} ${group}` : `${handler}/`
+}
+
+/** The row of a letter that stands alone is being retried, or done, or gone. The table says which. */
+async function entriesOf(table: LedgerTable, items: readonly Item[], shard: number): Promise<readonly OpenEntry[]> {
+  const rows = (
+    await readRows(
+      table,
+      items.flatMap((item) => parsePartKey(item) ?? []),
+    )
+  ).values()
+  return items.flatMap((item): OpenEntry[] => {
+    const part = parsePartKey(item)
+    const row = part === undefined ? parseLedgerRow(item) : rows.next().value
+    const key = part ?? row
+    if (key === undefined) return []
+    const { event, queue, since = row?.changed ?? 0, letter: parts = 0, openKey = '' } = parseDetails(item)
+    const state = row === undefined ? 'unknown' : openState(row)
+    const place = { groupHash: groupAt(openKey), cursor: `${shard} ${openKey}~` }
+    return [{ id: key.id, name: key.name, state, since, parts, ...place, ...given({ row, event, queue }) }]
+  })
+}
+
+/** Whether {@link listOpen} failed because the table has no index `open`, or DynamoDB is still building it. */
+export function isIndexMissing(error: unknown): boolean {
+  const isRefusal = ['ValidationException', 'ResourceNotFoundException'].includes(errorName(error))
+  return isRefusal && /index/i.test(String(memberOf(error, 'message')))
+}
