@@ -1,14 +1,9 @@
 import { thrownReason } from '../errors.ts'
-import {
-  type DecodedBody,
-  decodeEvent,
-  decodeRerun,
-  isValidRerun,
-  RERUN_ATTRIBUTE,
-  type Rerun,
-} from '../event/codec.ts'
-import { type Event, uniqueId } from '../event/event.ts'
-import { given, isText } from '../options.ts'
+import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
+import { uniqueId } from '../event/event.ts'
+import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
+import { given, invalidSetting, isText } from '../options.ts'
+import { type Envelope, eventOf, type ForeignEvent, openBody } from './formats.ts'
 import type { SqsAttribute, SqsRecord } from './queue.ts'
 
 /** One message of a batch. */
@@ -37,35 +32,64 @@ export type Message = {
   readonly rerun?: Rerun
   /** An event, or the reason why there is none. Then the message becomes a dead letter with this reason. */
   readonly content: DecodedBody
+  readonly envelope: Envelope
 }
 
-/** An event that `decode` returns. If another message has the same source and id, it is a duplicate. */
-export type ForeignEvent = Pick<Event, 'id' | 'source' | 'type' | 'data'> & Partial<Event>
+export type { ForeignEvent }
 
 /**
  * Reads a message in a format of your own. `body` is its text. For an SNS notification, it is the text that was
  * published. `record` is the whole message from SQS.
  *
- * If it returns undefined or throws, the message goes to the dead-letter queue.
+ * Return undefined for a message that you do not know: the consumer then reads it if it can. If you throw, the message
+ * becomes a dead letter with your error.
  */
 export type Decode = (body: string, record: SqsRecord) => ForeignEvent | undefined
 
+/** How a consumer reads its messages. */
+export type ReadingOptions = {
+  /**
+   * Reads messages in a format of your own. CloudEvents, EventBridge events, and notifications of SNS and S3 need none.
+   * Default: none.
+   */
+  readonly decode?: Decode
+  /** Asks `decode` about every message, also about CloudEvents and EventBridge events. Default: false. */
+  readonly decodeFirst?: boolean
+  /**
+   * What a handler gets for a number that JavaScript would round, such as a 64-bit id: its digits as a `'string'`, a
+   * `'bigint'`, or with `'round'` the nearest number. Default: `'string'`.
+   */
+  readonly largeNumbers?: LargeNumbers
+}
+
+/** Throws `INVALID_SETTING` for a wrong option. */
+export function checkReading({ decode, decodeFirst = false, largeNumbers }: ReadingOptions): void {
+  if (decode !== undefined && typeof decode !== 'function') throw invalidSetting('decode', 'must be a function')
+  if (typeof decodeFirst !== 'boolean') throw invalidSetting('decodeFirst', 'must be true or false')
+  if (decodeFirst && decode === undefined) throw invalidSetting('decodeFirst', 'needs a decode function')
+  checkLargeNumbers(largeNumbers)
+}
+
 /** Reads an SQS record. Never throws. If the record cannot be read, `content` has the reason. */
-export function readMessage(record: SqsRecord, decode?: Decode): Message {
+export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions = {}): Message {
+  const { decode, decodeFirst, largeNumbers } = typeof reading === 'function' ? { decode: reading } : reading
   const messageId = textOf(record?.messageId)
   const body = textOf(record?.body)
   const queueArn = textOf(record?.eventSourceARN)
   const attributes = usableAttributes(record?.messageAttributes)
   const rerun = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '')
-  const decodeOwn: DecodeOwn = (text) => {
+  const decodeOwn = (text: string): DecodedBody | undefined => {
     try {
       const event = decode?.(text, record)
-      return event && eventOf(event)
+      return event ? eventOf(event) : undefined
     } catch (error) {
       return { ok: false, reason: `decode failed: ${thrownReason(error)}` }
     }
   }
-  const content = rerun === undefined || isValidRerun(rerun) ? readContent(body, decodeOwn) : BAD_RERUN
+  const { content, ...wrappers } =
+    rerun === undefined || isValidRerun(rerun)
+      ? openBody(body, { decode: decodeOwn, decodeFirst, largeNumbers })
+      : { content: BAD_RERUN }
   const id = content.ok ? uniqueId(content.event) : messageId
   const groupId = textOf(record?.attributes?.MessageGroupId) || messageId
   return {
@@ -82,6 +106,7 @@ export function readMessage(record: SqsRecord, decode?: Decode): Message {
     sentAt: Number(record?.attributes?.SentTimestamp) || 0,
     round: rerun?.round ?? 0,
     content,
+    envelope: { sqs: record, ...wrappers },
     ...given({ rerun }),
   }
 }
@@ -107,62 +132,7 @@ function usableAttributes(all: SqsRecord['messageAttributes'] | undefined): Reco
 
 const BAD_RERUN = { ok: false, reason: 'the outbox attribute names too many handlers, or an invalid one' } as const
 
-type DecodeOwn = (text: string) => DecodedBody | undefined
-
-/**
- * Reads CloudEvents, EventBridge events and SNS notifications of any program. `decode` reads everything else. An event
- * is the same one whether it came through an event bus, through a topic, or straight to the queue.
- */
-export function readContent(body: string, decode?: DecodeOwn): DecodedBody {
-  let value: unknown
-  try {
-    value = JSON.parse(body)
-  } catch {
-    return decode?.(body) ?? { ok: false, reason: 'the body is not JSON' }
-  }
-  return readEvent(value) ?? readNotification(value, decode) ?? decode?.(body) ?? decodeEvent(value)
-}
-
-/** Reads a CloudEvent, an EventBridge event, or a CloudEvent inside an EventBridge event. */
-function readEvent(value: unknown): DecodedBody | undefined {
-  const event = decodeEvent(value)
-  if (event.ok) return event
-  const { id, source, 'detail-type': type, detail, time, resources } = Object(value)
-  if (!isText(type) || detail === undefined) return undefined
-  const inner = decodeEvent(wholeEvent(detail, resources))
-  if (inner.ok) return inner
-  return isText(id) && isText(source) ? eventOf({ id, source, type, time, data: detail }) : undefined
-}
-
-/** With `detail: 'data'`, our publisher puts the rest of the event into `resources`, as JSON text. */
-function wholeEvent(detail: unknown, resources: unknown): unknown {
-  const attributes = Array.isArray(resources) ? textOf(resources[0]) : ''
-  if (!attributes.startsWith('{"specversion"')) return detail
-  try {
-    return { ...JSON.parse(attributes), data: detail }
-  } catch {
-    return detail
-  }
-}
-
-/** Reads an SNS notification. With raw delivery there is none: the queue gets only the published text. */
-function readNotification(value: unknown, decode?: DecodeOwn): DecodedBody | undefined {
-  const { Type, MessageId: id, TopicArn: source, Message: text, Timestamp: time } = Object(value)
-  if (Type !== 'Notification' || !isText(id) || !isText(source) || !isText(text)) return undefined
-  let data: unknown = text
-  try {
-    data = JSON.parse(text)
-  } catch {
-    // Any text can be published. If it is not JSON, the text itself is the data.
-  }
-  const own = readEvent(data) ?? decode?.(text)
-  // If `decode` does not know the text, the notification is still an event. The name of the topic is its type.
-  return own?.ok ? own : eventOf({ id, source, type: source.slice(source.lastIndexOf(':') + 1), time, data })
-}
-
-/** Checks an event that does not come from this package. */
-function eventOf(event: ForeignEvent): DecodedBody {
-  const { id, source, type, data, time, headers } = event
-  if (![id, source, type].every(isText)) return { ok: false, reason: 'decode returned no id, source or type' }
-  return { ok: true, event: { ...event, data: data ?? null, time: isText(time) ? time : '', headers: headers ?? {} } }
+/** The event in the body of a message, as a consumer without options reads it. */
+export function readContent(body: string): DecodedBody {
+  return openBody(body).content
 }

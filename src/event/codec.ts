@@ -1,5 +1,7 @@
 import { isText } from '../options.ts'
+import { readBase64Data } from './base64-data.ts'
 import { type Event, formatSequence } from './event.ts'
+import { type LargeNumbers, type ReadJson, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES } from './validate.ts'
 
 /** The parts of a body. They are checked already, so nothing can fail here. */
@@ -45,15 +47,17 @@ export type DecodedBody =
  * returns the reason.
  */
 export function decodeBody(text: string): DecodedBody {
-  try {
-    return decodeEvent(JSON.parse(text))
-  } catch {
-    return { ok: false, reason: 'the body is not JSON' }
-  }
+  return readBody(text)
+}
+
+/** Like {@link decodeBody}, with a choice for numbers that JavaScript would round. */
+export function readBody(text: string, largeNumbers?: LargeNumbers): DecodedBody {
+  const json = readJson(text, largeNumbers)
+  return json.ok ? decodeEvent(json.value, largeNumbers) : json
 }
 
 /** Like {@link decodeBody}, for JSON that is parsed already. */
-export function decodeEvent(parsed: unknown): DecodedBody {
+export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumbers): DecodedBody {
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
     return { ok: false, reason: 'the body is not a JSON object' }
   const body = parsed as Readonly<Record<string, unknown>>
@@ -61,13 +65,15 @@ export function decodeEvent(parsed: unknown): DecodedBody {
   const { id, source, type, subject, time, partitionkey, sequence } = body
   if (!isText(id) || !isText(source) || !isText(type))
     return { ok: false, reason: 'the event has no id, source or type' }
+  const data = dataOf(body, largeNumbers)
+  if (!data.ok) return data
   const isOrdered = isText(partitionkey) && typeof sequence === 'string' && /^\d{16}$/.test(sequence)
   // Extensions of other programs may be numbers or booleans. They become text.
   const headers = Object.entries(body).filter(
     ([name, value]) =>
       !STANDARD_ATTRIBUTES.has(name) &&
       !(isOrdered && OWN_EXTENSIONS.has(name)) &&
-      ['string', 'number', 'boolean'].includes(typeof value),
+      ['string', 'number', 'bigint', 'boolean'].includes(typeof value),
   )
   const event = {
     id,
@@ -76,10 +82,17 @@ export function decodeEvent(parsed: unknown): DecodedBody {
     ...(isText(subject) ? { key: subject } : {}),
     ...(isOrdered ? { group: partitionkey, sequence: Number(sequence) } : {}),
     time: isText(time) ? time : '',
-    data: body.data ?? null,
+    data: data.value,
     headers: Object.fromEntries(headers.map(([name, value]) => [name, String(value)])),
   }
   return { ok: true, event }
+}
+
+/** Some programs write a member that they do not use as null. */
+function dataOf(body: Readonly<Record<string, unknown>>, largeNumbers?: LargeNumbers): ReadJson {
+  const { data = null, data_base64: encoded = null, datacontenttype } = body
+  if (data !== null || encoded === null) return { ok: true, value: data }
+  return readBase64Data(encoded, datacontenttype, largeNumbers)
 }
 
 /** The characters of a URI reference (RFC 3986). Before its first `/`, a colon can only end a scheme. */

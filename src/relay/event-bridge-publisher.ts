@@ -7,7 +7,9 @@ import {
 } from '@aws-sdk/client-eventbridge'
 import { type Clock, systemClock } from '../clock.ts'
 import { errorName, memberOf } from '../errors.ts'
+import { base64Text } from '../event/base64-data.ts'
 import { decodeBody, escapeNoncharacters } from '../event/codec.ts'
+import { memberTexts, withoutByteOrderMark } from '../event/read-json.ts'
 import { checkClient, checkOptions, given, invalidSetting, isText } from '../options.ts'
 import {
   checkDestinationName,
@@ -112,16 +114,31 @@ const NO_OUTCOME: PublishOutcome = { status: 'failed', reason: 'the entry is mis
  * `Time` is not set, so that EventBridge cannot refuse the event because of it. EventBridge then uses the time of the
  * request. The event's own time is in the body.
  */
-function createEntry({ source, type, body }: OutgoingMessage, detail: 'event' | 'data'): Entry {
+function createEntry({ source, type, body: stored }: OutgoingMessage, detail: 'event' | 'data'): Entry {
+  const body = withoutByteOrderMark(stored)
   const decoded = source && type && detail === 'event' ? undefined : decodeBody(body)
   if (!decoded?.ok) return { Source: source, DetailType: type, Detail: body }
   const labels = { Source: source || decoded.event.source, DetailType: type || decoded.event.type }
   if (detail === 'event') return { ...labels, Detail: body }
-  const { data = null, ...attributes } = JSON.parse(body) as Readonly<Record<string, unknown>>
-  return { ...labels, Detail: jsonText(data), Resources: [jsonText({ specversion: '1.0', ...attributes })] }
+  return { ...labels, ...splitBody(body) }
 }
 
-const jsonText = (value: unknown): string => escapeNoncharacters(JSON.stringify(value))
+/** Separates the data of a CloudEvent from its attributes. Both keep their text, so no number is rounded. */
+function splitBody(body: string): Pick<Entry, 'Detail' | 'Resources'> {
+  const {
+    specversion: _,
+    data = 'null',
+    data_base64: encoded = 'null',
+    ...rest
+  } = Object.fromEntries(memberTexts(body))
+  const attributes = Object.entries(rest).map(([name, text]) => `${JSON.stringify(name)}:${text}`)
+  const isEncoded = data === 'null' && encoded !== 'null'
+  const decoded = isEncoded ? base64Text(JSON.parse(encoded), rest['datacontenttype'] ?? '') : undefined
+  return {
+    Detail: escapeNoncharacters(decoded || data),
+    Resources: [escapeNoncharacters(`{"specversion":"1.0",${attributes.join(',')}}`)],
+  }
+}
 
 /**
  * Returns why EventBridge will never accept an entry, or undefined. It is checked here, because EventBridge would

@@ -6,6 +6,8 @@ import {
 } from '@aws-sdk/client-sqs'
 import { errorName, memberOf } from '../errors.ts'
 import { RERUN_ATTRIBUTE } from '../event/codec.ts'
+import { sha256 } from '../event/event.ts'
+import { isName } from '../event/validate.ts'
 import { checkClient, checkOptions, checkQueueUrl, given, isFifo } from '../options.ts'
 import {
   checkDestinationName,
@@ -78,8 +80,9 @@ function createEntry(message: OutgoingMessage, isOrdered: boolean): Omit<SendMes
   const entry = rerun === undefined ? { MessageBody } : { MessageBody, MessageAttributes: attributes }
   if (isOrdered) return { ...entry, MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
   const group = deduplicationId.startsWith(groupId) ? source : groupId
-  // A row of another program may have a source that SQS refuses here.
-  return /^[!-~]{1,128}$/.test(group) ? { ...entry, MessageGroupId: group } : entry
+  if (/^[!-~]{1,128}$/.test(group)) return { ...entry, MessageGroupId: group }
+  // SQS refuses spaces and long names here. A row of another program may have no source.
+  return isName(group, 'source') ? { ...entry, MessageGroupId: `h-${sha256(group)}` } : entry
 }
 
 /** What a 200 answer says about one entry. An entry in neither list counts as not sent. */

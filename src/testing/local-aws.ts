@@ -21,6 +21,7 @@ import {
   tableVariables,
 } from './lambda/connection.ts'
 import { describeFailure } from './lambda/function.ts'
+import { createEmptyProfile } from './profiles.ts'
 import { createQueue, type LocalQueue, type LocalQueueInfo, type LocalQueueOptions } from './sqs/local-queue.ts'
 import { type SqsServer, startSqsServer } from './sqs/sqs-server.ts'
 import { createStarters, readDues, type Starters } from './start-parts.ts'
@@ -169,7 +170,9 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     await idle(wait)
     return true
   }
+  const profile = createEmptyProfile()
   const stop = async (): Promise<void> => {
+    profile.remove()
     await Promise.all(sources.splice(0).map((source) => source.stop()))
     if (engine.external) await deleteTables(dynamo, [...Object.values(tables), ...Object.keys(appTables)])
     connection.close()
@@ -187,7 +190,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     ...tables,
     clock,
     // A table of the app may be called `ledger`: LEDGER_TABLE is still the table of this package, as in AWS.
-    env: { ...tableVariables(appTables), ...connectionEnvironment(address) },
+    env: { ...tableVariables(appTables), ...connectionEnvironment(address), ...profile.env },
     ...connections,
     ...createStarters(connection, {
       ...connections,

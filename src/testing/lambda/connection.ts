@@ -4,6 +4,7 @@ import type { Clock } from '../../clock.ts'
 import { invalidSetting } from '../../options.ts'
 import { VARIABLES } from '../../settings.ts'
 import { scaledClock, type TimeScale } from '../clocks.ts'
+import { withoutProfiles } from '../profiles.ts'
 import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda-events.ts'
 
 /** What another process needs to connect to a local AWS. It can be sent as JSON. */
@@ -60,11 +61,10 @@ export function connectionEnvironment(address: LocalAwsAddress): Record<string, 
     AWS_ENDPOINT_URL_DYNAMODB: address.dynamoEndpoint,
     AWS_ENDPOINT_URL_SQS: address.sqsEndpoint,
     AWS_REGION: LOCAL_REGION,
+    AWS_DEFAULT_REGION: LOCAL_REGION,
     AWS_ACCESS_KEY_ID: 'local',
     AWS_SECRET_ACCESS_KEY: 'local',
-    // Nothing may reach the account that the shell is signed in to.
-    AWS_PROFILE: '',
-    AWS_SESSION_TOKEN: '',
+    ...withoutProfiles(),
     AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: 'false',
   }
 }

@@ -28,7 +28,7 @@ const UNREADABLE: ReadonlyArray<[title: string, ...bodies: string[]]> = [
   ['nothing', '', ' '],
   ['a part of an event, or two events', bodyOf(GOOD).slice(0, -1), bodyOf(GOOD).repeat(2)],
   ['an event in an array or a text', `[${bodyOf(GOOD)}]`, JSON.stringify(bodyOf(GOOD))],
-  ['other JSON, or text that is not JSON', '1e999', 'null', '<event/>', '"\ud800', `\ufeff${bodyOf(GOOD)}`],
+  ['other JSON, or text that is not JSON', '1e999', 'null', '<event/>', '"\ud800'],
   ['a member named __proto__', `{"__proto__":${cloudEvent({})}}`],
   ['CloudEvents 0.3', cloudEvent({ specversion: '0.3' })],
   ['an event of wrong types', ...[{ id: '' }, { source: {} }, { type: ['order.placed'] }].map(cloudEvent)],
@@ -147,11 +147,12 @@ describe('a message', () => {
     expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
   })
 
-  it('with data of 100,000 levels reaches its handler', async () => {
-    const { hand, handled } = kit()
+  it('with data of 100,000 levels becomes a dead letter at once', async () => {
+    const { hand, handled, deadLetters } = kit()
     const data = `${'['.repeat(1e5)}${']'.repeat(1e5)}`
     expect(await hand(recordOf({}, cloudEvent({ data: 0 }).replace(/0}$/, `${data}}`)))).toEqual([])
-    expect(handled).toHaveLength(2)
+    expect(handled).toEqual([GOOD])
+    expect(deadLetters()).toMatchObject([{ rerun: { attempts: 1, reason: expect.stringContaining('1000 levels') } }])
   })
 })
 

@@ -1,0 +1,133 @@
+import { unescape as unescapeQuery } from 'node:querystring'
+import { type DecodedBody, decodeEvent } from '../event/codec.ts'
+import { type Event, sha256 } from '../event/event.ts'
+import { type LargeNumbers, NOT_JSON, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
+import { isText } from '../options.ts'
+import type { SqsRecord } from './queue.ts'
+
+/** An event that `decode` returns. If another message has the same source and id, it is a duplicate. */
+export type ForeignEvent = Pick<Event, 'id' | 'source' | 'type' | 'data'> & Partial<Event>
+
+type Members = Readonly<Record<string, unknown>>
+
+/** Everything that came with an event, as its sender wrote it. A part is missing if the event did not come that way. */
+export type Envelope = {
+  /** The message from SQS, with its body and attributes. */
+  readonly sqs: SqsRecord
+  /** The SNS notification. With raw delivery there is none, and its attributes are in `sqs`. */
+  readonly sns?: Members & {
+    readonly TopicArn: string
+    readonly Subject?: string | null
+    readonly MessageAttributes?: Readonly<Record<string, { readonly Type: string; readonly Value: string }>>
+  }
+  /** The EventBridge event. */
+  readonly eventBridge?: Members & {
+    readonly account?: string
+    readonly region?: string
+    readonly resources?: readonly string[]
+  }
+  /** The CloudEvent, with attributes such as `datacontenttype` and `dataschema`. */
+  readonly cloudEvent?: Members
+}
+
+/** The event in a text, and what was wrapped around it. */
+type Opened = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }
+
+type Reader = {
+  /** The user's `decode`. Undefined: it does not know this text. */
+  readonly decode?: (text: string) => DecodedBody | undefined
+  readonly decodeFirst?: boolean | undefined
+  readonly largeNumbers?: LargeNumbers | undefined
+}
+
+/**
+ * Finds the event in the body of a message. An event is the same one whether it came through an event bus, through a
+ * topic, or straight to the queue. Never throws.
+ */
+export function openBody(body: string, reader: Reader = {}): Opened {
+  const json = readJson(body, reader.largeNumbers)
+  if (!json.ok) return openText(body, json, reader) ?? { content: json }
+  return (
+    openNotification(json.value, reader) ??
+    openText(body, json, reader) ??
+    openPipedMessage(json.value, reader) ?? { content: readS3Notification(json.value) ?? decodeEvent(json.value) }
+  )
+}
+
+/** Reads a CloudEvent or an EventBridge event, and asks `decode` before or after that. */
+function openText(text: string, json: ReadJson, reader: Reader): Opened | undefined {
+  const known = json.ok ? openEvent(json.value, reader.largeNumbers) : undefined
+  if (known?.content.ok && !reader.decodeFirst) return known
+  const content = reader.decode?.(withoutByteOrderMark(text))
+  return content === undefined ? known : { ...known, content }
+}
+
+/** Reads a CloudEvent, an EventBridge event, or a CloudEvent inside an EventBridge event. */
+function openEvent(value: unknown, largeNumbers?: LargeNumbers): Opened | undefined {
+  if (isCloudEvent(value)) return { cloudEvent: value, content: decodeEvent(value, largeNumbers) }
+  const eventBridge = Object(value)
+  const { id, source, 'detail-type': type, detail, time, resources } = eventBridge
+  if (!isText(type) || detail === undefined) return undefined
+  const inner = wholeEvent(detail, resources)
+  if (isCloudEvent(inner)) return { eventBridge, cloudEvent: inner, content: decodeEvent(inner, largeNumbers) }
+  if (!isText(id) || !isText(source)) return undefined
+  // Scheduler sends its empty detail as text.
+  const data = source === 'aws.scheduler' && detail === '{}' ? {} : detail
+  return { eventBridge, content: eventOf({ id, source, type, time, data }) }
+}
+
+function isCloudEvent(value: unknown): value is Members {
+  const { specversion, id, source, type } = Object(value)
+  return specversion === '1.0' && [id, source, type].every(isText)
+}
+
+/** With `detail: 'data'`, our publisher puts the rest of the event into `resources`, as JSON text. */
+function wholeEvent(detail: unknown, resources: unknown): unknown {
+  const [text]: readonly unknown[] = Array.isArray(resources) ? resources : []
+  if (!isText(text) || !text.startsWith('{"specversion"')) return detail
+  const attributes = readJson(text)
+  return attributes.ok ? { ...Object(attributes.value), data: detail } : detail
+}
+
+/** Reads an SNS notification. With raw delivery there is none: the queue gets only the published text. */
+function openNotification(value: unknown, reader: Reader): Opened | undefined {
+  const sns = Object(value)
+  const { Type, MessageId: id, TopicArn: source, Message: text, Timestamp: time } = sns
+  if (Type !== 'Notification' || !isText(id) || !isText(source) || !isText(text)) return undefined
+  const json = readJson(text, reader.largeNumbers)
+  const inner = openText(text, json, reader)
+  if (inner !== undefined) return { ...inner, sns }
+  if (!json.ok && json !== NOT_JSON) return { sns, content: json }
+  // Any text can be published. If it is not JSON, the text itself is the data. The name of the topic is the type.
+  const data = json.ok ? json.value : withoutByteOrderMark(text)
+  return { sns, content: eventOf({ id, source, type: source.slice(source.lastIndexOf(':') + 1), time, data }) }
+}
+
+/** A pipe from another queue sends the whole record of that queue, with the message in `body`. */
+function openPipedMessage(value: unknown, reader: Reader): Opened | undefined {
+  const { eventSource, body } = Object(value)
+  return eventSource === 'aws:sqs' && isText(body) ? openBody(body, reader) : undefined
+}
+
+/** Reads what a bucket sends straight to a queue: one record, or a test event when the notification is set up. */
+function readS3Notification(value: unknown): DecodedBody | undefined {
+  const source = 'aws.s3'
+  const { Records, Event: test, RequestId, Time } = Object(value)
+  if (test === 's3:TestEvent' && isText(RequestId))
+    return eventOf({ id: RequestId, source, type: test, time: Time, data: value })
+  if (!Array.isArray(Records) || Records.length !== 1) return undefined
+  const [data] = Records
+  const { eventSource, eventName: type, eventTime: time, s3 } = Object(data)
+  const { key, versionId, sequencer } = Object(s3?.object)
+  if (eventSource !== 'aws:s3' || !isText(type) || !isText(key)) return undefined
+  // S3 gives no id, and may send a notification twice. Only writes and deletions have a sequencer.
+  const id = sha256(JSON.stringify([s3.bucket?.name, key, type, versionId, sequencer ?? time].filter(isText)))
+  return eventOf({ id, source, type, time, key: unescapeQuery(key.replaceAll('+', ' ')), data })
+}
+
+/** Checks an event that does not come from this package. */
+export function eventOf(event: ForeignEvent): DecodedBody {
+  const { id, source, type, data, time, headers } = event
+  if (![id, source, type].every(isText)) return { ok: false, reason: 'decode returned no id, source or type' }
+  return { ok: true, event: { ...event, data: data ?? null, time: isText(time) ? time : '', headers: headers ?? {} } }
+}

@@ -1,0 +1,33 @@
+import { type LargeNumbers, type ReadJson, readJson } from './read-json.ts'
+
+const BASE64 = /^[\w+/-]*={0,2}$/
+const JSON_TYPE = /^[^;]*[/+]json\s*(?:;|$)/i
+const TEXT_TYPE = /^text\/|^[^;]*[/+](?:xml|yaml|x-www-form-urlencoded)\s*(?:;|$)/i
+const CHARSET = /;\s*charset="?([\w.:-]+)/i
+
+/**
+ * Reads `data_base64` of a CloudEvent by its content type: JSON becomes a value, text a string, and everything else a
+ * `Uint8Array`. Never throws.
+ */
+export function readBase64Data(encoded: unknown, contentType: unknown, largeNumbers?: LargeNumbers): ReadJson {
+  // Some encoders break lines.
+  if (typeof encoded !== 'string' || !BASE64.test(encoded.replace(/\r?\n/g, '')))
+    return { ok: false, reason: 'data_base64 is not base64 text' }
+  const type = typeof contentType === 'string' ? contentType : ''
+  const isJson = JSON_TYPE.test(type)
+  if (!isJson && !TEXT_TYPE.test(type)) return { ok: true, value: new Uint8Array(Buffer.from(encoded, 'base64')) }
+  const text = base64Text(encoded, type)
+  if (text === undefined) return { ok: false, reason: 'data_base64 is not text in the charset of its datacontenttype' }
+  if (!isJson) return { ok: true, value: text }
+  const json = readJson(text, largeNumbers)
+  return json.ok ? json : { ok: false, reason: json.reason.replace('the body', 'data_base64') }
+}
+
+/** Undefined if the bytes are not text in the charset of the content type. The default is UTF-8. */
+export function base64Text(encoded: string, contentType: string): string | undefined {
+  try {
+    return new TextDecoder(CHARSET.exec(contentType)?.[1], { fatal: true }).decode(Buffer.from(encoded, 'base64'))
+  } catch {
+    return undefined
+  }
+}
