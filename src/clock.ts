@@ -37,3 +37,11 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
     signal?.addEventListener('abort', abort, { once: true })
   })
 }
+
+/** Calls `tick` every `ms` of real time until it returns false. It does not keep the process alive. For sockets only. */
+export function repeatInBackground(ms: number, tick: () => boolean): void {
+  const timer = setInterval(() => {
+    if (!tick()) clearInterval(timer)
+  }, ms)
+  timer.unref()
+}

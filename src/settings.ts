@@ -31,17 +31,6 @@ export function markConsumer(): void {
 }
 
 /**
- * Settings of every AWS client that this package creates. Region, credentials and endpoint come from the environment. A
- * request takes at most 2 s and is tried twice. Both tries fit in the 5 s that relay and sweeper allow for a call.
- * Without `throwOnRequestTimeout`, the SDK only logs a warning and continues to wait. An HTTP/2 client, such as that of
- * Kinesis, needs only `requestTimeout` and ignores the rest.
- */
-export const CLIENT_SETTINGS = {
-  maxAttempts: 2,
-  requestHandler: { connectionTimeout: 1000, requestTimeout: 2000, throwOnRequestTimeout: true },
-}
-
-/**
  * A destination as plain data: its kind, its name, and the options of its publisher. The name is stored in `accepted`
  * of the rows, so it must never change. Only the construct that writes the options and the function that reads them
  * know their meaning.

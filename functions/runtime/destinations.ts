@@ -1,9 +1,10 @@
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
+import { clientSettings } from '../../src/aws/client-settings.ts'
 import { createSqsClient } from '../../src/aws/sqs-client.ts'
 import { invalidSetting } from '../../src/options.ts'
 import { createEventBridgePublisher } from '../../src/relay/event-bridge-publisher.ts'
 import { createSqsPublisher, type Publisher, type Route } from '../../src/relay/index.ts'
-import { CLIENT_SETTINGS, type DestinationSetting, type RouteSetting, VARIABLES } from '../../src/settings.ts'
+import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../src/settings.ts'
 
 /**
  * For each kind of destination, a function that creates its publisher. It gets what `bind` of the destination in the
@@ -12,7 +13,7 @@ import { CLIENT_SETTINGS, type DestinationSetting, type RouteSetting, VARIABLES 
 export type Destinations = Readonly<Record<string, (setting: never) => Publisher>>
 
 const sqs = createSqsClient()
-const eventBridge = new EventBridgeClient(CLIENT_SETTINGS)
+const eventBridge = new EventBridgeClient(clientSettings())
 
 const DESTINATIONS = {
   sqs: (options: { queueUrl: string }) => createSqsPublisher({ client: sqs, ...options }),

@@ -1,4 +1,4 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { CLIENT_SETTINGS } from '../settings.ts'
+import { clientSettings } from './client-settings.ts'
 
-export const createDynamoClient = (): DynamoDBClient => new DynamoDBClient(CLIENT_SETTINGS)
+export const createDynamoClient = (): DynamoDBClient => new DynamoDBClient(clientSettings())

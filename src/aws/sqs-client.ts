@@ -1,5 +1,5 @@
 import { SQSClient } from '@aws-sdk/client-sqs'
-import { CLIENT_SETTINGS } from '../settings.ts'
+import { clientSettings } from './client-settings.ts'
 
 /** `md5: false`: TLS already protects the messages. So the SDK need not spend CPU time on comparing checksums. */
-export const createSqsClient = (): SQSClient => new SQSClient({ ...CLIENT_SETTINGS, md5: false })
+export const createSqsClient = (): SQSClient => new SQSClient({ ...clientSettings(), md5: false })

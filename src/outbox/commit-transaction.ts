@@ -27,7 +27,7 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
   const { writes, guards = [] } = call.request
   const wait = createWait(clock, request.deadline)
-  let attempt = await plan(deps, call, NOTHING_FOUND)
+  let attempt = await plan(deps, call, NOTHING_FOUND, wait)
   if ('status' in attempt) return attempt
   checkAttempt(call, attempt, session)
   let maybeApplied = false
@@ -45,7 +45,7 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
       if ('status' in next) return next
       maybeApplied = next.maybeApplied
       if (!(await wait(next.pace))) return giveUp(session, { ...failed, maybeApplied }, next)
-      if (next.findings !== undefined) attempt = await plan(deps, call, next.findings)
+      if (next.findings !== undefined) attempt = await plan(deps, call, next.findings, wait)
       if ('status' in attempt) return attempt
     }
   }
@@ -56,7 +56,8 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
  * faster, the conditions of the rows refuse it. This runs before anything was sent, or after DynamoDB has canceled the
  * transaction. So if a read fails, nothing was written.
  */
-async function plan({ session, clock }: CommitDeps, call: Call, findings: Findings): Promise<Attempt | CommitOutcome> {
+async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait): Promise<Attempt | CommitOutcome> {
+  const { session, clock } = deps
   const autos = call.drafts.filter(({ event }, n) => event.sequence === 'auto' && !findings.stored.has(n))
   const groups = new Set(autos.flatMap((draft) => groupOf(draft) ?? []))
   try {
@@ -70,6 +71,8 @@ async function plan({ session, clock }: CommitDeps, call: Call, findings: Findin
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)
     if (kind === 'busy') return { status: 'busy', reason, cause: error }
+    // The SDK gives a dropped connection this name too.
+    if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait)
     const advice = await explainRefusal(error, { session, tables: [call.tableName] })
     return { status: 'unavailable', reason, advice, cause: error }
   }
@@ -105,7 +108,7 @@ function marshalWrite(session: Session, write: ClientWrite, n: number): Attribut
  * - `busy`: a conflict, throttling, or a number that was taken. About 5 s in all.
  * - `unanswered`: all with one token. At least 6.5 s in all, because a transaction that hangs is completed by a request
  *   at least 5 s after the first one. That is far less than the 10 minutes for which DynamoDB knows a token.
- * - `refused`: the endpoint accepts no connection. The waits take about 1 s in all.
+ * - `refused`: the endpoint accepts no connection, or a read has lost its connection. The waits take about 1 s in all.
  */
 export const MAX_TRIES: Readonly<Record<Retry['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
 
@@ -116,11 +119,13 @@ export const MAX_TRIES: Readonly<Record<Retry['pace'], number>> = { busy: 25, un
  */
 const LONGEST_CALL_MS = 120_000
 
+type Wait = (pace: Retry['pace']) => Promise<boolean>
+
 /**
  * Returns a function that waits before the next try. It returns false, without waiting, if there are no tries left.
  * With a deadline (ms of the clock), only time limits the `busy` tries.
  */
-function createWait(clock: Clock, deadline: number | undefined): (pace: Retry['pace']) => Promise<boolean> {
+function createWait(clock: Clock, deadline: number | undefined): Wait {
   const tries = { busy: 0, unanswered: 0, refused: 0 }
   const end = Math.min(deadline ?? Number.POSITIVE_INFINITY, clock.now() + LONGEST_CALL_MS)
   return async (pace) => {

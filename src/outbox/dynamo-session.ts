@@ -10,6 +10,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { createDynamoClient } from '../aws/dynamo-client.ts'
 import { isAttributeItem, unmarshalNative } from '../aws/marshal.ts'
+import { withTimeLimit } from '../aws/time-limit.ts'
 import { OutboxError } from '../errors.ts'
 import { SEQUENCE_DIGITS } from '../event/event.ts'
 import { checkClient, invalidSetting } from '../options.ts'
@@ -28,16 +29,16 @@ type ChosenClient =
   | { readonly kind: 'client'; readonly client: DynamoDBClient }
   | { readonly kind: 'documentClient'; readonly client: DocumentClient }
 
-/** Returns the given client, or a new one. Throws `INVALID_SETTING` if it is not a DynamoDB client. */
+/** Returns the given client with a time limit, or a new one. Throws `INVALID_SETTING` if it is not a DynamoDB client. */
 export function chooseClient({ client, documentClient }: ClientChoice): ChosenClient {
   if (client === undefined) {
     if (documentClient === undefined) return { kind: 'documentClient', client: nativeClient(createDynamoClient()) }
     checkClient('documentClient', documentClient, 'DynamoDB')
-    return { kind: 'documentClient', client: documentClient }
+    return { kind: 'documentClient', client: withTimeLimit(documentClient) }
   }
   if (documentClient !== undefined) throw invalidSetting('client, documentClient', 'must not both be given')
   checkClient('client', client, 'DynamoDB')
-  return { kind: 'client', client }
+  return { kind: 'client', client: withTimeLimit(client) }
 }
 
 /**

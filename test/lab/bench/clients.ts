@@ -5,7 +5,7 @@ import { REGION } from './events.ts'
 export type Clients = { readonly dynamo: DynamoDBClient; readonly sqs: SQSClient }
 
 /**
- * The same settings as in the functions of this package (`CLIENT_SETTINGS`), but with more time for a request. On a
+ * The same settings as in the functions of this package (`clientSettings()`), but with more time for a request. On a
  * busy machine, the engine may need more than 2 s for a hundred requests at once.
  */
 const OURS = {

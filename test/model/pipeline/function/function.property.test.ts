@@ -8,9 +8,9 @@ import type { Context } from 'aws-lambda'
 import fc from 'fast-check'
 import { afterEach, expect, it, vi } from 'vitest'
 import { relayFromEnvironment } from '../../../../functions/runtime/relay-options.ts'
+import { clientSettings } from '../../../../src/aws/client-settings.ts'
 import { createDynamoClient } from '../../../../src/aws/dynamo-client.ts'
 import { createSqsClient } from '../../../../src/aws/sqs-client.ts'
-import { CLIENT_SETTINGS } from '../../../../src/settings.ts'
 import { runs } from '../../runs.ts'
 
 afterEach(() => {
@@ -73,7 +73,7 @@ it('a call of any client ends in time, also if requests are not answered', { tim
   vi.stubEnv('AWS_REGION', 'eu-west-1')
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'local')
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'local')
-  const [dynamo, sqs, events] = [createDynamoClient(), createSqsClient(), new EventBridgeClient(CLIENT_SETTINGS)]
+  const [dynamo, sqs, events] = [createDynamoClient(), createSqsClient(), new EventBridgeClient(clientSettings())]
   const calls = Array.from({ length: 12 }, () => [
     dynamo.send(new ListTablesCommand()),
     sqs.send(new ListQueuesCommand()),

@@ -1,0 +1,54 @@
+import { type ClientRequest, Agent as HttpAgent } from 'node:http'
+import { Agent as HttpsAgent } from 'node:https'
+import type { Socket } from 'node:net'
+import { systemClock } from '../clock.ts'
+import { createTimeLimit } from './time-limit.ts'
+
+/** Two tries fit in the 5 s that relay and sweeper allow for a call. */
+const REQUEST_MS = 2000
+/** AWS does not say when Lambda drops an idle connection. A new one costs less than a request without an answer. */
+const IDLE_MS = 30_000
+/** As in the SDK's own agents. */
+const POOL = { keepAlive: true, maxSockets: 50 }
+
+type ClientSettings = {
+  readonly maxAttempts: number
+  readonly requestHandler: { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpsAgent }
+}
+
+/**
+ * Settings for one HTTP/1 client of the AWS SDK. Region, credentials and endpoint come from the environment. A request
+ * is tried twice, and each try waits 2 s for its answer. The SDK's own timeouts would also count the wait for a socket.
+ */
+export function clientSettings(): ClientSettings {
+  return {
+    maxAttempts: 2,
+    requestHandler: { httpAgent: watched(new HttpAgent(POOL)), httpsAgent: watched(new HttpsAgent(POOL)) },
+  }
+}
+
+/** Node calls this method of an agent for each request. Its types do not have it. */
+type AddRequest = (request: ClientRequest, ...more: unknown[]) => void
+
+/** Gives the requests of an agent a time limit, and keeps them from connections that have probably been dropped. */
+function watched<Agent extends HttpAgent>(agent: Agent): Agent {
+  const limit = createTimeLimit(REQUEST_MS)
+  const add = Reflect.get(agent, 'addRequest') as AddRequest
+  // A timer could not close idle connections, because none runs while Lambda has frozen the process.
+  const freedAt = new WeakMap<Socket, number>()
+  agent.on('free', (socket: Socket) => freedAt.set(socket, systemClock.now()))
+
+  const closeIdle = (since: number): void => {
+    for (const socket of Object.values(agent.freeSockets).flatMap((sockets) => sockets ?? []))
+      if ((freedAt.get(socket) ?? 0) <= since) socket.destroy()
+  }
+  const addRequest: AddRequest = (request, ...more) => {
+    closeIdle(systemClock.now() - IDLE_MS)
+    const end = limit((error) => request.destroy(error))
+    request.once('close', end)
+    // If one connection was dropped, the other idle ones were too. The retry must not take one of them.
+    request.once('error', () => closeIdle(Number.POSITIVE_INFINITY))
+    add.call(agent, request, ...more)
+  }
+  return Object.assign(agent, { addRequest })
+}

@@ -1,0 +1,115 @@
+import { once } from 'node:events'
+import { createServer, type ServerResponse } from 'node:http'
+import type { AddressInfo, Socket } from 'node:net'
+import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb'
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { createDynamoClient } from '../../../src/aws/dynamo-client.ts'
+import { createSqsClient } from '../../../src/aws/sqs-client.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { createSqsPublisher } from '../../../src/relay/index.ts'
+
+// Sockets are real. Only the ticks of the time limit are moved by hand.
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date'] }))
+afterEach(() => vi.useRealTimers().unstubAllEnvs())
+
+/** An endpoint that answers only when told, and can forget its connections without closing them, as Lambda does. */
+async function startEndpoint() {
+  const [known, dropped] = [new Set<Socket>(), new Set<Socket>()]
+  const waiting: { response: ServerResponse; body: string }[] = []
+  const seen = { resets: 0 }
+  const server = createServer({ keepAliveTimeout: 0 }, async (request, response) => {
+    known.add(request.socket)
+    const body = (await request.toArray()).join('')
+    if (dropped.has(request.socket)) {
+      seen.resets += 1
+      request.socket.resetAndDestroy()
+    } else server.emit('waiting', waiting.push({ response, body }))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => server.close().closeAllConnections())
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const env = { AWS_ENDPOINT_URL: url, AWS_REGION: 'eu-west-1', AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'a' }
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+  const arrived = async (count: number) => {
+    while (waiting.length < count) await once(server, 'waiting')
+  }
+  const take = (count = 1) => arrived(count).then(() => waiting.splice(0, count))
+  const answer = async (count = 1) => {
+    const taken = await take(count)
+    for (const { response } of taken) response.end('{"Successful":[{"Id":"0","MessageId":"m"}]}')
+    return taken
+  }
+  const drop = () => {
+    for (const socket of known) dropped.add(socket)
+  }
+  return { url, seen, arrived, take, answer, drop }
+}
+
+const EVENT = { source: 'shop', type: 'order.placed', data: {} }
+const times = <T>(length: number, run: () => Promise<T>) => Promise.all(Array.from({ length }, run))
+const CLIENTS = [
+  ['the default client', () => ({})],
+  ['your own client', () => ({ client: new DynamoDBClient({ maxAttempts: 2 }) })],
+] as const
+
+it.each(CLIENTS)('with %s, an event of a group is written after idle connections were dropped', async (_, own) => {
+  const { answer, drop, seen } = await startEndpoint()
+  const outbox = createOutbox({ tableName: 'outbox', ...own() })
+  await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
+  drop()
+  await Promise.all([outbox.transact({ events: [{ ...EVENT, group: 'g' }] }), answer().then(() => answer())])
+  expect(seen.resets).toBeGreaterThan(0)
+})
+
+it.each([
+  [1, 1],
+  [60, 0],
+])('a queue accepts an event when 20 connections were dropped in a pause of %i s', async (seconds, resets) => {
+  const { url, answer, drop, seen } = await startEndpoint()
+  const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
+  const send = () => publish([{ body: '{}', groupId: 'g', deduplicationId: 'd' }])
+  await Promise.all([times(20, send), answer(20)])
+  await new Promise(setImmediate)
+  drop()
+  vi.setSystemTime(Date.now() + seconds * 1000)
+  void answer()
+  expect(await send()).toEqual([{ status: 'accepted' }])
+  expect(seen.resets).toBe(resets)
+})
+
+it.each(CLIENTS)('with %s, the wait for a free socket does not count as a timeout', async (_, own) => {
+  const { answer, arrived } = await startEndpoint()
+  const outbox = createOutbox({ tableName: 'outbox', ...own() })
+  const calls = times(250, () => outbox.transact({ events: [EVENT] }))
+  const requests = []
+  for (let round = 0; round < 5; round++) {
+    await arrived(50)
+    vi.advanceTimersByTime(1500)
+    requests.push(...(await answer(50)))
+  }
+  await calls
+  expect(new Set(requests.map(({ body }) => body)).size).toBe(250)
+  expect(new Set(requests.map(({ response }) => response.req.socket)).size).toBe(50)
+})
+
+it.each(CLIENTS)('with %s, an unanswered request is sent again, although later ones get answers', async (_, own) => {
+  const { answer, take } = await startEndpoint()
+  const outbox = createOutbox({ tableName: 'outbox', ...own() })
+  const call = outbox.transact({ events: [EVENT] })
+  const [lost] = await take()
+  vi.advanceTimersByTime(1500)
+  await Promise.all([outbox.transact({ events: [EVENT] }), answer()])
+  vi.advanceTimersByTime(4000)
+  const [[again]] = await Promise.all([answer(), call])
+  expect(again?.body).toBe(lost?.body)
+})
+
+it('a call that gets no answer ends by itself, after one more try', async () => {
+  const { take } = await startEndpoint()
+  const call = createDynamoClient().send(new ListTablesCommand())
+  for (const _try of [1, 2]) {
+    await take()
+    vi.advanceTimersByTime(2250)
+  }
+  await expect(call).rejects.toMatchObject({ name: 'TimeoutError', $metadata: { attempts: 2 } })
+})
