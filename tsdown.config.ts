@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { defineConfig } from 'tsdown'
 
 const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as { version: string }
@@ -25,10 +26,12 @@ export default defineConfig([
     clean: true,
     fixedExtension: false,
   },
-  /** The command, in one file with everything that it uses. So it adds no dependencies to the package. */
+  /** The command, with everything that it uses. So it adds no dependencies to the package. */
   {
     name: 'command',
-    entry: { cli: 'src/cli/bin.ts' },
+    entry: { cli: 'src/cli/bin.ts', 'demo-consumer': 'src/cli/demo/demo-consumer.ts' },
+    // The demo runs the sample on these sources, even if another version is installed in its folder.
+    alias: { 'dynamodb-outbox': join(import.meta.dirname, 'test/support/sources') },
     format: 'esm',
     target: 'node22',
     platform: 'node',

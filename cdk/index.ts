@@ -1,3 +1,5 @@
+import { checkCdkVersion } from './cdk-version.ts'
+
 export { OutboxConsumer, type OutboxConsumerProps } from './consumer/outbox-consumer.ts'
 export { EventBridgeDestination, type EventBridgeDestinationProps } from './destinations/event-bridge-destination.ts'
 export type { DestinationProps, OutboxDestination, OutboxRoute } from './destinations/routes.ts'
@@ -11,3 +13,5 @@ export {
   TransactionalOutbox,
   type TransactionalOutboxProps,
 } from './outbox/transactional-outbox.ts'
+
+checkCdkVersion()

@@ -15,8 +15,8 @@ const FUNCTIONS = ['relay', 'sweeper'] as const
 /** How many bytes the relay may add to the AWS clients that it uses. Both are gzipped. */
 const BUDGET_BYTES = 32 * 1024
 
-async function main(): Promise<void> {
-  const { values } = parseArgs({ options: { out: { type: 'string' }, quiet: { type: 'boolean' } } })
+/** Returns the files whose code is in the bundles. */
+export async function buildFunctions(values: { readonly out?: string; readonly quiet?: boolean }): Promise<string[]> {
   const out = values.out === undefined ? join(ROOT, 'dist/functions') : resolve(values.out)
   const say = values.quiet === true ? () => {} : (line: string) => void process.stdout.write(`${line}\n`)
   const bundles = await Promise.all(
@@ -35,6 +35,7 @@ async function main(): Promise<void> {
     throw new Error(
       `The relay is ${over} bytes over its budget of ${kilobytes(BUDGET_BYTES)}. Use less code: its size delays each cold start.`,
     )
+  return bundles.flatMap(({ files }) => files)
 }
 
 /** Writes the file in one step, because a `cdk synth` may be reading it. */
@@ -49,4 +50,5 @@ function kilobytes(bytes: number): string {
   return `${(bytes / 1024).toFixed(1)} kB`
 }
 
-await main()
+if (import.meta.main)
+  await buildFunctions(parseArgs({ options: { out: { type: 'string' }, quiet: { type: 'boolean' } } }).values)

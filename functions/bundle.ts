@@ -7,9 +7,14 @@ export type Source =
   | { readonly stdin: { readonly contents: string; readonly resolveDir: string } }
 /**
  * `gzip` is the compressed size in bytes. `clients` is a program that contains only the AWS clients and commands of
- * this bundle.
+ * this bundle. `files` are the files whose code is in it.
  */
-export type Bundle = { readonly code: Uint8Array; readonly gzip: number; readonly clients: Source }
+export type Bundle = {
+  readonly code: Uint8Array
+  readonly gzip: number
+  readonly clients: Source
+  readonly files: readonly string[]
+}
 
 /** Bundles a program as a minified ES module for Node 24 on Lambda. */
 export async function bundle(source: Source): Promise<Bundle> {
@@ -33,7 +38,12 @@ export async function bundle(source: Source): Promise<Bundle> {
   const [file] = outputFiles
   if (file === undefined) throw new Error('esbuild made no file')
   const used = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs))
-  return { code: file.contents, gzip: gzipSync(file.contents, { level: 9 }).length, clients: clientsAmong(used) }
+  return {
+    code: file.contents,
+    gzip: gzipSync(file.contents, { level: 9 }).length,
+    clients: clientsAmong(used),
+    files: used,
+  }
 }
 
 /**

@@ -106,7 +106,8 @@ export function findEngine(folders = [import.meta.dirname, process.cwd()]): stri
   }
   throw new OutboxError(
     'ENGINE_MISSING',
-    `No DynamoDB engine is installed for ${process.platform} ${process.arch}. Run npm install --save-dev dynoxide. Or start any ` +
+    `No DynamoDB engine is installed for ${process.platform} ${process.arch}. Run npm install --save-dev dynoxide. If that fails, ` +
+      `run npm install --save-dev ${engine.package}. Or start any ` +
       'DynamoDB, for example docker run -p 127.0.0.1:8000:8000 amazon/dynamodb-local, and set DYNAMODB_ENDPOINT=http://127.0.0.1:8000.',
   )
 }

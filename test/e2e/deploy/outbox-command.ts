@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { seededRandom } from '../demo/chance.ts'
+import { seededRandom } from '../../../src/cli/demo/chance.ts'
 import { ROOT, run } from './shell.ts'
 
 const BIN = join(ROOT, 'src/cli/bin.ts')

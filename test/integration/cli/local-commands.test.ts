@@ -1,13 +1,6 @@
-import { Command } from 'commander'
-import { describe, expect, it } from 'vitest'
-import { type DemoKit, demoCommand } from '../../../src/cli/commands/demo.ts'
-import { EXIT, type ExitCode, type Io } from '../../../src/cli/io.ts'
-import { on } from '../../../src/consumer/handler.ts'
-import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
-import { startLocalAws } from '../../../src/testing/local-aws.ts'
-import { waitFor } from '../../../src/testing/wait.ts'
-import { runCommand } from '../../support/command-line.ts'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { freePort } from '../../support/free-port.ts'
 
 describe('install', () => {
   it.each<[string, readonly string[], Record<string, string>, RegExp]>([
@@ -22,40 +15,29 @@ describe('install', () => {
 })
 
 describe('demo', () => {
-  const kit: DemoKit = { startLocalAws, waitFor, createOutbox, on, redrive }
-
-  async function demo(load: () => Promise<DemoKit>, ...argv: readonly string[]) {
-    const out: string[] = []
-    const err: string[] = []
-    const codes: ExitCode[] = []
-    const io: Io = {
-      out: (text) => void out.push(text),
-      err: (text) => void err.push(text),
-      env: {},
-      isTerminal: false,
-      columns: 80,
-      signal: new AbortController().signal,
-      finish: (code) => void codes.push(code),
-    }
-    await new Command('program').addCommand(demoCommand(io, load)).parseAsync(['demo', ...argv], { from: 'user' })
-    return { code: codes[0], out: out.join(''), err: err.join('') }
-  }
-
   it('handles each event once and in order under its faults, and redrives its dead letter', {
     timeout: 120_000,
   }, async () => {
-    const { code, out, err } = await demo(async () => kit, '--orders', '60')
-    expect(out, err).toMatch(/events handled +│ 60/)
-    expect(out).toMatch(/orders canceled after 15 minutes +│ 6 /)
-    expect(out).toContain('All 60 events were handled exactly once')
+    const { code, out, err } = await runCommand(['demo', '--orders', '60', '--seed', '2', '--json'])
+    expect(code, err + out).toBe(EXIT.ok)
     expect(err).toContain('SQS is down')
-    expect(code).toBe(EXIT.ok)
+    const some = expect.toSatisfy((figure: number) => figure > 0)
+    expect(JSON.parse(out)).toEqual({
+      ...{ orders: 60, handled: 60, events: 180, delivered: 180, paid: 54, unpaid: 6, canceled: 6 },
+      ...{ lost: 0, doubled: 0, outOfOrder: 0, deadLettered: 1, redriven: 1, outageSeconds: 100 },
+      ...{ dropped: some, duplicatesSuppressed: some, latencyP50Ms: some, latencyP99Ms: some, seconds: some },
+    })
   })
 
-  it('refuses a wrong number, and reports a missing engine', async () => {
-    const wrong = await demo(async () => kit, '--orders', 'many')
-    expect(wrong).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('--orders must be') })
-    const missing = () => Promise.reject(Object.assign(new Error('no engine here'), { name: 'UsageError' }))
-    expect(await demo(missing)).toMatchObject({ code: EXIT.refused, err: 'error: no engine here\n' })
+  it.each(['--orders', '--seed'])('refuses a wrong number for %s', async (flag) => {
+    const refused = { code: EXIT.refused, out: '', err: expect.stringContaining(`${flag} must be`) }
+    expect(await runCommand(['demo', flag, 'many'])).toEqual(refused)
+  })
+
+  it('reports a missing engine', async () => {
+    onTestFinished(() => void vi.unstubAllEnvs())
+    vi.stubEnv('DYNAMODB_ENDPOINT', `http://127.0.0.1:${await freePort()}`)
+    const refused = { code: EXIT.refused, out: '', err: expect.stringContaining('No DynamoDB answers') }
+    expect(await runCommand(['demo'])).toEqual(refused)
   })
 })

@@ -35,6 +35,7 @@ describe('the DynamoDB engine', () => {
     const find = () => findEngine([tmpdir()])
     expect(find).toThrow(expect.objectContaining({ code: 'ENGINE_MISSING' }))
     expect(find).toThrow('npm install --save-dev dynoxide')
+    expect(find).toThrow(`npm install --save-dev @dynoxide/${process.platform}-${process.arch}`)
     expect(find).toThrow('DYNAMODB_ENDPOINT=http://127.0.0.1:8000')
   })
 })

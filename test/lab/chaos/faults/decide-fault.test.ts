@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../e2e/demo/chance.ts'
+import { seededRandom } from '../../../../src/cli/demo/chance.ts'
 import { CALM, decideFault, type FaultRates, randomFor, STORMY, weatherAt } from './decide-fault.ts'
 import { writtenItems } from './in-progress.ts'
 import { createKills, newCounts } from './kills.ts'

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { seededRandom } from '../../../e2e/demo/chance.ts'
+import { seededRandom } from '../../../../src/cli/demo/chance.ts'
 import { ROLES } from '../plan.ts'
 import type { AwsRequest, Service } from './proxy.ts'
 

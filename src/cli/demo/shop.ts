@@ -1,17 +1,19 @@
+import { extname, join } from 'node:path'
+import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { StockRejected, StockReserved } from '../../../examples/shop/src/events.ts'
 import { createPayOrder } from '../../../examples/shop/src/payment.ts'
 import { createPlaceOrder } from '../../../examples/shop/src/place-order.ts'
-import { on } from '../../../src/consumer/index.ts'
-import { createOutbox } from '../../../src/index.ts'
-import { createSqsPublisher } from '../../../src/relay/index.ts'
-import { processFunction, startLocalAws } from '../../../src/testing/index.ts'
-import { openSampleShop } from '../../support/sample-shop.ts'
+import { on } from '../../consumer/handler.ts'
+import { createOutbox } from '../../outbox/create-outbox.ts'
+import { createSqsPublisher } from '../../relay/sqs-publisher.ts'
+import { processFunction } from '../../testing/lambda/process-function.ts'
+import type { LocalAws } from '../../testing/local-aws.ts'
 import { spoil } from './chance.ts'
-import type { DemoSettings } from './consumer-process.ts'
+import type { DemoSettings } from './demo-consumer.ts'
 
 /** How many times faster than real time the clock runs. Ten minutes of retries take 24 s. */
 export const SPEED = 25
-export const SHOP_TABLE = 'shop'
+export const SHOP_TABLE = 'outbox-demo-shop'
 /** The timeout of the consumer, in ms of the clock. If a process is killed, its groups wait for up to this time. */
 const FUNCTION_MS = 100_000
 
@@ -21,26 +23,31 @@ export type ShopOptions = { readonly random: () => number; readonly killAfterMai
 export type Shop = Awaited<ReturnType<typeof openShop>>
 
 /** The sample shop on a local AWS. Relay and sweeper run in this process, and the consumer in its own processes. */
-export async function openShop({ random, killAfterMail }: ShopOptions) {
-  const aws = await startLocalAws({ tables: { [SHOP_TABLE]: ['pk'] }, speed: SPEED, onFunctionError: () => {} })
+export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOptions) {
   const { clock } = aws
   const orders = await aws.createQueue('orders', { deadLetter: true, visibilityTimeoutSeconds: 900 })
   const shipping = await aws.createQueue('shipping', { deadLetter: true, visibilityTimeoutSeconds: 900 })
-  const { documentClient, stockUp } = openSampleShop(aws.dynamo, SHOP_TABLE)
+  const documentClient = DynamoDBDocument.from(aws.dynamo)
 
   const publisher = (queueUrl: string) => createSqsPublisher({ client: aws.sqs, queueUrl })
   const routes = [
     { type: ['order.placed', 'order.confirmation-requested', 'order.unpaid'], to: publisher(orders.url) },
     { type: ['stock.reserved', 'stock.rejected'], to: publisher(shipping.url) },
   ]
-  const faults = <Record>(records: Record[]) => spoil(records, random)
+  let dropped = 0
+  const faults = <Record>(records: Record[]): Record[] => {
+    const spoiled = spoil(records, random)
+    dropped += records.length - new Set(spoiled).size
+    return spoiled
+  }
   await aws.startRelay({ routes, logger, mapping: { parallelization: 4, faults } })
   aws.startSweeper({ routes, logger })
 
   const queues = { queueUrl: orders.url, deadLetterQueueUrl: orders.deadLetterUrl ?? '' }
   const settings: DemoSettings = { shopTable: SHOP_TABLE, killAfterMail, ...queues }
   const consumer = processFunction({
-    module: new URL('./consumer-process.ts', import.meta.url),
+    // It lies beside this code, in the sources and in the built command.
+    module: join(import.meta.dirname, `demo-consumer${extname(import.meta.filename)}`),
     env: { SHOP_DEMO: JSON.stringify(settings) },
   })
   const mapping = { timeoutMs: FUNCTION_MS, maxConcurrency: 3 }
@@ -58,9 +65,14 @@ export async function openShop({ random, killAfterMail }: ShopOptions) {
   return {
     aws,
     documentClient,
-    stockUp,
+    dropped: (): number => dropped,
     consumer,
-    queues: { client: aws.sqs, ...queues },
+    system: {
+      dynamo: aws.dynamo,
+      sqs: aws.sqs,
+      clock,
+      consumers: [{ name: 'shop', ledgerTable: aws.ledgerTable, ...queues }],
+    },
     placeOrder: createPlaceOrder({ outbox, shopTable: SHOP_TABLE, now: clock.now }),
     payOrder: createPayOrder({ outbox, shopTable: SHOP_TABLE, now: clock.now }),
   }

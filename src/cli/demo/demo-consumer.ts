@@ -1,9 +1,10 @@
 import { DynamoDBDocumentClient, GetCommand, UpdateCommand } from '@aws-sdk/lib-dynamodb'
 import type { Mailer } from '../../../examples/shop/src/send-confirmation.ts'
 import { createShopConsumer } from '../../../examples/shop/src/shop-consumer.ts'
-import { createLedger, createSqsQueue } from '../../../src/consumer/index.ts'
-import { createOutbox } from '../../../src/index.ts'
-import { connectLocalAws } from '../../../src/testing/index.ts'
+import { createSqsQueue } from '../../consumer/sqs-queue.ts'
+import { createLedger } from '../../ledger/dynamo-ledger.ts'
+import { createOutbox } from '../../outbox/create-outbox.ts'
+import { connectLocalAws } from '../../testing/lambda/connection.ts'
 
 export type DemoSettings = {
   readonly shopTable: string

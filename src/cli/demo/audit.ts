@@ -1,6 +1,7 @@
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb'
-import { decodeBody, type Event } from '../../../src/index.ts'
-import type { LocalAws } from '../../../src/testing/index.ts'
+import { decodeBody } from '../../event/codec.ts'
+import type { Event } from '../../event/event.ts'
+import type { LocalAws } from '../../testing/local-aws.ts'
 import { SHOP_TABLE, SPEED } from './shop.ts'
 
 type Item = Readonly<Record<string, unknown>>
@@ -60,6 +61,7 @@ export function audit({ events, shop, ledger }: Books, stocked: number) {
   const having = (mark: string) => items('ORDER').filter((order) => order[mark] !== undefined).length
   return {
     orders,
+    handled: reservations.size,
     paid: having('paid'),
     canceled: having('canceled'),
     events: events.length,

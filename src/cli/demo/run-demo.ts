@@ -1,0 +1,102 @@
+import { once } from 'node:events'
+import type { Order } from '../../../examples/shop/src/place-order.ts'
+import { systemClock } from '../../clock.ts'
+import { redrive } from '../../ops/dead-letters/redrive.ts'
+import { eachAtOnce } from '../../pool.ts'
+import { startLocalAws } from '../../testing/local-aws.ts'
+import { audit, countDead, readBooks } from './audit.ts'
+import { seededRandom } from './chance.ts'
+import { openShop, SHOP_TABLE, type Shop, SPEED } from './shop.ts'
+
+const CUSTOMERS = 60
+const SKUS = 20
+const WRITERS = 6
+/** One order in ten is never paid. */
+const UNPAID = 10
+/** On the clock of the shop. */
+const OUTAGE_SECONDS = 100
+
+/** Gets a line before each step. */
+type Say = (text: string) => void
+type DemoOptions = { readonly orders: number; readonly seed: number; readonly signal: AbortSignal; readonly say: Say }
+
+export type DemoFigures = ReturnType<typeof audit> &
+  Readonly<Record<'dropped' | 'outageSeconds' | 'unpaid' | 'deadLettered' | 'seconds', number>>
+
+/**
+ * Runs the sample shop with faults on local engines. Then it reads the tables and counts.
+ *
+ * Returns undefined if the signal aborts. Throws `ENGINE_MISSING` if no DynamoDB engine runs on this machine.
+ */
+export async function runDemo({ orders: length, seed, signal, say }: DemoOptions): Promise<DemoFigures | undefined> {
+  const random = seededRandom(seed)
+  const orders = Array.from({ length }, (_, n) => ({
+    orderId: `order-${n}`,
+    customerId: `customer-${Math.floor(random() * CUSTOMERS)}`,
+    sku: `sku-${Math.floor(random() * SKUS)}`,
+    quantity: 1,
+  }))
+  await using aws = await startLocalAws({ tables: { [SHOP_TABLE]: ['pk'] }, speed: SPEED, onFunctionError: () => {} })
+  const shop = await openShop(aws, { random, killAfterMail: [0.2, 0.5, 0.7].map((share) => idAt(orders, share)) })
+  if (signal.aborted) return undefined
+  return await Promise.race([once(signal, 'abort').then(() => undefined), play(shop, orders, say)])
+}
+
+function idAt(orders: readonly Order[], share: number): string {
+  return orders[Math.floor(orders.length * share)]?.orderId ?? ''
+}
+
+async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<DemoFigures> {
+  const started = systemClock.now()
+  const { aws, documentClient } = shop
+  const patience = { timeoutMs: 150 * Math.max(1000, orders.length) }
+  // There is not enough stock for all orders. The last ones are rejected.
+  const available = Math.ceil((orders.length / SKUS) * 0.9)
+  for (let n = 0; n < SKUS; n++)
+    await documentClient.put({ TableName: SHOP_TABLE, Item: { pk: `STOCK#sku-${n}`, available } })
+  const refused = { pk: `BLOCKED#${idAt(orders, 0.3)}` }
+  await documentClient.put({ TableName: SHOP_TABLE, Item: refused })
+
+  say(`Placing ${orders.length} orders, on a clock that runs ${SPEED} times as fast.`)
+  say('Stream records are lost, doubled and shuffled. The consumer is killed several times.')
+  await placeAll(shop, orders, say)
+  say('All orders are placed. Failed events are retried. One mail fails until it is a dead letter.')
+  await aws.idle(patience)
+  const deadLettered = countDead(await readBooks(aws))
+
+  say('Its cause is fixed. Redriving the dead letter.')
+  await documentClient.delete({ TableName: SHOP_TABLE, Key: refused })
+  await redrive(shop.system, { select: { all: true }, by: 'demo' })
+  await aws.idle(patience)
+
+  say('15 minutes pass. Orders without a payment are canceled.')
+  while (await aws.skipToNextEvent(patience));
+  return {
+    ...audit(await readBooks(aws), available * SKUS),
+    dropped: shop.dropped(),
+    outageSeconds: OUTAGE_SECONDS,
+    unpaid: Math.ceil(orders.length / UNPAID),
+    deadLettered,
+    seconds: Math.round((systemClock.now() - started) / 100) / 10,
+  }
+}
+
+/** Several writers place the orders at the same time. Meanwhile SQS goes down, and later the consumer is killed. */
+async function placeAll(
+  { aws, consumer, placeOrder, payOrder }: Shop,
+  orders: readonly Order[],
+  say: Say,
+): Promise<void> {
+  let outage: Promise<void> | undefined
+  await eachAtOnce(orders.entries(), WRITERS, async ([n, order]) => {
+    if (order.orderId === idAt(orders, 0.4)) {
+      say(`SQS is down for ${OUTAGE_SECONDS} seconds.`)
+      aws.setSqsOutage(true)
+      outage = aws.clock.sleep(OUTAGE_SECONDS * 1000).then(() => aws.setSqsOutage(false))
+    }
+    if (order.orderId === idAt(orders, 0.8)) consumer.kill()
+    await placeOrder(order)
+    if (n % UNPAID > 0) await payOrder(order)
+  })
+  await outage
+}
