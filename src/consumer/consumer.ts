@@ -5,11 +5,12 @@ import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../
 import type { Committer } from '../outbox/commit.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
 import { markConsumer, VARIABLES } from '../settings.ts'
-import { type Logger, type Telemetry, unfailing } from '../telemetry.ts'
+import type { Logger, Telemetry } from '../telemetry.ts'
 import { runBatch } from './batch.ts'
 import { type Around, checkRegistry, type Handler } from './handler.ts'
 import { beginInvocation } from './invocation.ts'
 import { type Decode, readMessage } from './message.ts'
+import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
 import { createSqsQueue } from './sqs-queue.ts'
 
@@ -92,13 +93,16 @@ export function createConsumer(options: ConsumerOptions): Consumer {
     if (option !== undefined && typeof option !== 'function') throw invalidSetting(name, 'must be a function')
   checkRegistry(options, ledger, outbox)
   const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
-  const dependencies = { ledger, queue, ...unfailing(options), clock, registry: options, outbox }
+  const dependencies = { ledger, queue, clock, registry: options, outbox }
 
-  return async (event, context) => {
+  // Lambda would take a declared third parameter for a callback.
+  return async (event, context, ...[fromMiddy]: unknown[]) => {
     const records = checkRecords('SQS', event?.Records)
-    const invocation = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
-    const messages = records.map((record) => readMessage(record, decode))
-    const kept = await runBatch(dependencies, messages, invocation)
+    const instruments = instrumentsOf(context, options, ledger.tableName)
+    const begun = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
+    const invocation = withEarlyTimeout(begun, fromMiddy, instruments.logger)
+    const messages = records.map((record) => readMessage(withTextBody(record), decode))
+    const kept = await runBatch({ ...dependencies, ...instruments }, messages, invocation)
     invocation.end()
     return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
   }
