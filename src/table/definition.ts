@@ -1,4 +1,9 @@
-import type { CreateTableInput, TableDescription } from '@aws-sdk/client-dynamodb'
+import type {
+  CreateTableInput,
+  GlobalSecondaryIndexDescription,
+  KeySchemaElement,
+  TableDescription,
+} from '@aws-sdk/client-dynamodb'
 
 /**
  * The keys, index, stream and expiry of a table. `createTables`, the local engines and the CDK constructs all use the
@@ -90,7 +95,7 @@ export function createTableInput(tableName: string, definition: TableDefinition)
   }
 }
 
-function indexInput({ name, partitionKey, sortKey, include }: NonNullable<TableDefinition['index']>) {
+export function indexInput({ name, partitionKey, sortKey, include }: NonNullable<TableDefinition['index']>) {
   return {
     IndexName: name,
     KeySchema: keySchema(partitionKey.name, sortKey.name),
@@ -122,4 +127,43 @@ export function tableDifference(table: TableDescription, definition: TableDefini
 
 function sameKeys(schema: TableDescription['KeySchema'], names: readonly [string, string]): boolean {
   return names.every((name, n) => schema?.[n]?.AttributeName === name) && schema?.length === names.length
+}
+
+/** An index of an existing table. */
+export type IndexFacts = {
+  readonly name: string
+  /** Names and types, such as `shard:S`. */
+  readonly keys: readonly string[]
+  /** `*`: all attributes. */
+  readonly includes: readonly string[]
+  /** It cannot be read while this is `CREATING` or `DELETING`. */
+  readonly status?: string | undefined
+}
+
+export function describeIndex(index: GlobalSecondaryIndexDescription, table: TableDescription): IndexFacts {
+  const { IndexName = '', KeySchema, Projection, IndexStatus } = index
+  const includes = Projection?.ProjectionType === 'ALL' ? ['*'] : (Projection?.NonKeyAttributes ?? [])
+  return { name: IndexName, keys: describeKeys(KeySchema, table), includes, status: IndexStatus }
+}
+
+/** Names and types, such as `pk:S`. */
+export function describeKeys(
+  schema: readonly KeySchemaElement[] = [],
+  { AttributeDefinitions = [] }: TableDescription,
+): string[] {
+  const types = new Map(AttributeDefinitions.map(({ AttributeName, AttributeType }) => [AttributeName, AttributeType]))
+  return schema.map(({ AttributeName }) => `${AttributeName}:${types.get(AttributeName)}`)
+}
+
+/** The keys that a table or index must have, in the form of {@link describeKeys}. */
+export function wantedKeys({
+  partitionKey,
+  sortKey,
+}: TableDefinition | NonNullable<TableDefinition['index']>): string[] {
+  return [partitionKey, sortKey].map(({ name, type }) => `${name}:${type}`)
+}
+
+export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<TableDefinition['index']>): boolean {
+  const hasAll = includes.includes('*') || index.include.every((attribute) => includes.includes(attribute))
+  return hasAll && keys.join() === wantedKeys(index).join()
 }

@@ -3,9 +3,9 @@ import { statSync } from 'node:fs'
 import type { Command } from 'commander'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
 import { createCommand, ID_HELP, KEY_HELP, systemCommand } from '../command.ts'
+import { readDeployment } from '../doctor/read-deployment.ts'
 import { explainError } from '../explain-error.ts'
 import { EXIT, type ExitCode, type Io, printJson, usageError } from '../io.ts'
-import { readDeployment } from '../read-deployment.ts'
 
 /** The built page. The build puts it beside this command. */
 const PAGE = new URL('./console/', import.meta.url)

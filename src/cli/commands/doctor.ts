@@ -1,16 +1,12 @@
-import { UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
-import { LambdaClient, UpdateEventSourceMappingCommand } from '@aws-sdk/client-lambda'
-import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import type { Command } from 'commander'
 import type { DeployedOutbox } from '../../deployed-names.ts'
-import { errorName } from '../../errors.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
-import type { Finding, Fix } from '../../ops/doctor/deployment.ts'
-import type { OutboxSystem } from '../../ops/system.ts'
+import type { Finding } from '../../ops/doctor/deployment.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
 import { systemCommand } from '../command.ts'
+import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
+import { readDeployment } from '../doctor/read-deployment.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { readDeployment } from '../read-deployment.ts'
 import { count, wrap } from '../render.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean }
@@ -26,10 +22,10 @@ export function doctorCommand(io: Io): Command {
     async ({ system, entry, options }) => {
       if (io.env[DEV_VARIABLE])
         throw usageError('`doctor` checks a deployed outbox, but this shell uses the local one of `dev`.')
-      const unnamed = unnamedFunctions(entry)
-      if (unnamed.length > 0) io.err(`Not checked, because you did not name them: ${unnamed.join(', ')}.\n`)
-      const findings = checkDeployment(await readDeployment(system, entry))
-      const fixes = options.fix && options.yes ? await fixDeployment(system, findings) : []
+      const check = async (): Promise<readonly Finding[]> => checkDeployment(await readDeployment(system, entry))
+      const findings = await check()
+      const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
+      io.err(`${wrap(describeScope(entry), io.columns)}\n`)
       if (options.json)
         printJson(io, { findings, fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })) })
       else
@@ -46,13 +42,10 @@ export function doctorCommand(io: Io): Command {
     .option('--yes', 'with --fix: do it')
 }
 
-/** Names can be missing. For example, an outbox whose events are handled by workers has no relay. */
-function unnamedFunctions({ outboxTable, relay, sweeper, consumers }: DeployedOutbox): readonly string[] {
-  return [
-    ...(outboxTable !== undefined && relay === undefined ? ['the relay (--relay)'] : []),
-    ...(outboxTable !== undefined && sweeper === undefined ? ['the sweeper (--sweeper)'] : []),
-    ...consumers.filter(({ handler }) => handler === undefined).map(({ name }) => `the function of consumer ${name}`),
-  ]
+/** "No problems found" holds only for these parts. */
+function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
+  const outbox = outboxTable === undefined ? 'no outbox' : `the outbox ${outboxTable}`
+  return `Looked at ${outbox} and ${count(consumers.length, 'consumer')}. \`doctor\` does not check IAM roles, key policies and event buses.`
 }
 
 function renderFindings(findings: readonly Finding[], width: number): string {
@@ -76,11 +69,11 @@ function renderFinding({ severity, resource, wrong, effect, property, command, f
 }
 
 function renderFixes(fixes: readonly AppliedFix[], width: number): string {
-  const lines = fixes.map(({ finding: { resource, wrong }, outcome, reason }) =>
-    outcome === 'fixed'
-      ? `fixed: ${resource} ${wrong}`
-      : `not fixed (${reason}): ${resource} ${wrong}. Use the command above.`,
-  )
+  const lines = fixes.map(({ finding: { resource, wrong }, outcome, reason }) => {
+    if (outcome === 'fixed') return `fixed: ${resource} ${wrong}`
+    if (outcome === 'refused') return `not fixed (${reason}): ${resource} ${wrong}. Use the command above.`
+    return `changed, but AWS does not show it yet: ${resource} ${wrong}. Run \`doctor\` again in a minute.`
+  })
   return lines.map((line) => `${wrap(line, width)}\n`).join('')
 }
 
@@ -89,41 +82,4 @@ function nextStep(findings: readonly Finding[], { fix, yes }: Options, width: nu
   if (findings.length === 0 || (fix && yes)) return ''
   const advice = ` \`doctor --fix --yes\` fixes ${fixable} of them, and changes nothing else.`
   return `${wrap(`${count(findings.length, 'problem')} found.${fixable === 0 ? '' : advice}`, width)}\n`
-}
-
-/** `refused`: AWS did not accept the change. */
-type AppliedFix = { readonly finding: Finding; readonly outcome: 'fixed' | 'refused'; readonly reason?: string }
-
-/** Applies the fixes one by one. Never throws. */
-async function fixDeployment(system: OutboxSystem, findings: readonly Finding[]): Promise<readonly AppliedFix[]> {
-  const fixes: AppliedFix[] = []
-  for (const finding of findings) {
-    if (finding.fix === undefined) continue
-    try {
-      await apply(system, finding.fix)
-      fixes.push({ finding, outcome: 'fixed' })
-    } catch (error) {
-      fixes.push({ finding, outcome: 'refused', reason: errorName(error) })
-    }
-  }
-  return fixes
-}
-
-async function apply({ dynamo, sqs }: OutboxSystem, fix: Fix): Promise<void> {
-  switch (fix.kind) {
-    case 'time-to-live': {
-      const specification = { Enabled: true, AttributeName: fix.attribute }
-      await dynamo.send(new UpdateTimeToLiveCommand({ TableName: fix.table, TimeToLiveSpecification: specification }))
-      return
-    }
-    case 'queue':
-      await sqs.send(new SetQueueAttributesCommand({ QueueUrl: fix.url, Attributes: fix.attributes }))
-      return
-    case 'mapping': {
-      const { FilterCriteria, ...change } = fix.change
-      const filters = FilterCriteria === undefined ? {} : { FilterCriteria: { Filters: [...FilterCriteria.Filters] } }
-      const lambda = new LambdaClient({ region: await dynamo.config.region() })
-      await lambda.send(new UpdateEventSourceMappingCommand({ UUID: fix.id, ...change, ...filters }))
-    }
-  }
 }

@@ -1,12 +1,15 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { Command } from 'commander'
+import { systemClock } from '../../clock.ts'
 import { given } from '../../options.ts'
+import { LEDGER_TABLE } from '../../table/definition.ts'
+import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
-import { EXIT, type Io, printJson, usageError } from '../io.ts'
+import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 
 type Options = {
-  readonly outboxTable: string
+  readonly outboxTable: string | false
   readonly ledgerTable: string
   readonly endpoint?: string
   readonly region?: string
@@ -17,23 +20,47 @@ type Options = {
 export function installCommand(io: Io): Command {
   const about = {
     name: 'install',
-    summary: 'create an outbox table and a ledger table, for tests',
+    summary: 'create an outbox table and a ledger table, or add the ledger’s index',
     examples: ['install --endpoint http://127.0.0.1:8000', 'install --outbox-table shop-outbox --yes'],
   }
   return createCommand<Options>(about, io, async (options) => {
-    const { outboxTable, ledgerTable, json } = options
+    const { ledgerTable, json } = options
+    const outboxTable = options.outboxTable === false ? undefined : options.outboxTable
     const client = connect(options, io)
-    await createTables({ client, outboxTable, ledgerTable })
+    await createTables({ client, ledgerTable, ...given({ outboxTable }) })
+    if (!(await waitForIndex(client, ledgerTable, io))) return EXIT.interrupted
     if (json) printJson(io, { outboxTable, ledgerTable })
+    else if (outboxTable === undefined) io.out(`The table ${ledgerTable} is ready.\n`)
     else io.out(`The tables ${outboxTable} and ${ledgerTable} are ready.\n`)
     return EXIT.ok
   })
     .option('--outbox-table <name>', 'the name of the outbox table', 'outbox')
+    .option('--no-outbox-table', 'only the ledger table')
     .option('--ledger-table <name>', 'the name of the ledger table', 'ledger')
     .option('--endpoint <url>', 'of DynamoDB; default: AWS_ENDPOINT_URL_DYNAMODB or AWS_ENDPOINT_URL')
     .option('--region <region>', 'the AWS Region')
     .option('--yes', 'create them even in AWS, or on another machine')
     .option('--json', JSON_HELP)
+}
+
+/** Adds the index to a ledger table that has none. False if Ctrl-C came first. */
+async function waitForIndex(client: DynamoDBClient, ledgerTable: string, io: Io): Promise<boolean> {
+  const isReady = (): Promise<boolean> => ensureIndex(client, ledgerTable, LEDGER_TABLE)
+  if (await isReady()) return true
+  io.err(
+    `Adding an index to ${ledgerTable}. This can take minutes. The table stays in use, and you can press Ctrl-C and run this again.\n`,
+  )
+  const progress = showProgress(io, 'seconds')
+  try {
+    for (let seconds = 0; !io.signal.aborted; seconds++) {
+      if (await isReady()) return true
+      progress.seen(seconds)
+      await systemClock.sleep(1000)
+    }
+    return false
+  } finally {
+    progress.end()
+  }
 }
 
 /** A local engine accepts any credentials, but it needs some. */

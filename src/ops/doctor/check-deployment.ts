@@ -1,9 +1,16 @@
 import { VARIABLES } from '../../settings.ts'
-import { METRICS } from '../../telemetry.ts'
+import { checkAlarms } from './check-alarms.ts'
 import { checkQueueMapping, checkRelayMapping } from './check-mappings.ts'
 import { checkQueues } from './check-queues.ts'
 import { checkLedgerTable, checkOutboxTable } from './check-tables.ts'
-import { type ConsumerFacts, type Deployment, type Finding, type FunctionFacts, missing } from './deployment.ts'
+import {
+  type ConsumerFacts,
+  type Deployment,
+  type Finding,
+  type FunctionFacts,
+  missing,
+  notChecked,
+} from './deployment.ts'
 
 /**
  * Compares a deployment with what this version needs. Returns errors first, then warnings. An empty list: everything is
@@ -24,6 +31,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
       ...checkLedgerTable(consumer.ledgerName, consumer.ledger),
     ]),
     ...checkAlarms(deployment),
+    ...(deployment.unchecked ?? []).map(notChecked),
   ]
   return findings.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
@@ -40,37 +48,6 @@ function checkProcess({ name, handlerName, handler }: ConsumerFacts): readonly F
       command: `aws lambda update-function-configuration --function-name ${handlerName} --capacity-provider-config, with PerExecutionEnvironmentMaxConcurrency=1`,
     },
   ]
-}
-
-/** Each fault that stops events must raise an alarm. */
-function checkAlarms({ names, consumers, alarms }: Deployment): readonly Finding[] {
-  const { outboxTable } = names
-  const has = (metric: string, of: string): boolean =>
-    alarms.some((alarm) => alarm.metric === metric && alarm.of.includes(of))
-  const wanted = [
-    ...(outboxTable === undefined
-      ? []
-      : [
-          { metric: METRICS.oldestPendingMs.name, of: outboxTable, unseen: 'events that are not delivered' },
-          { metric: METRICS.deadRowsTotal.name, of: outboxTable, unseen: 'dead rows' },
-          { metric: METRICS.pendingRows.name, of: outboxTable, unseen: 'a sweeper that has stopped' },
-        ]),
-    ...consumers.map(({ deadLetterQueueUrl }) => ({
-      metric: 'ApproximateNumberOfMessagesVisible',
-      of: deadLetterQueueUrl.split('/').at(-1) ?? '',
-      unseen: 'dead letters',
-    })),
-  ]
-  return wanted
-    .filter(({ metric, of }) => !has(metric, of))
-    .map(({ metric, of, unseen }) => ({
-      severity: 'warning',
-      resource: `alarm on ${metric} of ${of}`,
-      wrong: 'does not exist',
-      effect: `You are not told about ${unseen}.`,
-      property: 'alarms: leave it out, or set it to a topic',
-      command: `deploy the stack with alarms, or create an alarm on ${metric} yourself`,
-    }))
 }
 
 /** When AWS stops patching a runtime, in ms. Older runtimes are not patched any more. */
@@ -120,6 +97,11 @@ function checkFunction({ title, name, facts, expected, now }: Checked): readonly
   const resource = `${title} (${name})`
   if (facts === undefined)
     return [missing(resource, 'Its events are not processed.', 'TransactionalOutbox, OutboxConsumer.handler')]
+  if (facts.environmentError !== undefined) {
+    const advice = 'allow kms:Decrypt on the key of its variables, then try again'
+    const unread = notChecked({ resource: `environment of ${resource}`, reason: facts.environmentError, advice })
+    return [unread, ...checkRuntime(resource, facts, now)]
+  }
   // A consumer may get its names in another way. So a missing variable is fine, and a different value is wrong.
   const wrong = Object.keys(expected).filter(
     (variable) => ![undefined, expected[variable]].includes(facts.environment[variable]),

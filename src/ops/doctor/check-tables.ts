@@ -1,4 +1,4 @@
-import { LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition } from '../../table/definition.ts'
+import { isRightIndex, LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition, wantedKeys } from '../../table/definition.ts'
 import { type Finding, missing, type TableFacts } from './deployment.ts'
 
 type Named = { readonly name: string; readonly title: string; readonly facts: TableFacts | undefined }
@@ -9,7 +9,12 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
   return [
     ...checkShape(table, facts, OUTBOX_TABLE),
     ...checkStream(table, facts),
-    ...checkIndex(table, facts),
+    ...checkIndex(table, facts, OUTBOX_TABLE, {
+      severity: 'error',
+      effect: 'The sweeper finds no events. Those that the relay misses are not delivered.',
+      property: 'leave out `table`, and the construct creates one with its index',
+      command: `aws dynamodb update-table --table-name ${name} --attribute-definitions … --global-secondary-index-updates …`,
+    }),
     ...(facts.stronglyConsistentReplicas ? [strongReplicas(table)] : []),
   ]
 }
@@ -17,12 +22,21 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
 export function checkLedgerTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `ledger table ${name}`, facts }
   if (facts === undefined) return [missing(table.title, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
-  return checkShape(table, facts, LEDGER_TABLE)
+  return [
+    ...checkShape(table, facts, LEDGER_TABLE),
+    // `--fix` does not add it. If a stack owns the table, its next deployment would fail on the existing index.
+    ...checkIndex(table, facts, LEDGER_TABLE, {
+      severity: 'warning',
+      effect: 'Events are handled, but the commands cannot list retries and stored dead letters from the index.',
+      property: 'OutboxConsumer adds it. To a `ledgerTable` of your own, add LEDGER_TABLE.index',
+      command: `deploy the stack with this version. If no stack owns the table: dynamodb-outbox install --no-outbox-table --ledger-table ${name} --yes`,
+    }),
+  ]
 }
 
 function checkShape({ title, name }: Named, facts: TableFacts, definition: TableDefinition): readonly Finding[] {
-  const { partitionKey, sortKey, timeToLiveAttribute } = definition
-  const keys = [partitionKey, sortKey].map((key) => `${key.name}:${key.type}`)
+  const { timeToLiveAttribute } = definition
+  const keys = wantedKeys(definition)
   const findings: Finding[] = []
   if (facts.keys.join() !== keys.join())
     findings.push({
@@ -65,27 +79,23 @@ function checkStream({ title, name }: Named, { streamArn, streamView }: TableFac
   ]
 }
 
-function checkIndex({ title, name }: Named, { indexes }: TableFacts): readonly Finding[] {
-  const { index } = OUTBOX_TABLE
+function checkIndex(
+  { title: resource }: Named,
+  { indexes }: TableFacts,
+  { index }: TableDefinition,
+  without: Omit<Finding, 'resource' | 'wrong'>,
+): readonly Finding[] {
   if (index === undefined) return []
-  const found = indexes.find((one) => one.name === index.name)
-  const keys = [index.partitionKey, index.sortKey].map((key) => `${key.name}:${key.type}`)
-  const isRight =
-    found?.keys.join() === keys.join() &&
-    (found.includes.includes('*') || index.include.every((attribute) => found.includes.includes(attribute)))
-  if (isRight) return []
+  const found = indexes.find((one) => one.name === index.name && one.status !== 'DELETING')
+  const needs = `it needs the keys ${wantedKeys(index).join(', ')} and the attributes ${index.include.join(', ')}`
+  if (found === undefined) return [{ ...without, resource, wrong: `has no index \`${index.name}\`: ${needs}` }]
+  if (!isRightIndex(found, index)) {
+    const command = `delete the wrong index, then: ${without.command}`
+    return [{ ...without, resource, wrong: `has a wrong index \`${index.name}\`: ${needs}`, command }]
+  }
+  if (found.status !== 'CREATING') return []
   return [
-    {
-      severity: 'error',
-      resource: title,
-      wrong:
-        found === undefined
-          ? `has no index \`${index.name}\``
-          : `has a wrong index \`${index.name}\`: it needs the keys ${keys.join(', ')} and the attributes ${index.include.join(', ')}`,
-      effect: 'The sweeper finds no events. Those that the relay misses are not delivered.',
-      property: 'leave out `table`, and the construct creates one with its index',
-      command: `delete a wrong index first, then create it: aws dynamodb update-table --table-name ${name} --attribute-definitions … --global-secondary-index-updates …`,
-    },
+    { ...without, resource, wrong: `is still building its index \`${index.name}\``, command: 'wait until it is ready' },
   ]
 }
 

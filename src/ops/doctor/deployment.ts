@@ -1,4 +1,5 @@
 import type { DeployedOutbox } from '../../deployed-names.ts'
+import type { IndexFacts } from '../../table/definition.ts'
 
 /** A deployment as plain data, for `checkDeployment`. A resource that does not exist is undefined. */
 export type Deployment = {
@@ -15,7 +16,13 @@ export type Deployment = {
   readonly sweptAt: number | undefined
   readonly consumers: readonly ConsumerFacts[]
   readonly alarms: readonly AlarmFacts[]
+  /** The topics of these alarms. */
+  readonly topics?: readonly TopicFacts[]
+  /** Parts that were not read. Each becomes a warning. */
+  readonly unchecked?: readonly Unchecked[]
 }
+
+export type Unchecked = { readonly resource: string; readonly reason: string; readonly advice: string }
 
 export type ConsumerFacts = {
   readonly name: string
@@ -40,11 +47,7 @@ export type TableFacts = {
   readonly timeToLive: string | undefined
   readonly streamArn: string | undefined
   readonly streamView: string | undefined
-  readonly indexes: readonly {
-    readonly name: string
-    readonly keys: readonly string[]
-    readonly includes: readonly string[]
-  }[]
+  readonly indexes: readonly IndexFacts[]
   /** Whether it is a global table with multi-Region strong consistency. Such a table has no transactions. */
   readonly stronglyConsistentReplicas: boolean
 }
@@ -58,6 +61,8 @@ export type FunctionFacts = {
   readonly sharesProcess: boolean
   /** Only the variables that this package reads. */
   readonly environment: Readonly<Record<string, string | undefined>>
+  /** Why Lambda did not show the variables. */
+  readonly environmentError?: string | undefined
 }
 
 export type MappingFacts = {
@@ -90,7 +95,15 @@ export type AlarmFacts = {
   readonly metric: string
   /** The values of its dimensions. */
   readonly of: readonly string[]
+  /** The ARNs of its enabled actions, with those of composite alarms that contain it. Absent: not read. */
+  readonly actions?: readonly string[]
 }
+
+/** An SNS topic, or the name of the error that reading it gave. Only confirmed subscriptions count. */
+export type TopicFacts = { readonly arn: string } & (
+  | { readonly subscriptions: number; readonly allowsAlarms: boolean; readonly key: string | undefined }
+  | { readonly error: string }
+)
 
 /** A difference between a deployment and what this version needs. `resource` and `wrong` together are a sentence. */
 export type Finding = {
@@ -114,6 +127,19 @@ export type Finding = {
 /** The finding for a resource that does not exist. */
 export function missing(resource: string, effect: string, property: string): Finding {
   return { severity: 'error', resource, wrong: 'does not exist', effect, property, command: 'deploy the stack again' }
+}
+
+/** The finding for a part that could not be read. */
+export function notChecked({ resource, reason, advice }: Unchecked): Finding {
+  const effect = 'It may have problems that are not listed here.'
+  return {
+    severity: 'warning',
+    resource,
+    wrong: `could not be checked (${reason})`,
+    effect,
+    property: 'nothing to change in the constructs',
+    command: advice,
+  }
 }
 
 /** One change in place. It contains only the setting that is wrong, so all other settings stay as they are. */

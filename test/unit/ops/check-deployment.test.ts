@@ -8,6 +8,7 @@ import type {
   QueueFacts,
   TableFacts,
 } from '../../../src/ops/doctor/deployment.ts'
+import { LEDGER_TABLE } from '../../../src/table/definition.ts'
 
 const NOW = Date.UTC(2026, 11, 1)
 const STREAM = 'arn:aws:dynamodb:eu-west-1:1:table/orders/stream/2026-11-01T00:00:00.000'
@@ -56,6 +57,7 @@ const queue = (name: string, more: Partial<QueueFacts> = {}): QueueFacts => ({
   ...more,
 })
 const INDEX = { name: 'pending', keys: ['shard:S', 'due:N'], includes: ['id', 'created', 'type'] }
+const OPEN = { name: 'open', keys: ['openShard:S', 'openKey:S'], includes: LEDGER_TABLE.index?.include ?? [] }
 const redrive = { targetArn: arnOf('shop-dead.fifo'), maxReceiveCount: 1000 }
 const names = { name: 'Shop/Outbox', outboxTable: 'orders', relay: 'relay', sweeper: 'sweeper', consumers: [] }
 
@@ -68,7 +70,7 @@ const shop: ConsumerFacts = {
   queue: queue('shop.fifo', { redrive }),
   deadLetterQueue: queue('shop-dead.fifo'),
   handler: fn('shop-handlers', { LEDGER_TABLE: 'ledger', QUEUE_URL: urlOf('shop.fifo') }),
-  ledger: table('ledger'),
+  ledger: table('ledger', { indexes: [OPEN] }),
   mappings: [mapping({ id: 'uuid-2', sourceArn: arnOf('shop.fifo'), startingPosition: undefined, filters: [] })],
 }
 
@@ -101,6 +103,7 @@ const withTable = (more: Partial<TableFacts>): Partial<Deployment> => ({
 })
 const withMapping = (more: Partial<MappingFacts>): Partial<Deployment> => ({ relayMappings: [mapping(more)] })
 const withShop = (more: Partial<ConsumerFacts>): Partial<Deployment> => ({ consumers: [{ ...shop, ...more }] })
+const withIndexes = (...indexes: TableFacts['indexes']) => withShop({ ledger: table('ledger', { indexes }) })
 const withQueue = (more: Partial<QueueFacts>) => withShop({ queue: queue('shop.fifo', { redrive, ...more }) })
 const withDead = (more: Partial<QueueFacts>) => withShop({ deadLetterQueue: queue('shop-dead.fifo', more) })
 const withHandler = (environment: Record<string, string>) => withShop({ handler: fn('shop-handlers', environment) })
@@ -145,6 +148,10 @@ describe('checkDeployment', () => {
     ['a short-lived ledger', withHandler({ LEDGER_KEEP_DAYS: '7' }), /for 7 days, but a message can live for 28 days/],
     ['no mapping of a consumer', withShop({ mappings: [] }), /mapping of consumer shop does not exist/],
     ['a missing ledger', withShop({ ledger: undefined }), /ledger table ledger does not exist/],
+    ['a ledger without its index', withIndexes(), /has no index `open`: it needs the keys openShard:S, openKey:S/],
+    ['an index that lacks attributes', withIndexes({ ...OPEN, includes: ['status'] }), /has a wrong index `open`/],
+    ['an index that is not ready', withIndexes({ ...OPEN, status: 'CREATING' }), /still building its index/],
+    ['hidden variables', { relay: { ...fn('relay'), environmentError: 'AccessDenied' } }, /could not be checked/],
     ['a missing alarm', { alarms: sound.alarms.slice(0, 3) }, /MessagesVisible of shop-dead.fifo does not exist/],
   ])('finds %s', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })

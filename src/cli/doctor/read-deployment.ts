@@ -1,11 +1,4 @@
-import { CloudWatchClient, paginateDescribeAlarms } from '@aws-sdk/client-cloudwatch'
-import {
-  DescribeTableCommand,
-  DescribeTimeToLiveCommand,
-  type DynamoDBClient,
-  type KeySchemaElement,
-  type TableDescription,
-} from '@aws-sdk/client-dynamodb'
+import { DescribeTableCommand, DescribeTimeToLiveCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import {
   type EventSourceMappingConfiguration,
   GetFunctionConfigurationCommand,
@@ -13,21 +6,23 @@ import {
   paginateListEventSourceMappings,
 } from '@aws-sdk/client-lambda'
 import { GetQueueAttributesCommand, type SQSClient } from '@aws-sdk/client-sqs'
-import { systemClock } from '../clock.ts'
-import type { DeployedOutbox } from '../deployed-names.ts'
-import { errorName } from '../errors.ts'
+import { systemClock } from '../../clock.ts'
+import type { DeployedOutbox } from '../../deployed-names.ts'
+import { errorName } from '../../errors.ts'
 import type {
-  AlarmFacts,
   ConsumerFacts,
   Deployment,
   FunctionFacts,
   MappingFacts,
   QueueFacts,
   TableFacts,
-} from '../ops/doctor/deployment.ts'
-import { readStatus } from '../ops/inspect/status.ts'
-import type { OutboxSystem } from '../ops/system.ts'
-import { VARIABLES } from '../settings.ts'
+  Unchecked,
+} from '../../ops/doctor/deployment.ts'
+import { readPulse } from '../../ops/inspect/status.ts'
+import type { OutboxSystem } from '../../ops/system.ts'
+import { VARIABLES } from '../../settings.ts'
+import { describeIndex, describeKeys } from '../../table/definition.ts'
+import { readAlarms, readTopics } from './read-alarms.ts'
 
 /** Reads everything that `checkDeployment` needs. Missing resources are undefined. Throws all other errors of AWS. */
 export async function readDeployment(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
@@ -39,9 +34,9 @@ export async function readDeployment(system: OutboxSystem, names: DeployedOutbox
     readFunction(lambda, names.sweeper),
     readMappings(lambda, names.relay),
     Promise.all(names.consumers.map((consumer) => readConsumer(system, lambda, consumer))),
-    readAlarms(new CloudWatchClient({ region })),
+    readAlarms(region, watchedNames(names)),
   ])
-  const sweepers = outboxTable === undefined ? [] : (await readStatus({ ...system, consumers: [] })).sweepers
+  const sweepers = outboxTable === undefined ? [] : (await readPulse({ ...system, consumers: [] })).sweepers
   return {
     now: systemClock.now(),
     region,
@@ -53,7 +48,37 @@ export async function readDeployment(system: OutboxSystem, names: DeployedOutbox
     sweptAt: sweepers.find((beat) => beat.region === region)?.at,
     consumers,
     alarms,
+    topics: await readTopics(region, alarms),
+    unchecked: unnamedParts(names, system),
   }
+}
+
+/** The names by which metrics know the outbox table and the queues. */
+function watchedNames({ outboxTable, consumers }: DeployedOutbox): readonly string[] {
+  const urls = consumers.flatMap(({ queueUrl, deadLetterQueueUrl }) => [queueUrl, deadLetterQueueUrl])
+  return [outboxTable ?? [], urls.map((url) => url.slice(url.lastIndexOf('/') + 1))].flat()
+}
+
+/** An outbox whose events are handled by workers has no relay and no sweeper. */
+function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSystem): readonly Unchecked[] {
+  const reason = 'you did not name it'
+  const needed = names.outboxTable === undefined || workerSources.length > 0 ? [] : (['relay', 'sweeper'] as const)
+  return [
+    ...needed
+      .filter((part) => names[part] === undefined)
+      .map((part) => ({
+        resource: part,
+        reason,
+        advice: `add --${part} <function>, or --worker-source if you use workers`,
+      })),
+    ...names.consumers
+      .filter(({ handler }) => handler === undefined)
+      .map(({ name }) => ({
+        resource: `function of consumer ${name}`,
+        reason,
+        advice: 'add it as the fourth part of --consumer',
+      })),
+  ]
 }
 
 async function readConsumer(
@@ -82,15 +107,6 @@ async function readConsumer(
   }
 }
 
-async function readAlarms(client: CloudWatchClient): Promise<readonly AlarmFacts[]> {
-  const alarms: AlarmFacts[] = []
-  for await (const page of paginateDescribeAlarms({ client }, { AlarmTypes: ['MetricAlarm'] })) {
-    for (const { AlarmName = '', MetricName = '', Dimensions = [] } of page.MetricAlarms ?? [])
-      alarms.push({ name: AlarmName, metric: MetricName, of: Dimensions.flatMap(({ Value }) => Value ?? []) })
-  }
-  return alarms
-}
-
 /** Undefined if the function does not exist or was not named. Keeps only the variables that this package reads. */
 async function readFunction(
   client: LambdaClient,
@@ -115,6 +131,7 @@ async function readFunction(
       timeoutSeconds: Timeout,
       sharesProcess: instances !== undefined && instances.PerExecutionEnvironmentMaxConcurrency !== 1,
       environment: Object.fromEntries(Object.values(VARIABLES).map((name) => [name, variables[name]])),
+      environmentError: Environment?.Error?.ErrorCode,
     }
   })
 }
@@ -178,23 +195,14 @@ function readTable(client: DynamoDBClient, TableName: string): Promise<TableFact
     const isOn = expiry?.TimeToLiveStatus === 'ENABLED' || expiry?.TimeToLiveStatus === 'ENABLING'
     return {
       name: TableName,
-      keys: keysOf(Table.KeySchema, Table),
+      keys: describeKeys(Table.KeySchema, Table),
       timeToLive: isOn ? expiry.AttributeName : undefined,
       streamArn: Table.StreamSpecification?.StreamEnabled ? Table.LatestStreamArn : undefined,
       streamView: Table.StreamSpecification?.StreamViewType,
-      indexes: (Table.GlobalSecondaryIndexes ?? []).map(({ IndexName = '', KeySchema, Projection }) => ({
-        name: IndexName,
-        keys: keysOf(KeySchema, Table),
-        includes: Projection?.ProjectionType === 'ALL' ? ['*'] : (Projection?.NonKeyAttributes ?? []),
-      })),
+      indexes: (Table.GlobalSecondaryIndexes ?? []).map((index) => describeIndex(index, Table)),
       stronglyConsistentReplicas: Table.MultiRegionConsistency === 'STRONG',
     }
   })
-}
-
-function keysOf(schema: readonly KeySchemaElement[] = [], { AttributeDefinitions = [] }: TableDescription): string[] {
-  const types = new Map(AttributeDefinitions.map(({ AttributeName, AttributeType }) => [AttributeName, AttributeType]))
-  return schema.map(({ AttributeName }) => `${AttributeName}:${types.get(AttributeName)}`)
 }
 
 const NOT_THERE: ReadonlySet<string> = new Set([

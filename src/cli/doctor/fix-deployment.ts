@@ -1,0 +1,61 @@
+import { UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
+import { LambdaClient, UpdateEventSourceMappingCommand } from '@aws-sdk/client-lambda'
+import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
+import { errorName } from '../../errors.ts'
+import type { Finding, Fix } from '../../ops/doctor/deployment.ts'
+import type { OutboxSystem } from '../../ops/system.ts'
+
+/** `refused`: AWS did not accept the change. `unconfirmed`: it did, but a second look does not show the change yet. */
+export type AppliedFix = {
+  readonly finding: Finding
+  readonly outcome: 'fixed' | 'refused' | 'unconfirmed'
+  readonly reason?: string
+}
+
+/** Applies the fixes, then calls `check` to see whether they have worked. Changes settings, never items. Never throws. */
+export async function fixDeployment(
+  system: OutboxSystem,
+  findings: readonly Finding[],
+  check: () => Promise<readonly Finding[]>,
+): Promise<readonly AppliedFix[]> {
+  const fixable = findings.flatMap((finding) => (finding.fix === undefined ? [] : { finding, fix: finding.fix }))
+  if (fixable.length === 0) return []
+  const refusals = new Map<Finding, string>()
+  // Lambda refuses to change a mapping while it is being updated. So all its changes go into one request.
+  for (const together of Map.groupBy(fixable, ({ fix }) => (fix.kind === 'mapping' ? fix.id : fix)).values())
+    await apply(system, together.map(({ fix }) => fix).reduce(merge)).catch((error: unknown) => {
+      for (const { finding } of together) refusals.set(finding, errorName(error))
+    })
+  const left = await check().catch(() => findings)
+  return fixable.map(({ finding }): AppliedFix => {
+    const reason = refusals.get(finding)
+    if (reason !== undefined) return { finding, outcome: 'refused', reason }
+    const remains = left.some(
+      ({ resource, property }) => resource === finding.resource && property === finding.property,
+    )
+    return { finding, outcome: remains ? 'unconfirmed' : 'fixed' }
+  })
+}
+
+function merge(a: Fix, b: Fix): Fix {
+  return a.kind === 'mapping' && b.kind === 'mapping' ? { ...a, change: { ...a.change, ...b.change } } : a
+}
+
+async function apply({ dynamo, sqs }: OutboxSystem, fix: Fix): Promise<void> {
+  switch (fix.kind) {
+    case 'time-to-live': {
+      const specification = { Enabled: true, AttributeName: fix.attribute }
+      await dynamo.send(new UpdateTimeToLiveCommand({ TableName: fix.table, TimeToLiveSpecification: specification }))
+      return
+    }
+    case 'queue':
+      await sqs.send(new SetQueueAttributesCommand({ QueueUrl: fix.url, Attributes: fix.attributes }))
+      return
+    case 'mapping': {
+      const { FilterCriteria, ...change } = fix.change
+      const filters = FilterCriteria === undefined ? {} : { FilterCriteria: { Filters: [...FilterCriteria.Filters] } }
+      const lambda = new LambdaClient({ region: await dynamo.config.region() })
+      await lambda.send(new UpdateEventSourceMappingCommand({ UUID: fix.id, ...change, ...filters }))
+    }
+  }
+}

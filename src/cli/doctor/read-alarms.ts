@@ -1,0 +1,77 @@
+import {
+  CloudWatchClient,
+  type CompositeAlarm,
+  type MetricAlarm,
+  paginateDescribeAlarms,
+} from '@aws-sdk/client-cloudwatch'
+import { GetTopicAttributesCommand, SNSClient } from '@aws-sdk/client-sns'
+import { errorName } from '../../errors.ts'
+import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
+
+/** Reads the alarms that watch one of these tables or queues. Throws errors of AWS. */
+export async function readAlarms(region: string, watched: readonly string[]): Promise<readonly AlarmFacts[]> {
+  const client = new CloudWatchClient({ region })
+  const alarms: MetricAlarm[] = []
+  const composites: CompositeAlarm[] = []
+  for await (const page of paginateDescribeAlarms({ client }, { AlarmTypes: ['MetricAlarm', 'CompositeAlarm'] })) {
+    alarms.push(...(page.MetricAlarms ?? []).filter((alarm) => dimensionsOf(alarm).some((of) => watched.includes(of))))
+    composites.push(...(page.CompositeAlarms ?? []))
+  }
+  return alarms.map((alarm) => ({
+    name: alarm.AlarmName ?? '',
+    metric: alarm.MetricName ?? '',
+    of: dimensionsOf(alarm),
+    actions: actionsOf(alarm, composites),
+  }))
+}
+
+function dimensionsOf({ Dimensions = [] }: MetricAlarm): string[] {
+  return Dimensions.flatMap(({ Value }) => Value ?? [])
+}
+
+/** The enabled actions of an alarm, and of the composite alarms that it is a part of. */
+function actionsOf(alarm: MetricAlarm, composites: readonly CompositeAlarm[]): string[] {
+  const chain = new Set<MetricAlarm | CompositeAlarm>([alarm])
+  for (const { AlarmName, AlarmArn } of chain) {
+    const isParent = ({ AlarmRule = '' }: CompositeAlarm): boolean =>
+      AlarmRule.split(/["(),]/).some((part) => [AlarmName, AlarmArn].includes(part.trim()))
+    for (const parent of composites.filter(isParent)) chain.add(parent)
+  }
+  return [...chain].flatMap(({ ActionsEnabled = true, AlarmActions = [] }) => (ActionsEnabled ? AlarmActions : []))
+}
+
+/** Reads the SNS topics of alarms. Never throws: a topic can be in another account, and is then reported as unread. */
+export function readTopics(region: string, alarms: readonly AlarmFacts[]): Promise<readonly TopicFacts[]> {
+  const client = new SNSClient({ region })
+  const arns = new Set(alarms.flatMap(({ actions = [] }) => actions).filter((arn) => arn.split(':')[2] === 'sns'))
+  return Promise.all(Array.from(arns, (arn) => readTopic(client, arn)))
+}
+
+async function readTopic(client: SNSClient, arn: string): Promise<TopicFacts> {
+  try {
+    const { Attributes = {} } = await client.send(new GetTopicAttributesCommand({ TopicArn: arn }))
+    const { SubscriptionsConfirmed, Policy, KmsMasterKeyId: key } = Attributes
+    return { arn, subscriptions: Number(SubscriptionsConfirmed ?? 0), allowsAlarms: allowsAlarms(Policy), key }
+  } catch (error) {
+    return { arn, error: errorName(error) }
+  }
+}
+
+type Statement = {
+  readonly Effect?: string
+  readonly Action?: string | string[]
+  readonly Principal?: string | Record<string, string | string[]>
+}
+
+/** Whether a statement lets CloudWatch, or everyone, publish. Conditions are not evaluated. */
+function allowsAlarms(policy = '{}'): boolean {
+  const { Statement: statements = [] } = JSON.parse(policy) as { readonly Statement?: Statement | Statement[] }
+  return [statements].flat().some(({ Effect, Action = [], Principal = {} }) => {
+    const principals = typeof Principal === 'string' ? [Principal] : Object.values(Principal).flat()
+    return (
+      Effect === 'Allow' &&
+      [Action].flat().some((action) => /^(\*|sns:(\*|publish\*?))$/i.test(action)) &&
+      principals.some((principal) => principal === '*' || principal.startsWith('cloudwatch.amazonaws.com'))
+    )
+  })
+}

@@ -1,0 +1,87 @@
+import { METRICS } from '../../telemetry.ts'
+import { type AlarmFacts, type Deployment, type Finding, notChecked, type TopicFacts } from './deployment.ts'
+
+/** Each fault that stops events must raise an alarm, and the alarm must reach somebody. */
+export function checkAlarms(deployment: Deployment): readonly Finding[] {
+  return [
+    ...findMissing(deployment),
+    ...findSilent(deployment.alarms),
+    ...(deployment.topics ?? []).flatMap(checkTopic),
+  ]
+}
+
+function findMissing({ names, consumers, alarms }: Deployment): readonly Finding[] {
+  const { outboxTable } = names
+  const has = (metric: string, of: string): boolean =>
+    alarms.some((alarm) => alarm.metric === metric && alarm.of.includes(of))
+  const wanted = [
+    ...(outboxTable === undefined
+      ? []
+      : [
+          { metric: METRICS.oldestPendingMs.name, of: outboxTable, unseen: 'events that are not delivered' },
+          { metric: METRICS.deadRowsTotal.name, of: outboxTable, unseen: 'dead rows' },
+          { metric: METRICS.pendingRows.name, of: outboxTable, unseen: 'a sweeper that has stopped' },
+        ]),
+    ...consumers.map(({ deadLetterQueueUrl }) => ({
+      metric: 'ApproximateNumberOfMessagesVisible',
+      of: deadLetterQueueUrl.split('/').at(-1) ?? '',
+      unseen: 'dead letters',
+    })),
+  ]
+  return wanted
+    .filter(({ metric, of }) => !has(metric, of))
+    .map(({ metric, of, unseen }) => ({
+      severity: 'warning',
+      resource: `alarm on ${metric} of ${of}`,
+      wrong: 'does not exist',
+      effect: `You are not told about ${unseen}.`,
+      property: 'alarms: leave it out, or set it to a topic',
+      command: `deploy the stack with alarms, or create an alarm on ${metric} yourself`,
+    }))
+}
+
+const UNHEARD = 'You are not told when events are late or dead.'
+
+/** An alarm without an action is fine if another alarm on the same metric has one. */
+function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
+  const byMetric = Map.groupBy(alarms, ({ metric, of }) => `${metric} ${of.toSorted()}`)
+  const silent = [...byMetric.values()].filter((same) => same.every(({ actions }) => actions?.length === 0)).flat()
+  if (silent.length === 0) return []
+  const names = silent.map(({ name }) => name).join(', ')
+  return [
+    {
+      severity: 'warning',
+      resource: silent.length === 1 ? `alarm ${names}` : `alarms ${names}`,
+      wrong: `${silent.length === 1 ? 'notifies' : 'notify'} no one: there is no action, or actions are disabled`,
+      effect: UNHEARD,
+      property: 'alarms: { topic } of TransactionalOutbox and OutboxConsumer',
+      command:
+        'deploy the stack with a topic. If actions are disabled: aws cloudwatch enable-alarm-actions --alarm-names <names>',
+    },
+  ]
+}
+
+function checkTopic(topic: TopicFacts): readonly Finding[] {
+  const resource = `alarm topic ${topic.arn}`
+  const found = (wrong: string, property: string, command: string): Finding => {
+    return { severity: 'warning', resource, wrong, effect: UNHEARD, property, command }
+  }
+  if ('error' in topic)
+    return topic.error.startsWith('NotFound')
+      ? [found('does not exist', 'alarms: { topic }', 'deploy the stack with a topic that exists')]
+      : [notChecked({ resource, reason: topic.error, advice: 'allow sns:GetTopicAttributes on it, then try again' })]
+  const findings: Finding[] = []
+  if (topic.subscriptions === 0) {
+    const command = `aws sns subscribe --topic-arn ${topic.arn} --protocol email --notification-endpoint <address>, then confirm the mail`
+    findings.push(found('has no confirmed subscription', 'topic.addSubscription', command))
+  }
+  if (!topic.allowsAlarms) {
+    const command = 'allow sns:Publish for cloudwatch.amazonaws.com in its policy'
+    findings.push(found('has a policy that does not let CloudWatch publish', 'topic.addToResourcePolicy', command))
+  }
+  if (topic.key?.endsWith('alias/aws/sns')) {
+    const command = 'use your own key, and allow kms:Decrypt and kms:GenerateDataKey* for cloudwatch.amazonaws.com'
+    findings.push(found('has the key alias/aws/sns, which CloudWatch cannot use', 'masterKey of the topic', command))
+  }
+  return findings
+}
