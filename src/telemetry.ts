@@ -58,6 +58,12 @@ export const METRICS = {
   leftToSweeper: { name: 'LeftToSweeper', unit: 'Count' },
   /** Rows that the sweeper relayed. */
   swept: { name: 'Swept', unit: 'Count' },
+  /** Hand-overs and wake-ups that their queue did not accept. No event is lost, but some may be late. */
+  hintFailed: { name: 'HintFailed', unit: 'Count' },
+  /** Events whose row another Region replaced before they were relayed. They are sent without their order. */
+  replacedRows: { name: 'ReplacedRows', unit: 'Count' },
+  /** How late the most overdue event with `deliverAt` is. Only reported if that is more than 10 seconds. */
+  overdueTimerMs: { name: 'OverdueTimerMs', unit: 'Milliseconds', gauge: true },
   /** Age of the oldest pending row. A redrive starts it again. */
   oldestPendingMs: { name: 'OldestPendingMs', unit: 'Milliseconds', gauge: true },
   /** Pending rows. At most 500 of each shard are counted. */
