@@ -57,6 +57,10 @@ export type OutboxRow = RowKey & {
   readonly redrives?: number
   /** Destinations that have accepted the event, while others have not. */
   readonly accepted?: ReadonlySet<string>
+  /** Destinations that have refused the event, while the row cannot become dead yet. */
+  readonly refused?: ReadonlySet<string>
+  /** Only with a group: destinations that need neither this row nor an earlier one, while others still do. */
+  readonly ahead?: ReadonlySet<string>
   /** Why the row is dead, or was dead before a redrive. 1–512 bytes without control characters. */
   readonly failure?: string
   /**
