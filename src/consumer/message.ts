@@ -1,6 +1,7 @@
 import { thrownReason } from '../errors.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { uniqueId } from '../event/event.ts'
+import { roundFrom } from '../event/hashed-id.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { given, invalidSetting, isText } from '../options.ts'
 import { type Envelope, eventOf, type ForeignEvent, openBody } from './formats.ts'
@@ -104,7 +105,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     groupId,
     receiveCount: Math.max(1, Number(record?.attributes?.ApproximateReceiveCount) || 1),
     sentAt: Number(record?.attributes?.SentTimestamp) || 0,
-    round: rerun?.round ?? 0,
+    round: roundFrom(content.ok ? content.event.life : undefined, rerun?.round ?? 0),
     content,
     envelope: { sqs: record, ...wrappers },
     ...given({ rerun }),

@@ -1,6 +1,7 @@
 import { isText } from '../options.ts'
 import { readBase64Data } from './base64-data.ts'
 import { type Event, formatSequence } from './event.ts'
+import { withLife } from './hashed-id.ts'
 import { type LargeNumbers, type ReadJson, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES } from './validate.ts'
 
@@ -85,7 +86,7 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumbers): Decod
     data: data.value,
     headers: Object.fromEntries(headers.map(([name, value]) => [name, String(value)])),
   }
-  return { ok: true, event }
+  return { ok: true, event: withLife(event) }
 }
 
 /** Some programs write a member that they do not use as null. */
@@ -159,7 +160,8 @@ export function encodeRerun(rerun: Rerun): string {
 export function decodeRerun(text: string): Rerun | undefined {
   // Most messages have no such attribute. An error of the JSON parser would take longer than reading the whole body.
   if (text === '') return undefined
-  const { round, handlers, attempts, reason } = membersOf(text)
+  // Dead letters and replays of events with hashed ids call the round `life`.
+  const { life, round = life, handlers, attempts, reason } = membersOf(text)
   // A copy in the dead-letter queue gets the next higher round, which must be a safe integer too.
   if (!Number.isSafeInteger(round) || (round as number) < 0 || round === Number.MAX_SAFE_INTEGER) return undefined
   if (!Array.isArray(handlers) || handlers.length === 0 || !handlers.every((name) => typeof name === 'string'))

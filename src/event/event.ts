@@ -55,6 +55,8 @@ export type Event<Data = unknown, Type extends string = string> = {
   readonly data: Data
   /** All CloudEvents extension attributes except those of this package. `traceparent` is one of them. */
   readonly headers: Readonly<Record<string, string>>
+  /** Only if the event has a hashed id (see docs/upgrading.md): when it was written, in ms since 1970. */
+  readonly life?: number
 }
 
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
@@ -64,10 +66,11 @@ const MAX_KEY_BYTES = 1024
 
 /**
  * The id of an event in the ledger. CloudEvents ids are unique only within their source, so the source is added, except
- * to a UUID. If an event of another source has the same result, the later one gets its {@link sourcedId}.
+ * to a UUID or a hashed id. If an event of another source has the same result, the later one gets its
+ * {@link sourcedId}.
  */
-export function uniqueId({ source, id }: Pick<Event, 'source' | 'id'>): string {
-  const name = UUID.test(id) ? id : `${source}/${id}`
+export function uniqueId({ source, id, life }: Pick<Event, 'source' | 'id' | 'life'>): string {
+  const name = UUID.test(id) || life !== undefined ? id : `${source}/${id}`
   return Buffer.byteLength(name) > MAX_KEY_BYTES ? sha256(name) : name
 }
 

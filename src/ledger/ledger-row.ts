@@ -134,13 +134,25 @@ const STATUSES: ReadonlySet<unknown> = new Set<LedgerRow['status']>(['running', 
  * throws.
  */
 export function parseLedgerRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
-  const { pk: id, sk: name, status, token, failure, ...rest } = row
-  const { lease, attempts, runs, due, changed, round, expires } = rest as LedgerRow
+  const { pk: id, sk: name, status, token, failure } = row
+  const { lease, attempts, runs, due, changed, round, expires } = withRound(row) as LedgerRow
   const numbers = { lease, attempts, runs, due, changed, round, expires }
   if (!isText(id) || !isText(name) || !isText(token) || !STATUSES.has(status)) return undefined
   if (!Object.values(numbers).every(Number.isFinite)) return undefined
   const state = { id, name, token, status: status as LedgerRow['status'], ...numbers }
   return { ...state, ...(isText(failure) ? { failure } : {}), ...parseDetails(row) }
+}
+
+const LONGEST_LEASE_MS = 3_600_000
+
+/** Rows of commit cf28da9 call the round `life`. They do not say how often or when the handler ran, so that is estimated. */
+function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }
+  if (typeof life !== 'number') return row
+  const runs = Number(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
+  // Not the end of the lease: a change in the future would look like a wrong clock.
+  const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
+  return { runs, changed, ...row, round: Math.max(life, round) }
 }
 
 const isNames = (value: unknown): boolean => isText(Object(value).source) && isText(Object(value).type)

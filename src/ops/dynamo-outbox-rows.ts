@@ -16,7 +16,12 @@ import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from 
 import type { CheckedSystem } from './system.ts'
 
 /** An entry in the index `pending`, which contains all rows that are not relayed yet. */
-export type IndexedRow = RowKey & { readonly id: string; readonly due: number; readonly created?: number }
+export type IndexedRow = RowKey & {
+  /** Missing if the row or the index has no `id`. Then only the row itself tells. */
+  readonly id?: string
+  readonly due: number
+  readonly created?: number
+}
 
 type Item = Record<string, AttributeValue>
 
@@ -56,7 +61,8 @@ function indexedRow(item: Item): IndexedRow[] {
   const key = keyOf(item)
   const due = numberOf(item['due'])
   if (key === undefined || due === undefined) return []
-  return [{ ...key, due, id: identify(item, key).id, ...given({ created: numberOf(item['created']) }) }]
+  const id = item['id'] && identify(item, key).id
+  return [{ ...key, due, ...given({ id, created: numberOf(item['created']) }) }]
 }
 
 /**

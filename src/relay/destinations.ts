@@ -35,6 +35,8 @@ export type OutgoingMessage = {
   readonly body: string
   /** Only for a replay: says which handlers get the event. A destination that cannot carry it leaves it out. */
   readonly rerun?: string
+  /** @deprecated Use `rerun`. */
+  readonly note?: string
   /** Can be missing if another program wrote the row. */
   readonly source?: string | undefined
   readonly type?: string | undefined
@@ -183,7 +185,7 @@ const GROUP_ID = /^[\x21-\x7e]{1,128}$/
  * without a group uses its event id as the group, so it waits for no other event.
  */
 export function outgoingMessage(row: PendingRow): OutgoingMessage {
-  const { id, redrives, group = id, source, type } = row
+  const { id, redrives, group = id, source, type, note } = row
   return {
     deduplicationId: redrives === 0 ? id : `${id}-r${redrives}`,
     groupId: GROUP_ID.test(group) ? group : `h-${sha256(group)}`,
@@ -193,5 +195,6 @@ export function outgoingMessage(row: PendingRow): OutgoingMessage {
     },
     source,
     type,
+    ...(note === undefined ? {} : { rerun: note, note }),
   }
 }

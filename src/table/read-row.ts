@@ -1,4 +1,5 @@
 import { sha256 } from '../event/event.ts'
+import { hashedId } from '../event/hashed-id.ts'
 import { isName } from '../event/validate.ts'
 import type { ExpectedRow } from './guard.ts'
 import {
@@ -52,6 +53,8 @@ export type PendingRow = RowKey & {
   readonly due?: number | undefined
   /** The event's data was deleted before it was sent. The row is skipped when its turn comes. */
   readonly forgotten?: boolean
+  /** See {@link noteOf}. */
+  readonly note?: string | undefined
 }
 
 /** What a stored row means for this reader. Reading never throws: a row that cannot be understood is `malformed`. */
@@ -126,6 +129,7 @@ export function readRow(
     due: numberOf(image['due']),
     prev: wholeNumber(image['prev']),
     forgotten,
+    note: noteOf(image),
   }
   if (stored?.B === undefined || body.length <= HELD_LENGTH) return { kind: 'pending', key, row }
   const unpacking = {
@@ -198,13 +202,24 @@ export function identify(
   key: RowKey,
   names = rowNames(key),
 ): Pick<PendingRow, 'id' | 'derivedId' | 'source' | 'group'> {
-  const own = textOf(image['id'])
+  const own = textOf(image['id']) ?? hashedIdOf(image, names)
   return {
     id: own ? (ID.test(own) ? own : sha256(own)) : derivedId(key),
     derivedId: !own,
     source: names?.source,
     group: isOrderedKey(key) ? key.pk.slice(2) : undefined,
   }
+}
+
+/** Rows of commit cf28da9 have an `instance` instead of an `id`. */
+function hashedIdOf(image: RowImage, names: RowNames | undefined): string | undefined {
+  if (names === undefined || image['v'] === undefined || image['instance'] === undefined) return undefined
+  return hashedId(names.source, 'key' in names ? names.key : `${names.group} ${names.sequence}`)
+}
+
+/** The rerun that a replay of commit cf28da9, or `outbox.pull()`, has stored in a row. */
+export function noteOf(image: RowImage): string | undefined {
+  return image['v'] && (image['instance'] ?? image['claims']) ? textOf(image['note']) : undefined
 }
 
 /** A `pk` that contains `|` is hashed first. Otherwise two keys could give the same text. */

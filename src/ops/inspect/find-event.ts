@@ -130,7 +130,7 @@ async function findInIndex(
   const readShard = async (shard: string): Promise<void> => {
     for await (const page of indexedRows(system, shard)) {
       if (found !== undefined) return
-      const fitting = page.filter((row) => row.id === id)
+      const fitting = page.filter((row) => (row.id ?? id) === id)
       if (fitting.length > 0) found = (await readSummaries(system, fitting)).find((row) => row.id === id)
     }
   }

@@ -1,37 +1,39 @@
+import { type PulledRow, readPulledRow } from '../../deprecated/pulled-row.ts'
 import { failureReason } from '../../errors.ts'
 import { given, invalidSetting } from '../../options.ts'
 import { identify, keyOf, numberOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, type RowNames, type RowState, rowNames, rowState } from '../../table/row.ts'
 
 /** A row of the outbox table without its data. Times are in ms since 1970, unless noted. */
-export type RowSummary = RowKey & {
-  /** The event's id. For a foreign row: the id in its message. */
-  readonly id: string
-  readonly state: RowState
-  readonly source?: string
-  /** The event's key, or its id if it has none. For an event in a group: "group sequence". */
-  readonly key?: string
-  readonly group?: string
-  readonly type?: string
-  readonly created?: number
-  /** When the sweeper may send it. Absent for relayed and canceled rows. */
-  readonly due?: number
-  readonly shard?: string
-  readonly region?: string
-  /** How often it was redriven. */
-  readonly redrives: number
-  /** Destinations that have accepted the event while others have not. */
-  readonly accepted: readonly string[]
-  /** The shard in which a dead row waited for workers. */
-  readonly origin?: string
-  /** Why the row became dead. It stays after a redrive. */
-  readonly failure?: string
-  /** When DynamoDB deletes a relayed or canceled row, in seconds since 1970. */
-  readonly expires?: number
-  /** When the data was deleted on request. */
-  readonly forgotten?: number
-  readonly history: readonly HistoryEntry[]
-}
+export type RowSummary = RowKey &
+  PulledRow & {
+    /** The event's id. For a foreign row: the id in its message. */
+    readonly id: string
+    readonly state: RowState
+    readonly source?: string
+    /** The event's key, or its id if it has none. For an event in a group: "group sequence". */
+    readonly key?: string
+    readonly group?: string
+    readonly type?: string
+    readonly created?: number
+    /** When the sweeper may send it. Absent for relayed and canceled rows. */
+    readonly due?: number
+    readonly shard?: string
+    readonly region?: string
+    /** How often it was redriven. */
+    readonly redrives: number
+    /** Destinations that have accepted the event while others have not. */
+    readonly accepted: readonly string[]
+    /** The shard in which a dead row waited for workers. */
+    readonly origin?: string
+    /** Why the row became dead. It stays after a redrive. */
+    readonly failure?: string
+    /** When DynamoDB deletes a relayed or canceled row, in seconds since 1970. */
+    readonly expires?: number
+    /** When the data was deleted on request. */
+    readonly forgotten?: number
+    readonly history: readonly HistoryEntry[]
+  }
 
 /** The attributes that a summary needs. */
 export const SUMMARY_ATTRIBUTES = [
@@ -54,6 +56,9 @@ export const SUMMARY_ATTRIBUTES = [
   'history',
   'group',
   'sequence',
+  'instance',
+  'claims',
+  'note',
 ] as const
 
 /** If the row only keeps the key of an ordered event: the names of that event. */
@@ -79,6 +84,7 @@ export function summarizeRow(image: RowImage, history: unknown): RowSummary | un
     ...key,
     id: identify(image, key).id,
     ...namesOf(key),
+    ...readPulledRow(image, key),
     state: rowState(shard?.S, canceled),
     ...given({ type: type?.S, shard: shard?.S, region: region?.S, failure: failure?.S, origin: origin?.S }),
     ...given({ created: numberOf(created), due: numberOf(due) }),

@@ -1,0 +1,28 @@
+import { decodeRerun, type Rerun } from '../event/codec.ts'
+import { given } from '../options.ts'
+import { noteOf, numberOf, type RowImage } from '../table/read-row.ts'
+import { type RowKey, workerShard } from '../table/row.ts'
+
+/** @deprecated Use `Rerun`, which calls the `life` a `round`. */
+export type LifeNote = Pick<Rerun, 'handlers' | 'attempts' | 'reason'> & { readonly life: number }
+
+/** What `outbox.pull()` stores in a row. */
+export type PulledRow = {
+  /** @deprecated Workers count attempts in the ledger. */
+  readonly claims?: number
+  /** @deprecated The ledger says which handlers have failed. */
+  readonly note?: LifeNote
+}
+
+/** A row with `claims` belongs to workers, also if it has no `origin`. */
+export function readPulledRow(image: RowImage, key: RowKey): PulledRow & { readonly origin?: string } {
+  const claims = image['v'] && numberOf(image['claims'])
+  return given({ claims, note: readNote(noteOf(image)), origin: claims === undefined ? undefined : workerShard(key) })
+}
+
+function readNote(text = ''): LifeNote | undefined {
+  const rerun = decodeRerun(text)
+  if (rerun === undefined) return undefined
+  const { round, ...rest } = rerun
+  return { life: round, ...rest }
+}
