@@ -7,7 +7,8 @@ import { type Bundle, bundle } from './bundle.ts'
  * `node functions/build.ts [--out dist/functions] [--quiet]`
  *
  * Bundles relay and sweeper into `<out>/<name>/index.mjs`, together with the AWS SDK. So a deployment needs no other
- * file. Prints the sizes, and fails if the relay is over its budget.
+ * file. Prints the sizes, and fails if the relay is over its budget. `--quiet` does neither, because an
+ * installation from a git URL builds with it.
  */
 
 const ROOT = join(import.meta.dirname, '..')
@@ -27,7 +28,11 @@ export async function buildFunctions(values: { readonly out?: string; readonly q
     await emit(join(out, name), code)
     say(`${name}/index.mjs: ${kilobytes(code.length)}, gzip ${kilobytes(gzip)}`)
   }
-  const [relay] = bundles as [Bundle]
+  if (values.quiet !== true) await checkBudget(bundles[0] as Bundle, say)
+  return bundles.flatMap(({ files }) => files)
+}
+
+async function checkBudget(relay: Bundle, say: (line: string) => void): Promise<void> {
   const alone = await bundle(relay.clients)
   say(`relay: ${kilobytes(relay.gzip - alone.gzip)} gzip above its AWS clients alone (${kilobytes(alone.gzip)})`)
   const over = relay.gzip - alone.gzip - BUDGET_BYTES
@@ -35,7 +40,6 @@ export async function buildFunctions(values: { readonly out?: string; readonly q
     throw new Error(
       `The relay is ${over} bytes over its budget of ${kilobytes(BUDGET_BYTES)}. Use less code: its size delays each cold start.`,
     )
-  return bundles.flatMap(({ files }) => files)
 }
 
 /** Writes the file in one step, because a `cdk synth` may be reading it. */
