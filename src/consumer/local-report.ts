@@ -1,0 +1,38 @@
+import type { CommitRequest } from '../outbox/commit.ts'
+import type { Registry } from './handler.ts'
+
+/**
+ * The name of a symbol. Under it, the test kit and `dev` put a function into the context of an invocation, and the consumer
+ * reports to it. So it also works for a consumer inside middleware. The context on AWS never has it.
+ */
+export const REPORT = 'dynamodb-outbox.report'
+
+/** Which types a consumer takes. */
+export type ConsumerOutline = {
+  readonly name: string
+  readonly handlers: readonly { readonly name: string; readonly types: readonly string[] }[]
+  readonly ignore: readonly string[]
+}
+
+/** What a handler has written with `ctx.commit`. */
+export type Committed = {
+  /** Its own actions, as it has passed them. */
+  readonly items: CommitRequest['writes']
+  /** The events that it has passed. */
+  readonly events: CommitRequest['events']
+  /** The events and timers that it has asked to cancel. */
+  readonly cancels: NonNullable<CommitRequest['cancels']>
+}
+
+export type Report = { readonly outline: ConsumerOutline } | { readonly handler: string; readonly committed: Committed }
+
+export type Reporter = (report: Report) => void
+
+/** If the context asks for reports: reports the outline, and returns the function that takes further reports. */
+export function beginReports(registry: Registry, context: object): Reporter | undefined {
+  const report: Reporter | undefined = Reflect.get(context, Symbol.for(REPORT))
+  if (report === undefined) return undefined
+  const handlers = registry.handlers.map(({ name, types }) => ({ name, types }))
+  report({ outline: { name: registry.name, handlers, ignore: registry.ignore ?? [] } })
+  return report
+}
