@@ -3,7 +3,7 @@
 set -euo pipefail
 app=$(mktemp -d)
 cp "$1" "$app/package.tgz"
-cp "$(dirname "${BASH_SOURCE[0]}")/../test/fit/app/app.ts" "$app/app.ts"
+cp "$(dirname "${BASH_SOURCE[0]}")/../test/e2e/fit/app/app.ts" "$app/app.ts"
 cd "$app"
 echo '{ "private": true, "type": "module" }' > package.json
 clients=(client-dynamodb lib-dynamodb client-sqs client-eventbridge)

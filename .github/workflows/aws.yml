@@ -20,7 +20,6 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the tests of upgrades run released commits
       - run: npm ci
-      - run: npm run build
       - uses: aws-actions/configure-aws-credentials@e6de054238d6b7531b4efff3b6587d9aade6a06c # v6.2.3
         id: credentials
         with:

@@ -44,6 +44,11 @@ export async function readBlocks(page: string, time: Time = 'after'): Promise<re
   })
 }
 
+/** The commands of a page or of one section, in order. */
+export async function readCommands(page: string): Promise<readonly string[]> {
+  return (await readBlocks(page)).flatMap((block) => (block.kind === 'commands' ? block.lines : []))
+}
+
 function commandsOf(printed: string): readonly string[] {
   const joined = printed.replaceAll(/\\\n\s*/g, '').replaceAll(/ +# .*$/gm, '')
   return joined.trim().split('\n')

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readBlocks, readPages } from '../../support/pages.ts'
+import { readBlocks, readCommands, readPages } from '../../support/pages.ts'
 import { ROOT, type, typeUntil } from './shell.ts'
 
 /** Each command that was typed, after its folder. */
 const typed = new Set<string>()
+/** Commands for the clone. CI and `npm run test:install` type them. */
+const IN_CLONE = /^(npm ci && |export OUTBOX_PACKAGE=)/
 /** What a reader of a page writes differently. */
 type Names = Readonly<Record<string, string>>
 
@@ -17,7 +19,12 @@ export async function follow(page: string, folder: string, names: Names = {}): P
   await mkdir(folder, { recursive: true })
   for (const block of await readBlocks(page)) {
     if (block.kind === 'file') await writeFile(join(folder, block.name), block.text)
-    else await typeBlock(block.lines, folder, names)
+    else
+      await typeBlock(
+        block.lines.filter((line) => !IN_CLONE.test(line)),
+        folder,
+        names,
+      )
   }
 }
 
@@ -33,7 +40,7 @@ async function typeBlock(lines: readonly string[], folder: string, names: Names)
 
 /** Types the only command of a page that begins like this. */
 export async function typeDocumented(page: string, start: string, folder: string): Promise<string> {
-  const lines = (await readBlocks(page)).flatMap((block) => (block.kind === 'commands' ? block.lines : []))
+  const lines = await readCommands(page)
   const [line = '', ...more] = lines.filter((one) => one.startsWith(start))
   assert(line !== '' && more.length === 0, `${page} has one command that begins with ${start}`)
   typed.add(`${folder} ${line}`)
@@ -56,18 +63,16 @@ async function typeLine(line: string, folder: string): Promise<void> {
   await type(looks ? `${line} || [ $? = 1 ]` : older, folder)
 }
 
-/** What else CI runs. `npm run test:recipes` types the commands of CONTRIBUTING.md. */
-const OTHERS = ['.ci/run', '.github/workflows/aws.yml']
-const FIRST_STEPS = 'npm ci && npm run build'
+/** What else CI runs. `npm run test:recipes` types the commands of CONTRIBUTING.md, and `test:install` those of its page. */
+const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/install.md']
 
 /** Every command of README and docs must have been typed. `npm run test:examples` types those of the examples. */
 export async function findNoOthers(): Promise<string> {
   const known = new Set(Array.from(typed, (command) => command.replace(/^\S+ /, '')))
   const others = (await Promise.all(OTHERS.map((file) => readFile(join(ROOT, file), 'utf8')))).join()
   const pages = [...(await readPages()).keys()].filter((page) => page !== 'CONTRIBUTING.md')
-  const blocks = (await Promise.all(pages.map((page) => readBlocks(page)))).flat()
-  const lines = blocks.flatMap((block) => (block.kind === 'commands' ? block.lines : []))
-  const left = lines.filter((line) => !known.has(line) && !others.includes(line) && line !== FIRST_STEPS)
+  const lines = (await Promise.all(pages.map(readCommands))).flat()
+  const left = lines.filter((line) => !known.has(line) && !line.split(' && ').every((part) => others.includes(part)))
   assert.deepEqual(left, [])
   return `${lines.length} commands`
 }

@@ -10,21 +10,17 @@ handler({ orderId: 'dev', customerId: 'dev', item: 'tea' })`
 
 /** Follows the first pages as a reader does, in the empty folder `shop`. Later pages need what is installed there. */
 export async function followFirstPages(shop: string): Promise<void> {
-  // This package comes from the repository. The engine comes from the package that `dynoxide` would choose.
-  const names = {
-    'install dynamodb-outbox': `install ${await packTarball(join(shop, '..'))}`,
-    '--save-dev dynoxide': `--save-dev @dynoxide/${process.platform}-${process.arch}`,
-  }
+  process.env['OUTBOX_PACKAGE'] = await packTarball(join(shop, '..'))
   try {
-    await follow('docs/get-started.md', shop, names)
+    await follow('docs/get-started.md', shop)
     const scan = 'aws dynamodb scan --table-name shop'
     await eventually('the shipment', async () => (await type(scan, shop)).includes('shipment/order-1'))
     await writeFile(join(shop, 'start.ts'), START)
     await type('npm pkg set scripts.start="tsx start.ts"', shop)
-    await follow('docs/console.md', shop, names)
-    await follow('docs/testing.md', join(shop, 'testing'), names)
+    await follow('docs/console.md', shop)
+    await follow('docs/testing.md', join(shop, 'testing'))
     // Inside, so that it finds the CDK that the shop has installed.
-    await follow('README.md', join(shop, 'readme'), names)
+    await follow('README.md', join(shop, 'readme'))
     await type('../node_modules/.bin/cdk synth --quiet --app "npx tsx app.ts"', join(shop, 'readme'))
   } finally {
     if (existsSync(join(shop, 'cdk.json'))) await type('npx cdk destroy --force', shop)
@@ -42,7 +38,6 @@ export async function followDeployPage(folder: string): Promise<void> {
   await writeFile(join(folder, 'cdk.json'), '{ "app": "npx tsx app.ts", "requireApproval": "never" }')
   await type('mkdir src && cp ../events.ts ../*-order.ts src', folder)
   await follow('docs/deploy.md#deploy-with-aws-cdk', folder, {
-    'install dynamodb-outbox': 'install',
     'outbox doctor': 'outbox doctor --system Shop',
   })
   await type('npx cdk destroy --force', folder)

@@ -1,8 +1,8 @@
-import { cp, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { eachAtOnce } from '../../../src/pool.ts'
-import { readBlocks } from '../../support/pages.ts'
+import { readCommands } from '../../support/pages.ts'
 import { packTarball } from '../../support/tarball.ts'
 import { installEmulator, startEmulator } from '../deploy/emulator/start.ts'
 import { ROOT, type } from '../deploy/shell.ts'
@@ -11,24 +11,21 @@ import { ROOT, type } from '../deploy/shell.ts'
 const folder = await mkdtemp(join(tmpdir(), 'outbox-examples-'))
 await installEmulator()
 const { env, stop } = await startEmulator(folder)
-Object.assign(process.env, env, { CDK_REQUIRE_APPROVAL: 'never' })
+Object.assign(process.env, env, {
+  CDK_REQUIRE_APPROVAL: 'never',
+  npm_config_prefer_offline: 'true',
+  npm_config_audit: 'false',
+})
 try {
   await cp(join(ROOT, 'examples'), folder, { recursive: true })
-  const overrides = {
-    'dynamodb-outbox': await packTarball(folder),
-    dynoxide: `file:${join(ROOT, 'test/support/dynoxide')}`,
-  }
-  await writeFile(join(folder, 'package.json'), JSON.stringify({ private: true, workspaces: ['*'], overrides }))
-  await type('npm install --install-links --prefer-offline --no-audit --no-fund', folder)
-  await type('npx cdk bootstrap', join(folder, 'minimal'))
+  process.env['OUTBOX_PACKAGE'] = await packTarball(folder)
+  await type(`${ROOT}/node_modules/.bin/cdk bootstrap "aws://$CDK_DEFAULT_ACCOUNT/$CDK_DEFAULT_REGION"`, folder)
   const files = await readdir(join(ROOT, 'examples'), { withFileTypes: true })
   const examples = files.filter((file) => file.isDirectory())
   await eachAtOnce(examples, 2, async ({ name }) => {
+    for (const line of await readCommands(`examples/${name}/README.md`)) await type(line, join(folder, name))
     await type('npm run check', join(folder, name))
-    const blocks = await readBlocks(`examples/${name}/README.md`)
-    const lines = blocks.flatMap((block) => (block.kind === 'commands' ? block.lines : []))
-    for (const line of lines) if (line !== 'npm install') await type(line, join(folder, name))
-    console.log(`${name}: compiled, tested, deployed`)
+    console.log(`${name}: installed, tested, deployed, compiled`)
   })
 } finally {
   await stop()

@@ -19,6 +19,8 @@ export type Project = {
   readonly source: 'app' | 'writer'
   /** Added to this file. Calls the app in the way that is usual for the runner. */
   readonly call?: string
+  /** Another file in `app/` that the project has. */
+  readonly beside?: string
   /** More files, by name. */
   readonly files?: Readonly<Record<string, object>>
   /** Commands that run one after the other, after `tsc` has compiled everything to `out/`. */
@@ -33,9 +35,14 @@ const BUNDLER = { module: 'ES module', moduleResolution: 'bundler' } as const
 const CALL = 'handleOneEvent()'
 const TEST = `test('an event is handled', () => ${CALL})`
 const NODE = { runner: 'Node', source: 'app', call: CALL, commands: ['node out/app.test.js'] } as const
-const CDK = { ...NODE, runner: 'CDK', commands: ['node out/stack.js', ...NODE.commands] }
+const CDK = { ...NODE, runner: 'CDK', beside: 'stack.ts', commands: ['node out/stack.js', ...NODE.commands] }
 const WRITER = { ...NODE, source: 'writer', call: '' } as const
-const MIDDY = { ...NODE, call: `import middy from '@middy/core'\nhandleOneEvent((consumer) => middy(consumer))` }
+const MIDDY = {
+  ...NODE,
+  call: `import middy from '@middy/core'
+import { instrumentConsumer } from 'dynamodb-outbox/middy'
+handleOneEvent((consumer) => middy(consumer).use(instrumentConsumer()))`,
+}
 const NODE_TEST = {
   ...NODE,
   runner: 'node:test',
@@ -143,8 +150,8 @@ export const INSTALLATIONS: readonly Installation[] = [
     projects: [{ ...ES, ...MIDDY }],
   })),
   {
-    title: 'the DynamoDB client alone, to write events',
-    packages: ['@aws-sdk/client-dynamodb@latest', ...typescript('7')],
-    projects: [{ ...COMMON, ...WRITER }],
+    title: 'the DynamoDB client alone, to write events, beside CDK 2.180',
+    packages: ['@aws-sdk/client-dynamodb@latest', 'aws-cdk-lib@2.180.0', ...typescript('7')],
+    projects: [{ ...COMMON, ...WRITER, beside: 'old-cdk.ts', commands: ['node out/old-cdk.js', ...WRITER.commands] }],
   },
 ]

@@ -113,7 +113,7 @@ async function writeProject(folder: string, project: Project, { skipLibCheck = f
   const all = { 'package.json': { type: es ? 'module' : 'commonjs' }, 'tsconfig.json': { compilerOptions }, ...files }
   for (const [name, content] of Object.entries(all)) await writeFile(join(folder, name), JSON.stringify(content))
   await writeFile(join(folder, 'app.test.ts'), `${await readFile(join(APP, `${source}.ts`), 'utf8')}${call}\n`)
-  if (project.runner === 'CDK') await cp(join(APP, 'stack.ts'), join(folder, 'stack.ts'))
+  if (project.beside !== undefined) await cp(join(APP, project.beside), join(folder, project.beside))
 }
 
 async function runCommands({ commands }: Project, folder: string, env: NodeJS.ProcessEnv = {}): Promise<void> {

@@ -54,7 +54,17 @@ it('the changelog has a section for the version', async () => {
 
 it('the lock file names no host to download from', async () => {
   const places = (await read('package-lock.json')).matchAll(/"resolved": "(.*)"/g)
-  expect(Array.from(places, ([, place]) => place)).toEqual(['test/support/dynoxide'])
+  expect(Array.from(places, ([, place]) => place)).toEqual(['test/support/sources', 'test/support/dynoxide'])
+})
+
+it('no page, example or message installs the package by its name, which is not published', async () => {
+  const byName = /\b(?:npm|pnpm) (?:install|i|add)(?: [@\w/.-]+)* dynamodb-outbox\b|"dynamodb-outbox": "(?!file:)/
+  expect(await linesLike('{*.md,docs/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
+})
+
+it('the examples import only their own files and packages', async () => {
+  expect(await linesLike('examples/*/*.ts', /from '\.\.\//)).toEqual([])
+  expect(await linesLike('examples/*/*/*.ts', /from '\.\.\/\.\.\//)).toEqual([])
 })
 
 it('no test waits for a fixed time of the real clock', async () => {

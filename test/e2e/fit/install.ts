@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { eachAtOnce } from '../../../src/pool.ts'
+import { readCommands } from '../../support/pages.ts'
+import { follow } from '../deploy/pages.ts'
+import { ROOT, type } from '../deploy/shell.ts'
+
+/**
+ * `npm run test:install [-- --only <part of a title>]` types the commands of README and docs/install.md in empty folders,
+ * on a system whose Node.js is 20. Then README's first event must be handled.
+ */
+
+const PAGE = 'docs/install.md'
+/** The slowest ones come first. */
+const TRIALS = [
+  { manager: 'npm', from: 'git URL', steps: `${PAGE}#with-npm` },
+  { manager: 'pnpm', from: 'git URL', steps: `${PAGE}#with-pnpm` },
+  { manager: 'npm', from: 'tarball', steps: 'README.md#install-it' },
+  { manager: 'pnpm', from: 'tarball', steps: `${PAGE}#with-pnpm` },
+] as const
+type Trial = (typeof TRIALS)[number]
+
+const titleOf = ({ manager, from }: Trial): string => `with ${manager} from a ${from}`
+const isChoice = (line: string): boolean => line.startsWith('export OUTBOX_PACKAGE=')
+
+const { only } = parseArgs({ options: { only: { type: 'string', default: '' } } }).values
+const folder = await mkdtemp(join(tmpdir(), 'outbox-install-'))
+try {
+  const trials = TRIALS.filter((trial) => titleOf(trial).includes(only))
+  assert(trials.length > 0, `No title contains ${only}`)
+  await useOldSystem()
+  const packages = await choosePackages()
+  await eachAtOnce(trials, 3, (trial) => tryOut(trial, packages[trial.from]))
+} finally {
+  await rm(folder, { recursive: true, force: true })
+}
+
+async function emptyFolder(name: string): Promise<string> {
+  await mkdir(join(folder, name))
+  return join(folder, name)
+}
+
+/** From here on, commands find Node.js 20 and pnpm, and no tool of this repository. */
+async function useOldSystem(): Promise<void> {
+  Object.assign(process.env, { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_yes: 'false' })
+  const system = await emptyFolder('system')
+  await type('npm init -y && npm install node@20 pnpm@12', system)
+  const others = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT))
+  process.env['PATH'] = [join(system, 'node_modules/.bin'), ...others].join(delimiter)
+  assert.match(await type('node --version', folder), /^v20\./)
+}
+
+/** Types both `export` lines in a repository with the files of this one, also those that are not committed yet. */
+async function choosePackages(): Promise<Record<Trial['from'], string>> {
+  const clone = await emptyFolder('clone')
+  await type(`git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t ${clone}`)
+  await type('git init && git add . && git -c user.name=test -c user.email=test@example.com commit -m test', clone)
+  // What `npm ci` would leave there.
+  await type(`npm run prepare && cp -r dist ${clone} && ln -s "$PWD/node_modules" ${clone}`)
+  const choices = (await readCommands(PAGE)).filter(isChoice)
+  assert.deepEqual((await readCommands('README.md')).filter(isChoice), choices)
+  const [tarball = '', url = ''] = await Promise.all(
+    choices.map((line) => type(`${line}; printf %s "$OUTBOX_PACKAGE"`, clone)),
+  )
+  assert.match(tarball, /^\S+\.tgz$/, 'packing prints the name alone, and does not build again')
+  return { tarball, 'git URL': url }
+}
+
+async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
+  const started = performance.now()
+  const { manager, steps } = trial
+  const project = await emptyFolder(titleOf(trial).replaceAll(' ', '-'))
+  if (steps.startsWith(PAGE)) await type('npm init -y', project)
+  for (const line of await readCommands(steps))
+    if (!isChoice(line)) await type(line, project, { ...process.env, OUTBOX_PACKAGE })
+  assert.match(await type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
+  for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
+    if (line.startsWith(manager)) await type(line, project)
+
+  const notices = await readFile(join(project, 'node_modules/dynamodb-outbox/dist/THIRD-PARTY-NOTICES.txt'), 'utf8')
+  for (const name of ['@aws-sdk/client-eventbridge', '@middy/core', 'commander', 'hono', 'preact'])
+    assert(notices.includes(`\n${name} `), `the notices name ${name}`)
+  await follow('README.md#handle-events', project)
+  await follow('README.md#write-events', project)
+  if (manager === 'npm') await follow(`${PAGE}#check-it`, project)
+  console.log(`${titleOf(trial)}: works as printed, ${Math.round((performance.now() - started) / 1000)} s`)
+}
