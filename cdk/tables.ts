@@ -12,7 +12,7 @@ import {
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { Construct } from 'constructs'
 import { given } from '../src/options.ts'
-import type { TableDefinition } from '../src/table/definition.ts'
+import { INDEX_WITHOUT_ID, OUTBOX_TABLE, type TableDefinition } from '../src/table/definition.ts'
 
 type TableSettings = {
   readonly removalPolicy: RemovalPolicy
@@ -53,6 +53,13 @@ export function createTable(
  */
 export function keepOnceCreated(policy: RemovalPolicy): RemovalPolicy {
   return policy === RemovalPolicy.RETAIN ? RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE : policy
+}
+
+/** CloudFormation cannot change what an index contains. So a table whose index has no `id` keeps that index. */
+export function outboxDefinition(scope: Construct): TableDefinition {
+  const { index } = OUTBOX_TABLE
+  if (index === undefined || String(scope.node.tryGetContext(INDEX_WITHOUT_ID)) !== 'true') return OUTBOX_TABLE
+  return { ...OUTBOX_TABLE, index: { ...index, include: index.include.filter((name) => name !== 'id') } }
 }
 
 const TYPES = { S: AttributeType.STRING, N: AttributeType.NUMBER } as const

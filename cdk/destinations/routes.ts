@@ -1,5 +1,7 @@
 import { type IResource, type Stack, Token } from 'aws-cdk-lib'
+import type { IEventBus } from 'aws-cdk-lib/aws-events'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { checkOptions, given, invalidSetting } from '../../src/options.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/settings.ts'
 
@@ -12,6 +14,12 @@ export type OutboxDestination = {
    */
   readonly bind: (sender: IFunction) => DestinationSetting
 }
+
+/** @deprecated Use `SqsDestination` or `EventBridgeDestination`, with the same `name`. */
+export type PlainDestination = { readonly name: string } & (
+  | { readonly queue: IQueue }
+  | { readonly eventBus: IEventBus }
+)
 
 export type DestinationProps = {
   /**
@@ -52,7 +60,7 @@ export type OutboxRoute = {
   /** Only events of these types. @default - all types, and rows without a type */
   readonly type?: string | readonly string[]
   /** `[]`: these events are not sent. */
-  readonly to: OutboxDestination | readonly OutboxDestination[]
+  readonly to: OutboxDestination | PlainDestination | readonly (OutboxDestination | PlainDestination)[]
 }
 
 const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof OutboxRoute, true>

@@ -1,6 +1,7 @@
 import { Column, Dashboard, GraphWidget, type IMetric, Row, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct } from 'constructs'
+import { checkOptions } from '../../src/options.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
@@ -15,6 +16,11 @@ type OutboxDashboardProps = {
   readonly mapping: IEventSourceMapping
 }
 
+const OPTIONS = { outbox: true, relay: true, sweeper: true, mapping: true } satisfies Record<
+  keyof OutboxDashboardProps,
+  true
+>
+
 /** A quarter of the dashboard. */
 const WIDTH = 6
 
@@ -27,6 +33,7 @@ export class OutboxDashboard extends Construct {
 
   constructor(scope: Construct, id: string, props: OutboxDashboardProps) {
     super(scope, id)
+    checkOptions(this.node.path, props, OPTIONS)
     this.queues = new Column(destinationsWidget(props))
     this.consumers = new Column(sweeperWidget(props))
     const rows = new Column(...rowWidgets(props))

@@ -10,6 +10,7 @@ import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/settin
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
 import { placeConsumer } from '../consumer/place-consumer.ts'
+import { withDestinations } from '../deprecated.ts'
 import { bindRoute, estimatedBytes, isElsewhere, known, type OutboxRoute } from '../destinations/routes.ts'
 import { SqsDestination } from '../destinations/sqs-destination.ts'
 import { ACTIONS, allow, grantOnTable } from '../grants.ts'
@@ -20,7 +21,7 @@ import { OutboxDashboard } from '../monitoring/outbox-dashboard.ts'
 import { withFunctions } from '../operator-grants.ts'
 import { brokenRules, checkRules, OUTBOX_RULES, ROUTES_RULES } from '../rules.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
-import { createTable } from '../tables.ts'
+import { createTable, outboxDefinition } from '../tables.ts'
 import { createBundledFunction, FUNCTION_OPTIONS, type FunctionOptions } from './bundled-function.ts'
 import { ImportedOutbox, OutboxBase } from './outbox-base.ts'
 import { createStreamMapping } from './stream-mapping.ts'
@@ -132,6 +133,7 @@ export class TransactionalOutbox extends OutboxBase {
    * name or ARN. If it has a customer-managed key, import the table with its `encryptionKey`.
    */
   static fromOutboxAttributes(scope: Construct, id: string, attributes: { readonly table: ITable }): OutboxBase {
+    checkOptions('fromOutboxAttributes', attributes, { table: true })
     return new ImportedOutbox(scope, id, attributes.table)
   }
 
@@ -140,7 +142,8 @@ export class TransactionalOutbox extends OutboxBase {
     this.props = props
     const { removalPolicy = RemovalPolicy.RETAIN, encryptionKey, tableName } = props
     check(this, props)
-    this.table = props.table ?? createTable(this, 'Table', OUTBOX_TABLE, { removalPolicy, encryptionKey, tableName })
+    this.table =
+      props.table ?? createTable(this, 'Table', outboxDefinition(this), { removalPolicy, encryptionKey, tableName })
     this.relay = this.createFunction('Relay', RELAY_TIMEOUT)
     this.sweeper = this.createFunction('Sweeper', SWEEPER_TIMEOUT)
     // A failed run is not repeated, because the next one follows within a minute.
@@ -155,7 +158,8 @@ export class TransactionalOutbox extends OutboxBase {
     this.alarmTopic = alarms === false ? undefined : alarms.topic
     const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName }
     if (alarms !== false) createAlarms(this, outboxAlarms(watched, alarms), alarms)
-    if (props.dashboard !== false) this.dashboard = new OutboxDashboard(this, 'Dashboard', watched)
+    if (props.dashboard !== false)
+      this.dashboard = new OutboxDashboard(this, 'Dashboard', { outbox: this, relay, sweeper, mapping: this.mapping })
     writeSystemParameter(this, {
       kind: 'outbox',
       outboxTable: table.tableName,
@@ -169,8 +173,9 @@ export class TransactionalOutbox extends OutboxBase {
 
   /** Adds a route. */
   addRoute(route: OutboxRoute): void {
-    this.routes.push(bindRoute(route, this.relay))
-    bindRoute(route, this.sweeper)
+    const current = withDestinations(route)
+    this.routes.push(bindRoute(current, this.relay))
+    bindRoute(current, this.sweeper)
   }
 
   /**

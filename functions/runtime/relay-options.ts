@@ -1,6 +1,7 @@
 import middy from '@middy/core'
 import type { Context } from 'aws-lambda'
 import { createDynamoClient } from '../../src/aws/dynamo-client.ts'
+import { withCurrentAddresses } from '../../src/deprecated/route-settings.ts'
 import type { RelayOptions } from '../../src/relay/index.ts'
 import { readRelaySettings } from '../../src/settings.ts'
 import { OUTBOX_SERVICE } from '../../src/telemetry.ts'
@@ -20,7 +21,13 @@ export function relayFromEnvironment(own?: Destinations): {
   const { routes, ...settings } = readRelaySettings(process.env)
   const { logger, telemetry, middleware } = createPowertools(OUTBOX_SERVICE, settings.tableName)
   return {
-    options: { ...settings, client: createDynamoClient(), routes: connectRoutes(routes, own), logger, telemetry },
+    options: {
+      ...settings,
+      client: createDynamoClient(),
+      routes: connectRoutes(routes.map(withCurrentAddresses), own),
+      logger,
+      telemetry,
+    },
     // An early timeout would answer Lambda while events are being sent. They would continue in a later invocation.
     onMiddy: (handler) => middy(handler, { timeoutEarlyInMillis: 0 }).use(middleware),
   }

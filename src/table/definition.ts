@@ -81,6 +81,9 @@ export const LEDGER_TABLE: TableDefinition = {
   },
 }
 
+/** The key in CDK's context that says that the index `pending` was created without `id`. It works all the same. */
+export const INDEX_WITHOUT_ID = 'dynamodb-outbox:indexWithoutId'
+
 /** The `CreateTable` input of a definition, with on-demand capacity. */
 export function createTableInput(tableName: string, definition: TableDefinition): CreateTableInput {
   const { partitionKey, sortKey, index, stream } = definition
@@ -164,6 +167,8 @@ export function wantedKeys({
 }
 
 export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<TableDefinition['index']>): boolean {
-  const hasAll = includes.includes('*') || index.include.every((attribute) => includes.includes(attribute))
+  // Without `id`, the rows themselves are read to find an event.
+  const needed = index.include.filter((attribute) => attribute !== 'id')
+  const hasAll = includes.includes('*') || needed.every((attribute) => includes.includes(attribute))
   return hasAll && keys.join() === wantedKeys(index).join()
 }

@@ -1,5 +1,5 @@
 import { type Clock, systemClock } from '../clock.ts'
-import { invalidSetting } from '../options.ts'
+import { checkOptions, invalidSetting } from '../options.ts'
 
 /** A clock that moves only when you call `advance`. */
 export type ManualClock = Clock & {
@@ -80,7 +80,9 @@ export type TimeScale = {
  * Creates a clock that runs faster than the machine's. So code that waits for minutes can be tested in seconds. Timers
  * are exact to about 1 ms of real time, which is `speed` ms of this clock.
  */
-export function scaledClock({ speed, origin }: TimeScale): Clock {
+export function scaledClock(scale: TimeScale): Clock {
+  checkOptions('scale', scale, { speed: true, origin: true } satisfies Record<keyof TimeScale, true>)
+  const { speed, origin } = scale
   if (!(speed > 0 && Number.isFinite(speed))) throw invalidSetting('speed', 'must be a number greater than 0')
   if (speed === 1) return systemClock
   return {

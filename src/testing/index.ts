@@ -1,3 +1,4 @@
+export { RELAY_FILTER, scaledClock } from '../deprecated/testing.ts'
 export { createManualClock, type ManualClock, type TimeScale } from './clocks.ts'
 export type { ItemChange } from './dynamodb/dynamo-table.ts'
 export type { DynamoItem } from './dynamodb/dynamo-values.ts'

@@ -6,6 +6,7 @@ import { relayFilter } from '../ops/doctor/check-mappings.ts'
 import { invalidSetting } from '../options.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
 import { nativeClient } from '../outbox/dynamo-session.ts'
+import type { DocumentClient } from '../outbox/item-forms.ts'
 import type { Route } from '../relay/destinations.ts'
 import { createRelay } from '../relay/relay.ts'
 import type { RelayOptions } from '../relay/run.ts'
@@ -52,7 +53,10 @@ export type ConsumerStart = {
   readonly mapping?: QueueSettings & FunctionOptions
 } & ({ readonly consumer: FunctionCode<SqsEvent> } | (HandlersStart & { readonly consumer?: never }))
 
-type HandlersStart = Omit<ConsumerOptions, 'ledger' | 'queue' | 'clock'>
+type HandlersStart = Omit<ConsumerOptions, 'ledger' | 'queue' | 'clock'> & {
+  /** @deprecated Leave it out: `ctx.commit` takes native values without it. */
+  readonly documentClient?: DocumentClient
+}
 
 export type Starters = {
   /**
@@ -100,8 +104,10 @@ export function createStarters(
     return { ...others, client: dynamo, tableName: outboxTable, routes: toQueue ?? routes ?? [], clock }
   }
 
-  const buildConsumer = (queue: LocalQueueInfo, options: HandlersStart) => {
-    const documentClient = nativeClient(dynamo)
+  const buildConsumer = (
+    queue: LocalQueueInfo,
+    { documentClient = nativeClient(dynamo), ...options }: HandlersStart,
+  ) => {
     const { deadLetterUrl } = queue
     if (deadLetterUrl === undefined) throw invalidSetting('queue', 'must be created with deadLetter: true')
     return createConsumer({

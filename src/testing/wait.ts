@@ -1,10 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { OutboxError } from '../errors.ts'
+import { checkOptions } from '../options.ts'
 
 export type WaitOptions = {
   /** In ms of real time. Default: 10,000. */
   readonly timeoutMs?: number
 }
+
+const OPTIONS = { timeoutMs: true } satisfies Record<keyof WaitOptions, true>
 
 const POLL_MS = 5
 /** The pause between two reads of a table. */
@@ -22,8 +25,10 @@ type Watched = {
  */
 export async function waitFor<Value>(
   probe: () => Promise<Value | false | undefined> | Value | false | undefined,
-  { timeoutMs = 10_000, describe = () => 'the condition' }: WaitOptions & { readonly describe?: () => string } = {},
+  options: WaitOptions & { readonly describe?: () => string } = {},
 ): Promise<Value> {
+  checkOptions('waitFor', options, { ...OPTIONS, describe: true })
+  const { timeoutMs = 10_000, describe = () => 'the condition' } = options
   const end = performance.now() + timeoutMs
   for (;;) {
     const value = await probe()
@@ -39,6 +44,7 @@ export async function waitFor<Value>(
  * If something happens during this check, it starts again. So it also waits for follow-up events.
  */
 export async function waitUntilIdle({ sources, activity }: Watched, options: WaitOptions = {}): Promise<void> {
+  checkOptions('idle', options, OPTIONS)
   const pending = (): string[] => sources().flatMap((source) => source.pending())
   let remaining: string[] = []
   const isIdle = async (): Promise<boolean> => {

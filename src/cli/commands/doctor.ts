@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import type { DeployedOutbox } from '../../deployed-names.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
+import { upgradeAdvice } from '../../ops/doctor/check-tables.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
 import { systemCommand } from '../command.ts'
@@ -23,7 +24,10 @@ export function doctorCommand(io: Io): Command {
       if (io.env[DEV_VARIABLE])
         throw usageError('`doctor` checks a deployed outbox, but this shell uses the local one of `dev`.')
       const check = async (): Promise<readonly Finding[]> => checkDeployment(await readDeployment(system, entry))
-      const findings = await check()
+      const deployment = await readDeployment(system, entry)
+      const advice = upgradeAdvice(deployment.outboxTable)
+      if (advice !== undefined) io.err(`${wrap(advice, io.columns)}\n`)
+      const findings = checkDeployment(deployment)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       io.err(`${wrap(describeScope(entry), io.columns)}\n`)
       if (options.json)

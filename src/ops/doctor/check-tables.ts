@@ -1,4 +1,11 @@
-import { isRightIndex, LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition, wantedKeys } from '../../table/definition.ts'
+import {
+  INDEX_WITHOUT_ID,
+  isRightIndex,
+  LEDGER_TABLE,
+  OUTBOX_TABLE,
+  type TableDefinition,
+  wantedKeys,
+} from '../../table/definition.ts'
 import { type Finding, missing, type TableFacts } from './deployment.ts'
 
 type Named = { readonly name: string; readonly title: string; readonly facts: TableFacts | undefined }
@@ -108,4 +115,11 @@ function strongReplicas({ title }: Named): Finding {
     property: 'multiRegionConsistency: MultiRegionConsistency.EVENTUAL of the table',
     command: 'this cannot be changed in place: move to a new table',
   }
+}
+
+/** An index without `id` works, so it is not a finding. But a deployment must not try to change it. */
+export function upgradeAdvice(outboxTable: TableFacts | undefined): string | undefined {
+  const includes = outboxTable?.indexes.find(({ name }) => name === OUTBOX_TABLE.index?.name)?.includes
+  if (includes === undefined || includes.includes('id') || includes.includes('*')) return undefined
+  return `The index of the outbox table has no \`id\`. It works, but \`cdk deploy\` needs "${INDEX_WITHOUT_ID}": true in the context of cdk.json. See docs/upgrading.md.`
 }

@@ -58,7 +58,7 @@ export type FunctionFacts = {
   readonly runtime: string
   readonly timeoutSeconds: number
   /** Whether several invocations run in one process, as on Lambda Managed Instances. */
-  readonly sharesProcess: boolean
+  readonly sharesProcess?: boolean
   /** Only the variables that this package reads. */
   readonly environment: Readonly<Record<string, string | undefined>>
   /** Why Lambda did not show the variables. */

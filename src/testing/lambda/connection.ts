@@ -1,7 +1,7 @@
 import { CreateTableCommand, DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../clock.ts'
-import { invalidSetting } from '../../options.ts'
+import { checkOptions, invalidSetting } from '../../options.ts'
 import { VARIABLES } from '../../settings.ts'
 import { scaledClock, type TimeScale } from '../clocks.ts'
 import { withoutProfiles } from '../profiles.ts'
@@ -15,6 +15,14 @@ export type LocalAwsAddress = {
   readonly ledgerTable: string
   readonly scale: TimeScale
 }
+
+const ADDRESS = {
+  dynamoEndpoint: true,
+  sqsEndpoint: true,
+  outboxTable: true,
+  ledgerTable: true,
+  scale: true,
+} satisfies Record<keyof LocalAwsAddress, true>
 
 export type LocalAwsConnection = {
   readonly address: LocalAwsAddress
@@ -34,6 +42,7 @@ const ADDRESS_VARIABLE = 'LOCAL_AWS'
  * argument.
  */
 export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironment()): LocalAwsConnection {
+  checkOptions('connectLocalAws', address, ADDRESS)
   const { dynamoEndpoint, sqsEndpoint, outboxTable, ledgerTable, scale } = address
   const credentials = { accessKeyId: 'local', secretAccessKey: 'local' }
   const dynamo = new DynamoDBClient({ endpoint: dynamoEndpoint, region: LOCAL_REGION, credentials })

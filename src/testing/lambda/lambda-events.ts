@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { given } from '../../options.ts'
+import { checkOptions, given } from '../../options.ts'
 
 /**
  * The events that Lambda passes to functions. They are defined here, so that users do not need `@types/aws-lambda`.
@@ -125,8 +125,21 @@ export type StreamRecordOptions = {
   readonly ttl?: boolean
 }
 
+const STREAM_OPTIONS = {
+  eventName: true,
+  keys: true,
+  newImage: true,
+  oldImage: true,
+  sequence: true,
+  createdAt: true,
+  region: true,
+  streamArn: true,
+  ttl: true,
+} satisfies Record<keyof StreamRecordOptions, true>
+
 /** Creates a record of a DynamoDB stream, as a Lambda function gets it. */
 export function streamRecord(options: StreamRecordOptions = {}): StreamRecord {
+  checkOptions('streamRecord', options, STREAM_OPTIONS)
   const {
     eventName = 'INSERT',
     newImage,
@@ -185,8 +198,23 @@ export type SqsRecordOptions = {
   readonly region?: string
 }
 
+const SQS_OPTIONS = {
+  body: true,
+  messageId: true,
+  receiptHandle: true,
+  groupId: true,
+  deduplicationId: true,
+  sequence: true,
+  attributes: true,
+  receiveCount: true,
+  sentAt: true,
+  queueName: true,
+  region: true,
+} satisfies Record<keyof SqsRecordOptions, true>
+
 /** Creates an SQS record, as a Lambda function gets it. The default message id depends on group, sequence and body. */
 export function sqsRecord(options: SqsRecordOptions = {}): SqsRecord {
+  checkOptions('sqsRecord', options, SQS_OPTIONS)
   const {
     body = '',
     groupId,

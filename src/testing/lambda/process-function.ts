@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { pathToFileURL } from 'node:url'
 import { OutboxError } from '../../errors.ts'
+import { checkOptions, invalidSetting, isText } from '../../options.ts'
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../settings.ts'
 import type { TimeScale } from '../clocks.ts'
 import type { Invocation, Runner } from './function.ts'
@@ -19,6 +20,11 @@ export type ProcessFunctionOptions = {
    */
   readonly onOutput?: (text: string, requestId?: string) => void
 }
+
+const OPTIONS = { module: true, export: true, env: true, nodeArgs: true, onOutput: true } satisfies Record<
+  keyof ProcessFunctionOptions,
+  true
+>
 
 /** A handler that runs in child processes. Use it wherever you can pass a handler. */
 export type ProcessFunction = {
@@ -43,6 +49,9 @@ type Sandbox = {
  * gets a new process. All of them end with this process, even if it crashes.
  */
 export function processFunction(options: ProcessFunctionOptions): ProcessFunction {
+  checkOptions('processFunction', options, OPTIONS)
+  if (!isText(options.module) && !(options.module instanceof URL))
+    throw invalidSetting('module', 'must be a path or a URL')
   const busy = new Set<Sandbox>()
 
   const createRunner = <Event>(scale: TimeScale, sourceEnv: Readonly<Record<string, string>>): Runner<Event> => {

@@ -1,5 +1,7 @@
+import { hash } from 'node:crypto'
 import { CreateQueueCommand, type SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../clock.ts'
+import { type PlainMessage, toEntry } from '../../deprecated/queue-message.ts'
 import { sha256 } from '../../event/event.ts'
 import { checkOptions, invalidSetting } from '../../options.ts'
 import { LOCAL_ACCOUNT, queueArn } from '../lambda/lambda-events.ts'
@@ -44,7 +46,7 @@ export type LocalQueue = {
   readonly attributes: () => Readonly<Record<string, string>>
   readonly setAttributes: (attributes: Readonly<Record<string, string>>) => void
   /** Adds a message without validation. Ignores it if its deduplication id was used in the last five minutes. */
-  readonly accept: (message: Omit<WireEntry, 'Id'>, moved?: MovedMessage) => AcceptedMessage
+  readonly accept: (message: Omit<WireEntry, 'Id'> | PlainMessage, moved?: MovedMessage) => AcceptedMessage
   readonly receive: (max: number, visibilityMs?: number) => StoredMessage[]
   readonly delete: (handle: string) => HandleResult
   readonly changeVisibility: (handle: string, visibilityMs: number) => HandleResult
@@ -117,6 +119,7 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
   const visibilityMs = (): number => Number(attributes['VisibilityTimeout']) * 1000
 
   const accept: LocalQueue['accept'] = (message, moved) => {
+    if (!('MessageBody' in message)) return accept(toEntry(message), message)
     const { MessageBody: body, MessageGroupId: groupId, MessageAttributes = {} } = message
     const now = clock.now()
     const deduplicationId = fifo ? (message.MessageDeduplicationId ?? sha256(body)) : undefined
@@ -132,6 +135,7 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
     state.add({
       ...ids,
       body,
+      md5OfBody: hash('md5', body),
       attributes: MessageAttributes,
       groupId,
       deduplicationId,
@@ -172,6 +176,7 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
     rules: () => ({
       fifo,
       contentBased: attributes['ContentBasedDeduplication'] === 'true',
+      perGroup: attributes['DeduplicationScope'] === 'messageGroup',
       maxMessageBytes: Number(attributes['MaximumMessageSize']),
     }),
     attributes: () => attributes,

@@ -4,6 +4,7 @@ import type { WireAttribute } from './sqs-rules.ts'
 export type StoredMessage = {
   readonly messageId: string
   readonly body: string
+  readonly md5OfBody: string
   readonly attributes: Readonly<Record<string, WireAttribute>>
   /** Messages of a group keep their order in a FIFO queue. In a standard queue, a group can be a tenant. */
   readonly groupId?: string | undefined

@@ -225,7 +225,7 @@ function wireMessage(message: StoredMessage, input: SqsInput): object {
   return {
     MessageId: message.messageId,
     ReceiptHandle: message.handle,
-    MD5OfBody: md5(message.body),
+    MD5OfBody: message.md5OfBody,
     Body: message.body,
     Attributes: pick(systemAttributes(message), [...AttributeNames, ...MessageSystemAttributeNames]),
     MessageAttributes: pick(message.attributes, MessageAttributeNames),

@@ -17,6 +17,8 @@ export type QueueRules = {
   readonly fifo: boolean
   /** `ContentBasedDeduplication` */
   readonly contentBased: boolean
+  /** Whether a deduplication id counts only within its group. */
+  readonly perGroup: boolean
   readonly maxMessageBytes: number
 }
 

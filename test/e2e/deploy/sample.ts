@@ -36,8 +36,8 @@ export async function output(name: string): Promise<string> {
 }
 
 /** The physical ids of all resources, by their logical ids. */
-async function resourceIds(): Promise<Readonly<Record<string, string>>> {
-  const pages = paginateListStackResources({ client: new CloudFormationClient() }, { StackName: STACK })
+export async function resourceIds(stack = STACK): Promise<Readonly<Record<string, string>>> {
+  const pages = paginateListStackResources({ client: new CloudFormationClient() }, { StackName: stack })
   const ids: Record<string, string> = {}
   for await (const { StackResourceSummaries = [] } of pages)
     for (const { LogicalResourceId = '', PhysicalResourceId = '' } of StackResourceSummaries)
@@ -46,8 +46,8 @@ async function resourceIds(): Promise<Readonly<Record<string, string>>> {
 }
 
 /** The physical id of the resource with this text in its logical id. */
-export async function resourceId(part: string): Promise<string> {
-  const [id] = Object.entries(await resourceIds()).flatMap(([logical, physical]) =>
+export async function resourceId(part: string, stack = STACK): Promise<string> {
+  const [id] = Object.entries(await resourceIds(stack)).flatMap(([logical, physical]) =>
     logical.includes(part) ? physical : [],
   )
   assert(id, `the stack has a resource ${part}`)

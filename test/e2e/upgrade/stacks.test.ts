@@ -35,8 +35,9 @@ async function storesOf(version: Release | 'main', context: Record<string, unkno
   )
 }
 
-it.each(RELEASES.slice(1))('cdk deploy replaces no table, index, stream or queue of %s', async (release) => {
-  const [old, now] = [await storesOf(release), await storesOf('main')]
+it.each(RELEASES)('cdk deploy replaces no table, index, stream or queue of %s', async (release) => {
+  const context = { 'dynamodb-outbox:indexWithoutId': release === 'cf28da9' }
+  const [old, now] = [await storesOf(release), await storesOf('main', context)]
   expect(Object.keys(old).length).toBeGreaterThanOrEqual(7)
   expect(now).toMatchObject(old)
   // CloudFormation adds only one index to a table in each deployment.

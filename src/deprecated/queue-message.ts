@@ -1,0 +1,18 @@
+import { given } from '../options.ts'
+import type { StoredMessage } from '../testing/sqs/queue-state.ts'
+import type { WireEntry } from '../testing/sqs/sqs-rules.ts'
+
+/** @deprecated Give `accept` the members of `SendMessage`, such as `MessageBody`. */
+export type PlainMessage = Omit<StoredMessage, 'sentAt' | 'visibleAt' | 'receiveCount'> & {
+  readonly delaySeconds?: number
+}
+
+export function toEntry(message: PlainMessage): Omit<WireEntry, 'Id'> {
+  return {
+    MessageBody: message.body,
+    MessageAttributes: message.attributes,
+    MessageGroupId: message.groupId,
+    MessageDeduplicationId: message.deduplicationId ?? message.messageId,
+    ...given({ DelaySeconds: message.delaySeconds }),
+  }
+}
