@@ -11,6 +11,7 @@ export default defineConfig([
       index: 'src/index.ts',
       relay: 'src/relay/index.ts',
       'event-bridge': 'src/relay/event-bridge-publisher.ts',
+      'event-bridge-v2': 'src/relay/event-bridge-v2-publisher.ts',
       consumer: 'src/consumer/index.ts',
       worker: 'src/worker/index.ts',
       ops: 'src/ops/index.ts',

@@ -1,3 +1,5 @@
+export { EventBridgeV2Destination } from './destinations/event-bridge-v2-destination.ts'
+
 import { checkCdkVersion } from './cdk-version.ts'
 
 export { OutboxConsumer, type OutboxConsumerProps } from './consumer/outbox-consumer.ts'

@@ -16,7 +16,7 @@ export type EventBridgeDestinationProps = DestinationProps & {
 const OPTIONS = { name: true, detail: true } satisfies Record<keyof EventBridgeDestinationProps, true>
 
 /**
- * Sends events to an event bus, which does not keep their order. A bus in another account must allow
+ * Sends events to a classic event bus, which does not keep their order. A bus in another account must allow
  * `events:PutEvents`.
  */
 export class EventBridgeDestination extends ResourceDestination<IEventBus> {

@@ -4,9 +4,19 @@ import { type Duration, type RemovalPolicy, Stack } from 'aws-cdk-lib'
 import type { ISecurityGroup, IVpc, SubnetSelection } from 'aws-cdk-lib/aws-ec2'
 import { type IRole, PolicyStatement, Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
-import { Architecture, Code, Function as LambdaFunction, Runtime, RuntimeFamily, Tracing } from 'aws-cdk-lib/aws-lambda'
+import {
+  Architecture,
+  type CfnFunction,
+  Code,
+  type IFunction,
+  Function as LambdaFunction,
+  Runtime,
+  RuntimeFamily,
+  Tracing,
+} from 'aws-cdk-lib/aws-lambda'
 import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
+import { Asset } from 'aws-cdk-lib/aws-s3-assets'
 import type { Construct } from 'constructs'
 import { given, invalidSetting } from '../../src/options.ts'
 import { ACTIONS, acknowledge } from '../grants.ts'
@@ -88,9 +98,29 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
     logGroup,
     ...given({ reservedConcurrentExecutions, tracing, vpc, vpcSubnets, securityGroups }),
   }
-  return entry === undefined
-    ? new LambdaFunction(scope, id, { ...settings, code: Code.fromAsset(bundleFolder(code)), handler: 'index.handler' })
-    : new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
+  if (entry !== undefined)
+    return new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
+  const created = new LambdaFunction(scope, id, {
+    ...settings,
+    code: Code.fromAsset(bundleFolder(code)),
+    handler: 'index.handler',
+  })
+  plainFunctions.set(created, code)
+  return created
+}
+
+/** The functions that run the default bundles of this package. */
+const plainFunctions = new WeakMap<IFunction, BundledFunctionProps['code']>()
+
+/** Gives a function another bundle of this package, which exports `relay` and `sweeper`. A user's `entry` stays. */
+export function useBundle(sender: IFunction, name: string): void {
+  const exported = plainFunctions.get(sender)
+  if (!plainFunctions.delete(sender)) return
+  const asset = new Asset(sender, name, { path: bundleFolder(name), deployTime: true })
+  const resource = sender.node.defaultChild as CfnFunction
+  resource.code = { s3Bucket: asset.s3BucketName, s3Key: asset.s3ObjectKey }
+  resource.handler = `index.${exported}`
+  asset.addResourceMetadata(resource, 'Code')
 }
 
 /** Bundles an ES module for Node 24, with the AWS SDK. */

@@ -26,6 +26,11 @@ export type Envelope = {
     readonly region?: string
     readonly resources?: readonly string[]
   }
+  /** What a subscriber of an EventBridge V2 bus adds with the transformer `WITH_METADATA`. */
+  readonly subscriber?: Members & {
+    readonly Metadata?: Readonly<Record<string, string>>
+    readonly SystemMetadata: Readonly<Record<string, string>>
+  }
   /** The CloudEvent, with attributes such as `datacontenttype` and `dataschema`. */
   readonly cloudEvent?: Members
 }
@@ -50,6 +55,7 @@ export function openBody(body: string, reader: Reader = {}): Opened {
   return (
     openNotification(json.value, reader) ??
     openText(body, json, reader) ??
+    openSubscribed(json.value, reader) ??
     openPipedMessage(json.value, reader) ?? { content: readS3Notification(json.value) ?? decodeEvent(json.value) }
   )
 }
@@ -101,6 +107,13 @@ function openNotification(value: unknown, reader: Reader): Opened | undefined {
   // Any text can be published. If it is not JSON, the text itself is the data. The name of the topic is the type.
   const data = json.ok ? json.value : withoutByteOrderMark(text)
   return { sns, content: eventOf({ id, source, type: source.slice(source.lastIndexOf(':') + 1), time, data }) }
+}
+
+/** A subscriber of an EventBridge V2 bus can put the event into `Data`, beside its metadata. */
+function openSubscribed(value: unknown, { largeNumbers }: Reader): Opened | undefined {
+  const subscriber = Object(value)
+  const inner = subscriber.SystemMetadata ? openEvent(subscriber.Data, largeNumbers) : undefined
+  return inner && { ...inner, subscriber }
 }
 
 /** A pipe from another queue sends the whole record of that queue, with the message in `body`. */

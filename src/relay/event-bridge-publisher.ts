@@ -61,7 +61,7 @@ const OPTIONS = {
 } satisfies Record<keyof EventBridgePublisherOptions, true>
 
 /**
- * Sends events to an event bus. `Source` is the source of the event, and `DetailType` its type. A bus keeps no
+ * Sends events to a classic event bus. `Source` is the source of the event, and `DetailType` its type. It keeps no
  * order.
  *
  * A bus also delivers duplicates, so its consumers need the ledger. EventBridge accepts events for a bus that does

@@ -1,0 +1,44 @@
+import { Token } from 'aws-cdk-lib'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import type { IConstruct } from 'constructs'
+import { readBusArn } from '../../src/aws/bus-arn.ts'
+import { checkOptions, invalidSetting } from '../../src/options.ts'
+import type { DestinationSetting } from '../../src/settings.ts'
+import { allow } from '../grants.ts'
+import { useBundle } from '../outbox/bundled-function.ts'
+import type { DestinationProps, OutboxDestination } from './routes.ts'
+
+const KIND = 'event-bus-v2'
+const OPTIONS = { name: true } satisfies Record<keyof DestinationProps, true>
+
+/** `CfnEventBus` of `aws-cdk-lib/aws-eventsv2`, which older versions of the CDK do not have. */
+type EventBusV2 = IConstruct & { readonly attrEventBusArn: string }
+
+/**
+ * Sends events to a custom event bus of EventBridge V2: a `CfnEventBus` of `aws-eventsv2`, or its ARN. Its FIFO
+ * subscribers keep the order of groups. A bus in another account must allow `events:PutRawEvents`.
+ */
+export class EventBridgeV2Destination implements OutboxDestination {
+  private readonly busArn: string
+  private readonly name: string
+
+  constructor(eventBus: EventBusV2 | string, props: DestinationProps = {}) {
+    checkOptions('EventBridgeV2Destination', props, OPTIONS)
+    const isArn = typeof eventBus === 'string'
+    this.busArn = isArn ? eventBus : eventBus.attrEventBusArn
+    const read = Token.isUnresolved(this.busArn)
+      ? undefined
+      : readBusArn('EventBridgeV2Destination: the bus', this.busArn)
+    const name = props.name ?? (isArn ? read?.busName : eventBus.node.id)
+    if (name === undefined)
+      throw invalidSetting('EventBridgeV2Destination: name', 'must be set, because the ARN is known only at deployment')
+    this.name = name
+  }
+
+  /** Grants a function the permission to send. */
+  bind(sender: IFunction): DestinationSetting {
+    allow(sender, ['events:PutRawEvents'], this.busArn)
+    useBundle(sender, KIND)
+    return { kind: KIND, name: this.name, busArn: this.busArn }
+  }
+}
