@@ -11,10 +11,11 @@ export {
   type Validation,
   validateData,
 } from './event/define-event.ts'
-export type { Event, EventKey, NewEvent } from './event/event.ts'
+export type { Cancel, Event, EventKey, NewEvent, TimerKey } from './event/event.ts'
 export type { DeliveryKind } from './outbox/call.ts'
 export type { Collector } from './outbox/collect.ts'
 export type {
+  CancelResult,
   CommitOutcome,
   CommitRequest,
   CommitResult,

@@ -35,10 +35,21 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
    * `group`. Until then, you can take it back with `cancels`. Default: now.
    */
   readonly deliverAt?: Date | string | number | undefined
+  /**
+   * Names a timer of this source, such as `unpaid/17`. The event replaces the one that waits under this name, so you can
+   * move a deadline. Needs `deliverAt`. The same characters as in `key`. Default: none.
+   */
+  readonly timer?: string | undefined
 }
 
 /** Identifies an event that has a key. */
 export type EventKey = { readonly source: string; readonly key: string }
+
+/** Identifies a named timer. */
+export type TimerKey = { readonly source: string; readonly timer: string }
+
+/** An event to take back: the one with this key, or the one that waits under this timer. */
+export type Cancel = EventKey | TimerKey
 
 /** What a handler gets: the event, read from its CloudEvents JSON. */
 export type Event<Data = unknown, Type extends string = string> = {
@@ -50,6 +61,8 @@ export type Event<Data = unknown, Type extends string = string> = {
   readonly key?: string
   readonly group?: string
   readonly sequence?: number
+  /** The timer that the event was written with, if it has one. */
+  readonly timer?: string
   /** RFC 3339. */
   readonly time: string
   readonly data: Data

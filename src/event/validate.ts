@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { OutboxError } from '../errors.ts'
 import { parseTime } from '../time.ts'
-import type { EventKey, NewEvent } from './event.ts'
+import type { Cancel, NewEvent } from './event.ts'
 
 /** With the longest source, the key of a row then has about half of the 2,048 bytes that DynamoDB allows. */
 const MAX_NAME_BYTES = 512
@@ -26,6 +26,8 @@ export const STANDARD_ATTRIBUTES: ReadonlySet<string> = new Set([
 ])
 /** The extension attributes that this package sets. */
 export const OWN_EXTENSIONS: ReadonlySet<string> = new Set(['sequence', 'partitionkey'])
+/** The extension attribute with the name of an event's timer. */
+export const TIMER_EXTENSION = 'outboxtimer'
 
 const FORMS = {
   name: {
@@ -71,7 +73,7 @@ function checkHeaders(path: string, headers: unknown): Readonly<Record<string, s
 
 function checkHeader(path: string, name: string, value: unknown): void {
   if (!HEADER_NAME.test(name)) throw invalidEvent(path, 'must have a name of 1–20 lower-case letters and digits')
-  if (STANDARD_ATTRIBUTES.has(name) || OWN_EXTENSIONS.has(name))
+  if (STANDARD_ATTRIBUTES.has(name) || OWN_EXTENSIONS.has(name) || name === TIMER_EXTENSION)
     throw invalidEvent(path, `must not be named "${name}", because the event already has this attribute`)
   if (typeof value === 'string' && isAttributeText(value)) return
   const got = typeof value === 'string' ? 'text that has some' : describe(value)
@@ -128,6 +130,8 @@ export type ValidEvent = {
   readonly time?: string
   /** RFC 3339. Only without a group. */
   readonly deliverAt?: string
+  /** Only with `deliverAt`. */
+  readonly timer?: string
   readonly key?: string
   /** Events with a group also have a sequence. */
   readonly group?: string
@@ -144,6 +148,7 @@ const MEMBERS = {
   headers: true,
   time: true,
   deliverAt: true,
+  timer: true,
 } satisfies Record<keyof NewEvent, true>
 
 /**
@@ -159,6 +164,8 @@ export function validateEvent(given: unknown, path: string): ValidEvent {
     const name = /^[A-Za-z]\w{0,30}$/.test(unknown) ? `the unknown member ${unknown}` : 'an unknown member'
     throw invalidEvent(path, `has ${name}; allowed are ${Object.keys(MEMBERS).join(', ')}`)
   }
+  if (event.timer !== undefined && event.deliverAt === undefined)
+    throw invalidEvent(`${path}.timer`, 'needs deliverAt: the time at which the timer fires')
   return {
     source: checkName(`${path}.source`, event.source, 'source'),
     type: checkName(`${path}.type`, event.type, 'type'),
@@ -166,16 +173,19 @@ export function validateEvent(given: unknown, path: string): ValidEvent {
     headers: checkHeaders(`${path}.headers`, event.headers),
     ...(event.time === undefined ? {} : { time: checkTime(`${path}.time`, event.time) }),
     ...(event.key === undefined ? {} : { key: checkName(`${path}.key`, event.key) }),
+    ...(event.timer === undefined ? {} : { timer: checkName(`${path}.timer`, event.timer) }),
     ...checkOrder(event, path),
   }
 }
 
-/** Checks the source and key of an event. The object may have more members, so it can be the event itself. */
-export function checkEventKey(given: unknown, path: string): EventKey {
+/** Checks a cancel. The object may have more members, so it can be the event itself. Its timer wins over its key. */
+export function checkCancel(given: unknown, path: string): Cancel {
   if (typeof given !== 'object' || given === null)
-    throw invalidEvent(path, `must be an object with source and key; got ${describe(given)}`)
-  const { source, key } = given as Readonly<Record<string, unknown>>
-  return { source: checkName(`${path}.source`, source, 'source'), key: checkName(`${path}.key`, key) }
+    throw invalidEvent(path, `must be an object with source, and key or timer; got ${describe(given)}`)
+  const cancel = given as Readonly<Record<string, unknown>>
+  const source = checkName(`${path}.source`, cancel.source, 'source')
+  if (cancel.timer === undefined) return { source, key: checkName(`${path}.key`, cancel.key) }
+  return { source, timer: checkName(`${path}.timer`, cancel.timer) }
 }
 
 /** An event has either a group or `deliverAt`, because the events of a group are delivered in order. */

@@ -1,13 +1,15 @@
 import { plainItem } from '../aws/marshal.ts'
 import { memberOf, OutboxError } from '../errors.ts'
 import { given } from '../options.ts'
-import { rowState } from '../table/row.ts'
 import type { Call } from './call.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
 import type { CommitOutcome, Session } from './commit.ts'
-import { type Decision, decideCancellation, type Found } from './decide-cancellation.ts'
+import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid, explainRefusal, explainSilence, tablesOf } from './explain-refusal.ts'
-import { type Attempt, committed, duplicate, type Findings, type RowAction, type StoredEvent } from './plan-attempt.ts'
+import { judgeRow, type Seen } from './judge-row.ts'
+import type { Attempt, Findings } from './plan-attempt.ts'
+import { committed, duplicate } from './result.ts'
+import type { RowAction } from './row-action.ts'
 
 /** A try that ended with an error, or without an answer. */
 export type Failed = {
@@ -87,7 +89,10 @@ async function prove(session: Session, failed: Failed): Promise<CommitOutcome> {
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
-    if (decision.kind === 'change') return { status: 'busy', reason: classifyError(cause, 0).name, cause }
+    // A later call may have changed a pointer or a canceled row again, so these prove nothing.
+    const lasting = rows.filter(({ event, holds }) => event !== undefined || holds === 'number')
+    if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
+      return { status: 'busy', reason: classifyError(cause, 0).name, cause }
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
   }
@@ -130,14 +135,17 @@ async function afterCancellation(
     case 'change':
       return { pace: 'busy', reason: FAILED, maybeApplied: false, findings: addFindings(attempt.findings, rows) }
     case 'again':
-      return { pace: 'busy', reason: decision.code, maybeApplied }
+      // The other transaction has probably taken the number. A request that may be applied must not change, though.
+      return {
+        pace: 'busy',
+        reason: decision.code,
+        maybeApplied,
+        ...(maybeApplied ? {} : { findings: attempt.findings }),
+      }
     default:
       return outcomeOf(decision, failed, rows) ?? { pace: 'busy', reason: failure.name, maybeApplied }
   }
 }
-
-/** What is stored at the key of a row. `stored`: the event of an earlier call. */
-type Seen = { readonly found: Found; readonly stored?: StoredEvent }
 
 /** An action on the outbox table, the code of its failure, and what is stored at its key if that is known. */
 type SeenRow = RowAction & { readonly code: string } & Partial<Seen>
@@ -146,51 +154,35 @@ type SeenRow = RowAction & { readonly code: string } & Partial<Seen>
  * The cancellation as plain data. Without `failure`, nothing is known yet. If the reasons of a failure cannot be read,
  * each row may be the cause, so all of them will be read.
  */
-function describe({ call, attempt }: Failed, failure?: SendFailure) {
+function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure) {
   const { writes, guards = [], onExisting } = call.request
   const reasons = failure?.reasons
   const codeAt = (n: number) => reasons?.[n]?.code ?? 'None'
   const rows = attempt.actions.map((action, n): SeenRow => {
     const { code = failure === undefined ? 'None' : FAILED, item } = reasons?.[writes.length + guards.length + n] ?? {}
-    return { ...action, code, ...(item && judge(call, action, item)) }
+    return { ...action, code, ...(item && judgeRow(call, action, item)) }
   })
   return {
     writes: writes.map((_, n) => codeAt(n)),
     guards: guards.map((_, n) => codeAt(writes.length + n)),
     rows,
     onExisting,
+    maybeApplied,
   }
-}
-
-type Item = Readonly<Record<string, unknown>>
-
-/** Says what the stored item at the key of a row means for this call. It may be in either client's form. */
-function judge({ id: callId, drafts }: Call, { holds, event }: RowAction, item: Item | undefined): Seen {
-  if (item === undefined) return { found: 'absent' }
-  const { id, hash, sequence, shard, canceled } = plainItem(item)
-  if (holds === 'cancel') {
-    if (canceled !== undefined) return { found: canceled === callId ? 'own' : 'absent' }
-    return { found: rowState(shard as string | undefined) === 'waiting' ? 'absent' : 'other' }
-  }
-  const draft = event === undefined ? undefined : drafts[event]
-  if (draft !== undefined && id === draft.id) return { found: 'own' }
-  if (canceled !== undefined && id === undefined && draft?.event.group === undefined) return { found: 'canceled' }
-  if (holds !== 'key' || hash !== draft?.hash || typeof id !== 'string') return { found: 'other' }
-  return { found: 'equal', stored: typeof sequence === 'number' ? { id, sequence } : { id } }
 }
 
 /** Reads what is stored at the keys of the rows, in one snapshot. Rejects if the read fails. */
 async function lookAt(session: Session, call: Call, rows: readonly SeenRow[]): Promise<SeenRow[]> {
   const keys = rows.map(({ key }) => key)
   const items = keys.length === 0 ? [] : await session.readRows(call.tableName, keys)
-  return rows.map((row, n) => ({ ...row, ...judge(call, row, items[n]) }))
+  return rows.map((row, n) => ({ ...row, ...judgeRow(call, row, items[n]) }))
 }
 
 function outcomeOf(decision: Decision, { call, attempt }: Failed, rows: readonly SeenRow[]) {
   const { kind } = decision
   if (kind === 'conflict') return { status: kind, reason: decision.reason } as const
   if (kind === 'committed') return committed(call, attempt)
-  if (kind === 'duplicate') return duplicate(call, addFindings(attempt.findings, rows))
+  if (kind === 'duplicate') return duplicate(call, { ...attempt, findings: addFindings(attempt.findings, rows) })
   return undefined
 }
 
@@ -198,13 +190,13 @@ function outcomeOf(decision: Decision, { call, attempt }: Failed, rows: readonly
 function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
   const stored = new Map(before.stored)
   const canceled = new Set(before.canceled)
-  const tooLate = new Set(before.tooLate)
+  const cancels = new Map(before.cancels)
   for (const row of rows) {
     if (row.event !== undefined && row.stored !== undefined) stored.set(row.event, row.stored)
     if (row.event !== undefined && row.found === 'canceled') canceled.add(row.event)
-    if (row.cancel !== undefined && row.found === 'other') tooLate.add(row.cancel)
+    if (row.cancel !== undefined) cancels.set(row.key.pk, row.cancel)
   }
-  return { stored, canceled, tooLate }
+  return { stored, canceled, cancels }
 }
 
 /** DynamoDB's own text may contain data. Then the message only says where to find it. */

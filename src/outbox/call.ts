@@ -1,14 +1,17 @@
 import { hash } from 'node:crypto'
 import type { Clock } from '../clock.ts'
 import { OutboxError } from '../errors.ts'
-import { schemaOf, validateData } from '../event/define-event.ts'
-import type { EventKey, NewEvent } from '../event/event.ts'
+import { type StandardSchema, schemaOf, validateData } from '../event/define-event.ts'
+import type { Cancel, NewEvent } from '../event/event.ts'
 import { canonicalJson, jsonText } from '../event/json.ts'
-import { checkEventKey, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
+import { checkCancel, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
 import { checkOptions, invalidSetting, isText } from '../options.ts'
 import { groupKey, rowKey } from '../table/row.ts'
 import { checkForm, plainWrite } from './check-transaction.ts'
 import type { CommitRequest, Session } from './commit.ts'
+import { snapshot } from './snapshot.ts'
+import { type TimerUse, timersOf } from './timer-uses.ts'
+import type { Turns } from './turns.ts'
 
 /** Who delivers the events: relay and sweeper, or workers. */
 export type DeliveryKind = 'relay' | 'worker'
@@ -21,6 +24,7 @@ export type CommitDeps = {
     readonly tableName: string
     readonly region?: string | undefined
     readonly delivery?: DeliveryKind
+    readonly turns: Turns
     /** Returns the current `traceparent` header of W3C Trace Context. Each event gets it. */
     readonly traceparent?: (() => string | undefined) | undefined
   }
@@ -29,9 +33,9 @@ export type CommitDeps = {
 /** One call, checked. It stays the same for all tries. */
 export type Call = Drafts & {
   readonly request: CommitRequest
-  /** Events to cancel, each only once. */
-  readonly cancels: readonly EventKey[]
-  /** A random id. It is stored in the rows that this call cancels, so that a repeated request recognizes them. */
+  readonly cancels: readonly Cancel[]
+  readonly timers: readonly TimerUse[]
+  /** A random id. It is stored in the pointers and canceled rows, so that a repeated request recognizes its own. */
   readonly id: string
   /** When the call began, in ms: `created` of its rows. */
   readonly created: number
@@ -43,6 +47,8 @@ export type Call = Drafts & {
 const OPTIONS = {
   writes: true,
   guards: true,
+  guardsFor: true,
+  handled: true,
   events: true,
   cancels: true,
   onExisting: true,
@@ -60,11 +66,13 @@ export async function openCall(
   given: CommitRequest,
 ): Promise<Call | undefined> {
   checkRequest(given)
-  const request = { ...given, writes: given.writes.map(plainWrite) }
-  for (const [n, write] of request.writes.entries()) checkForm(write, n, session.kind)
+  // Everything is copied before the first await, because the caller may change its objects from then on.
+  const request = { ...given, writes: snapshot(given.writes.map(plainWrite)) }
+  // The type of `ctx.commit` cannot know the client, and allows both forms.
+  const takesBothForms = request.guards !== undefined && request.send === undefined
+  for (const [n, write] of request.writes.entries()) checkForm(write, n, takesBothForms ? undefined : session.kind)
   const hasEvents = request.events.length > 0
-  const keys = (request.cancels ?? []).map((one, n) => checkEventKey(one, `cancels[${n}]`))
-  const cancels = [...new Map(keys.map((one) => [rowKey(one).pk, one])).values()]
+  const cancels = (request.cancels ?? []).map((one, n) => checkCancel(one, `cancels[${n}]`))
   if (outbox === undefined && (hasEvents || cancels.length > 0))
     throw new OutboxError('INVALID_USE', 'Events need an outbox. Create one for this consumer with createOutbox.')
   const created = clock.now()
@@ -72,6 +80,7 @@ export async function openCall(
   const drafted = await draftEvents(request.events, { traceparent, newId: clock.id, now: created })
   if (drafted === undefined) return undefined
   checkNumbering(drafted.drafts)
+  const timers = timersOf(drafted.drafts, cancels)
   const delivery = outbox?.delivery ?? 'relay'
   const later = drafted.drafts.find(({ deliverAt }) => deliverAt !== undefined)
   if (later !== undefined && delivery === 'worker')
@@ -82,7 +91,17 @@ export async function openCall(
   const region = hasEvents ? (outbox?.region ?? (await session.region().catch(() => ''))) : ''
   if (hasEvents && !isText(region))
     throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client or in createOutbox')
-  return { ...drafted, request, cancels, id: clock.id(), created, region, delivery, tableName: outbox?.tableName ?? '' }
+  return {
+    ...drafted,
+    request,
+    cancels,
+    timers,
+    id: clock.id(),
+    created,
+    region,
+    delivery,
+    tableName: outbox?.tableName ?? '',
+  }
 }
 
 function checkRequest(request: CommitRequest): void {
@@ -90,7 +109,8 @@ function checkRequest(request: CommitRequest): void {
   const { writes, events, cancels = [], onExisting, send } = request
   if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')
-  if (!Array.isArray(cancels)) throw invalidSetting('cancels', 'must be an array of events, each with source and key')
+  if (!Array.isArray(cancels))
+    throw invalidSetting('cancels', 'must be an array of events, each with source, and key or timer')
   if (onExisting !== 'cancel' && onExisting !== 'commit')
     throw invalidSetting('onExisting', 'must be "cancel" or "commit"')
   if (send !== undefined && typeof send !== 'function') throw invalidSetting('send', 'must be a function')
@@ -142,8 +162,12 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
   const drafts: Draft[] = []
   const draftOf: { draft: number; twin: boolean }[] = []
   const byKey = new Map<string, number>()
-  for (const [n, event] of events.entries()) {
-    const draft = await draftEvent(event, `events[${n}]`, around)
+  const taken = Array.from(events, (event, n) => ({
+    draft: draftEvent(event, `events[${n}]`, around),
+    schema: schemaOf(event),
+  }))
+  for (const { draft, schema } of taken) {
+    if (schema !== undefined) await checkSchema(schema, draft)
     const key = draft.event.key && rowKey({ source: draft.event.source, key: draft.event.key }).pk
     const twin = key === undefined ? undefined : byKey.get(key)
     if (twin !== undefined && draft.hash !== drafts[twin]?.hash) return undefined
@@ -154,10 +178,9 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
   return { drafts, draftOf }
 }
 
-async function draftEvent(given: NewEvent, path: string, { traceparent, newId, now }: Around): Promise<Draft> {
+function draftEvent(given: NewEvent, path: string, { traceparent, newId, now }: Around): Draft {
   const valid = validateEvent(given, path)
   const dataText = jsonText(valid.data, `${path}.data`)
-  await checkSchema(given, dataText, path)
   const headers = traceparent === undefined ? valid.headers : { traceparent, ...valid.headers }
   const deliverAt = Date.parse(valid.deliverAt ?? '')
   if (deliverAt > now + MAX_AHEAD_MS) throw invalidEvent(`${path}.deliverAt`, 'must be at most a year ahead')
@@ -170,9 +193,7 @@ async function draftEvent(given: NewEvent, path: string, { traceparent, newId, n
 }
 
 /** Checks the JSON value, as the handler will get it, and not the caller's object. */
-async function checkSchema(given: NewEvent, dataText: string, path: string): Promise<void> {
-  const schema = schemaOf(given)
-  if (schema === undefined) return
+async function checkSchema(schema: StandardSchema, { dataText, path }: Draft): Promise<void> {
   const validation = await validateData({ schema }, JSON.parse(dataText))
   if (validation.ok) return
   const [first = 'data', ...more] = validation.paths

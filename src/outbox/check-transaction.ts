@@ -23,6 +23,8 @@ export type TransactionParts = {
    * it.
    */
   readonly numbered: number
+  /** Timers that have no event to cancel now. They may have one the next time, so there must always be room for it. */
+  readonly idleTimers?: number
 }
 
 /**
@@ -30,14 +32,15 @@ export type TransactionParts = {
  * be known here is left to DynamoDB: the size of an `Update`, and the key of a single `Put`.
  */
 export function checkTransaction(parts: TransactionParts): void {
-  const { writes, guards, rows, numbered } = parts
-  const count = writes.length + guards.length + rows.length + numbered
+  const { writes, guards, rows, numbered, idleTimers = 0 } = parts
+  const count = writes.length + guards.length + rows.length + numbered + idleTimers
   if (count > MAX_ACTIONS) {
     const sum = [
       `${writes.length} writes`,
       ...(guards.length === 0 ? [] : [`${guards.length} of the ledger`]),
       `${rows.length} for events and cancels (2 for an event with key and group)`,
       ...(numbered === 0 ? [] : [`${numbered} for groups with "auto" numbers`]),
+      ...(idleTimers === 0 ? [] : [`${idleTimers} for the previous events of timers`]),
     ].join(' + ')
     throw refused(
       `${sum} = ${count} actions. A transaction can have at most ${MAX_ACTIONS}. Split the work into several transactions`,
@@ -146,9 +149,9 @@ const ACTIONS = ['Put', 'Update', 'Delete', 'ConditionCheck'] as const
 
 /**
  * Throws `INVALID_TRANSACTION` if a write is not exactly one action, or if its values are in the other client's form. A
- * document client would store AttributeValues as maps, without an error.
+ * document client would store AttributeValues as maps, without an error. Without `kind`, both forms are allowed.
  */
-export function checkForm(write: ClientWrite, index: number, kind: ClientKind): void {
+export function checkForm(write: ClientWrite, index: number, kind?: ClientKind): void {
   const names = Object.entries(write ?? {}).filter(([, body]) => body !== undefined)
   const name = ACTIONS.find((action) => names[0]?.[0] === action)
   const fail = (path: string, rule: string) => refused(`${path} ${rule}`, path)
@@ -161,6 +164,11 @@ export function checkForm(write: ClientWrite, index: number, kind: ClientKind): 
   if (typeof body[main] !== 'object' || body[main] === null)
     throw fail(path, main === 'Item' ? 'must have an Item' : 'must have a Key')
   const values = body.ExpressionAttributeValues ?? {}
+  if (kind === undefined && isAttributeItem(body[main]) && !isAttributeItem(values))
+    throw fail(
+      path,
+      `has AttributeValues in its ${main}, so its ExpressionAttributeValues need this form too: { S: "text" }`,
+    )
   if (kind === 'client' && !(isAttributeItem(body[main]) && isAttributeItem(values)))
     throw fail(path, 'must have AttributeValues such as { S: "text" }, because the outbox was created with `client`')
   // The key of an item is text, a number or bytes. So if all values look like AttributeValues, they are not native.

@@ -1,15 +1,17 @@
 import { OutboxError } from '../errors.ts'
-import type { EventKey, NewEvent } from '../event/event.ts'
+import type { Cancel, NewEvent } from '../event/event.ts'
+import { checkCancel } from '../event/validate.ts'
 import { invalidSetting } from '../options.ts'
+import { snapshot, snapshotEvent } from './snapshot.ts'
 
 /** Collects the actions and events of one transaction. Nothing is written before the outermost `collect` ends. */
 export type Collector<Write> = {
-  /** Adds actions, in the form of the outbox's client. */
+  /** Adds actions as they are now, in the form of the outbox's client. */
   write(...writes: readonly Write[]): void
-  /** Adds events. They are checked when the transaction is sent. */
+  /** Adds events as they are now. They are checked when the transaction is sent. */
   enqueue(...events: readonly NewEvent[]): void
-  /** Cancels events that wait for their `deliverAt`. */
-  cancel(...events: readonly EventKey[]): void
+  /** Cancels events that wait for their `deliverAt`, by key or by timer. */
+  cancel(...events: readonly Cancel[]): void
   /**
    * Runs another function in the same transaction. If it throws, only what it has added is dropped. Await it before the
    * outer function ends.
@@ -20,7 +22,7 @@ export type Collector<Write> = {
 type Collected<Write, Result> = {
   readonly writes: readonly Write[]
   readonly events: readonly NewEvent[]
-  readonly cancels: readonly EventKey[]
+  readonly cancels: readonly Cancel[]
   readonly result: Result
 }
 
@@ -35,7 +37,7 @@ export async function gather<Write, Result>(work: Work<Write, Result>): Promise<
   if (typeof work !== 'function') throw invalidSetting('collect', 'needs a function')
   const writes: Write[] = []
   const events: NewEvent[] = []
-  const cancels: EventKey[] = []
+  const cancels: Cancel[] = []
   let open = true
   let inner = 0
   const use = () => {
@@ -48,15 +50,15 @@ export async function gather<Write, Result>(work: Work<Write, Result>): Promise<
   const tx: Collector<Write> = {
     write: (...added) => {
       use()
-      writes.push(...added)
+      writes.push(...snapshot(added))
     },
     enqueue: (...added) => {
       use()
-      events.push(...added)
+      events.push(...added.map(snapshotEvent))
     },
     cancel: (...added) => {
       use()
-      cancels.push(...added)
+      cancels.push(...added.map((one, n) => checkCancel(one, `cancels[${cancels.length + n}]`)))
     },
     collect: async (innerWork) => {
       use()

@@ -1,6 +1,8 @@
+import { isDeepStrictEqual } from 'node:util'
 import { jitter } from '../backoff.ts'
 import type { Clock } from '../clock.ts'
 import { isOutboxError, OutboxError } from '../errors.ts'
+import { timerRowKey } from '../table/timer-row.ts'
 import { afterFailure, giveUp, type Retry } from './after-failure.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from './call.ts'
 import { checkTransaction } from './check-transaction.ts'
@@ -9,7 +11,9 @@ import type { CommitOutcome, CommitRequest, Session } from './commit.ts'
 import { explainRefusal } from './explain-refusal.ts'
 import { type AttributeWrite, type ClientWrite, marshalAction } from './item-forms.ts'
 import { type Numbering, numberingAfter } from './number-events.ts'
-import { type Attempt, committed, duplicate, type Findings, NOTHING_FOUND, planAttempt } from './plan-attempt.ts'
+import { type Attempt, type Findings, NOTHING_FOUND, planAttempt } from './plan-attempt.ts'
+import { committed, duplicate } from './result.ts'
+import { readTimers } from './timers.ts'
 
 /**
  * Commits one transaction. After a conflict, throttling or no answer, it sends the same request again, with the same
@@ -17,25 +21,32 @@ import { type Attempt, committed, duplicate, type Findings, NOTHING_FOUND, planA
  *
  * If the actions change, they need a new token. Examples: a duplicate is left out, or an event gets a new number. The
  * old request may still be on its way then, and must not be applied as well. So the actions change only after DynamoDB
- * has canceled the old request and has shown another call's row at one of its keys. Because of this row, the old
- * request fails even if it arrives later.
+ * has canceled the old request, and it was sent only once or another call's row is at one of its keys. Because of this
+ * row, the old request fails even if it arrives later.
  */
 export async function commitTransaction(deps: CommitDeps, request: CommitRequest): Promise<CommitOutcome> {
-  const { session, clock } = deps
   const call = await openCall(deps, request)
   if (call === undefined)
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
-  const { writes, guards = [] } = call.request
+  const contended = [...numberedGroups(call, NOTHING_FOUND), ...call.timers.map((timer) => timerRowKey(timer).pk)]
+  const send = (): Promise<CommitOutcome> => sendCall(deps, call)
+  return deps.outbox === undefined ? send() : deps.outbox.turns(contended, request.deadline, send)
+}
+
+async function sendCall(deps: CommitDeps, call: Call): Promise<CommitOutcome> {
+  const { session, clock } = deps
+  const { request } = call
   const wait = createWait(clock, request.deadline)
-  let attempt = await plan(deps, call, NOTHING_FOUND, wait)
-  if ('status' in attempt) return attempt
-  checkAttempt(call, attempt, session)
+  const first = await plan(deps, call, NOTHING_FOUND, wait)
+  if ('status' in first) return first
+  checkAttempt(call, first, session)
+  let attempt = first
   let maybeApplied = false
   for (;;) {
-    const own = [...guards, ...attempt.actions.map(({ write }) => write)]
-    const TransactItems = [...writes, ...own.map(session.fromOwn)]
+    const own = [...attempt.guards, ...attempt.actions.map(({ write }) => write)]
+    const TransactItems = [...request.writes, ...own.map(session.fromOwn)]
     if (TransactItems.length === 0)
-      return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt.findings)
+      return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
     try {
       await (request.send ?? session.send)({ TransactItems, ClientRequestToken: attempt.token })
       return committed(call, attempt)
@@ -45,8 +56,10 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
       if ('status' in next) return next
       maybeApplied = next.maybeApplied
       if (!(await wait(next.pace))) return giveUp(session, { ...failed, maybeApplied }, next)
-      if (next.findings !== undefined) attempt = await plan(deps, call, next.findings, wait)
-      if ('status' in attempt) return attempt
+      if (next.findings === undefined) continue
+      const planned = await plan(deps, call, next.findings, wait)
+      if ('status' in planned) return planned
+      if (!isDeepStrictEqual(planned.actions, attempt.actions)) attempt = planned
     }
   }
 }
@@ -58,19 +71,20 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
  */
 async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait): Promise<Attempt | CommitOutcome> {
   const { session, clock } = deps
-  const autos = call.drafts.filter(({ event }, n) => event.sequence === 'auto' && !findings.stored.has(n))
-  const groups = new Set(autos.flatMap((draft) => groupOf(draft) ?? []))
   try {
     const numberings = await Promise.all(
-      [...groups].map(async (pk): Promise<[string, Numbering]> => {
+      [...numberedGroups(call, findings)].map(async (pk): Promise<[string, Numbering]> => {
         return [pk, numberingAfter(await session.highestSequence(call.tableName, pk), clock.now())]
       }),
     )
-    return planAttempt(call, { token: clock.id(), findings, numberings: new Map(numberings) })
+    const timers = await readTimers(session, call)
+    return planAttempt(call, { token: clock.id(), findings, timers, numberings: new Map(numberings) })
   } catch (error) {
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)
-    if (kind === 'busy') return { status: 'busy', reason, cause: error }
+    // Another transaction is writing a timer.
+    if (kind === 'cancelled' && (await wait('busy'))) return plan(deps, call, findings, wait)
+    if (kind === 'busy' || kind === 'cancelled') return { status: 'busy', reason, cause: error }
     // The SDK gives a dropped connection this name too.
     if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait)
     const advice = await explainRefusal(error, { session, tables: [call.tableName] })
@@ -78,15 +92,21 @@ async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait
   }
 }
 
+/** The keys of the groups in which the call needs `auto` numbers. */
+function numberedGroups({ drafts }: Call, { stored }: Findings): ReadonlySet<string> {
+  const autos = drafts.filter(({ event }, n) => event.sequence === 'auto' && !stored.has(n))
+  return new Set(autos.flatMap((draft) => groupOf(draft) ?? []))
+}
+
 /** Throws `INVALID_TRANSACTION` if an attempt breaks a limit of DynamoDB. Nothing was sent then. */
-function checkAttempt({ request, drafts }: Call, { actions }: Attempt, session: Session): void {
-  const { writes, guards = [] } = request
-  const groups = new Set(drafts.flatMap((draft) => (draft.event.sequence === 'auto' ? groupOf(draft) : [])))
+function checkAttempt(call: Call, { guards, actions, findings }: Attempt, session: Session): void {
+  const { writes } = call.request
   checkTransaction({
     writes: writes.map((write, n) => marshalWrite(session, write, n)),
     guards: guards.map(marshalAction),
     rows: actions.flatMap(({ path, write }) => (path === undefined ? [] : [{ path, write: marshalAction(write) }])),
-    numbered: groups.size,
+    numbered: numberedGroups(call, findings).size,
+    idleTimers: call.timers.length - actions.filter(({ holds }) => holds === 'replaced').length,
   })
 }
 

@@ -1,4 +1,4 @@
-import type { EventKey, NewEvent } from '../event/event.ts'
+import type { Cancel, Event, EventKey, NewEvent } from '../event/event.ts'
 import type { RowKey } from '../table/row.ts'
 import type { AttributeWrite, ClientKind, ClientWrite, InternalWrite, SendTransaction } from './item-forms.ts'
 
@@ -17,9 +17,13 @@ export type CommitRequest = {
    * written, and the outcome is `guard-failed`.
    */
   readonly guards?: readonly InternalWrite[]
+  /** Returns `guards` again, for guards that store which events the transaction writes. */
+  readonly guardsFor?: (written: readonly WrittenEvent[]) => readonly InternalWrite[]
   readonly events: readonly NewEvent[]
+  /** The event whose handler commits. Its own timer is set again only if nobody has moved or cleared it. */
+  readonly handled?: Pick<Event, 'id' | 'source' | 'timer'>
   /** Events with `deliverAt` to cancel in the same transaction. */
-  readonly cancels?: readonly EventKey[]
+  readonly cancels?: readonly Cancel[]
   readonly onExisting: OnExisting
   /**
    * Until when conflicts, throttling and taken numbers are retried: ms of the clock, at most 2 minutes from now.
@@ -30,24 +34,45 @@ export type CommitRequest = {
   readonly send?: SendTransaction
 }
 
+/** The names of an event that a transaction writes. */
+export type WrittenEvent = Pick<Event, 'id' | 'source' | 'type' | 'key' | 'group' | 'sequence'>
+
 /** The result for one event of a call. */
 export type EnqueuedEvent = {
-  /** The event's id. Missing only if the call was a duplicate and the event has no key. */
+  /** The event's id. Missing only if its state is `skipped` or `superseded`. */
   readonly id?: string
-  /** False: the event was stored before, by an earlier call or by an equal event in this one. */
+  /** False: it was stored before, by an earlier call or by an equal event in this one, or it was left out. */
   readonly inserted: boolean
   /** The number of the event in its group. */
   readonly sequence?: number
+  /**
+   * The state of the stored event. Only a `pending` or `waiting` one is still to be sent. `stored`: a duplicate in a
+   * group, whose row was not read. `skipped`: it has no key, and the call was a duplicate. `superseded`: a handler set
+   * its own timer, which was moved or cleared after it fired.
+   */
+  readonly state?: 'pending' | 'waiting' | 'relayed' | 'dead' | 'canceled' | 'stored' | 'skipped' | 'superseded'
+  /** The stored time of a `waiting` event, as RFC 3339 text. For a duplicate, this is the time of the first call. */
+  readonly deliverAt?: string
+  /** Only if a timer was set: what has become of its previous event. `unknown`: there was none. */
+  readonly previous?: Exclude<CancelResult['status'], 'skipped'>
+}
+
+/** The result for one cancel of a call. */
+export type CancelResult = Cancel & {
+  /**
+   * `canceled`: the event is never delivered. `too-late`: it waits no longer, or never did. `unknown`: it was never
+   * written, or so long ago that it is not remembered. `skipped`: it still waits, because the call was a duplicate.
+   */
+  readonly status: 'canceled' | 'too-late' | 'unknown' | 'skipped'
 }
 
 /** The result for all events of a call. */
 export type CommitResult = {
   /** One for each event, in the same order. */
   readonly events: readonly EnqueuedEvent[]
-  /**
-   * Events of `cancels` that were not canceled, because they were sent already or have a group. Everything else was
-   * written.
-   */
+  /** One for each cancel, in the same order. Missing if the call has none. */
+  readonly cancels?: readonly CancelResult[]
+  /** The events of all cancels that were `too-late`. One that is not listed can also be `unknown`, so prefer `cancels`. */
   readonly tooLate: readonly EventKey[]
 }
 

@@ -1,6 +1,6 @@
 import { type Clock, systemClock } from '../clock.ts'
 import { OutboxError } from '../errors.ts'
-import type { EventKey, NewEvent } from '../event/event.ts'
+import type { Cancel, NewEvent } from '../event/event.ts'
 import { checkOptions, invalidSetting, isText } from '../options.ts'
 import { fromEnvironment, VARIABLES } from '../settings.ts'
 import type { DeliveryKind } from './call.ts'
@@ -9,6 +9,7 @@ import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting 
 import { commitTransaction } from './commit-transaction.ts'
 import { chooseClient, createSession } from './dynamo-session.ts'
 import type { AttributeWrite, ClientChoice, ClientWrite, DocumentWrite, SendTransaction } from './item-forms.ts'
+import { createTurns } from './turns.ts'
 
 export type OutboxOptions = ClientChoice & {
   /** The outbox table. Default: the environment variable `OUTBOX_TABLE`, which `addProducer` of the constructs sets. */
@@ -61,10 +62,10 @@ export type Transaction<Write> = {
   /** The events to write. Default: none. */
   readonly events?: readonly NewEvent[]
   /**
-   * Events with `deliverAt` to take back, by `source` and `key`. If one was sent already, `tooLate` in the result
-   * names it. Default: none.
+   * Events with `deliverAt` to take back, by `source` and `timer` or `key`. `cancels` in the result says whether that
+   * was in time. Default: none.
    */
-  readonly cancels?: readonly EventKey[]
+  readonly cancels?: readonly Cancel[]
 }
 
 /** Writes data and events in one transaction. `createOutbox` returns it. */
@@ -122,7 +123,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   if (region !== undefined && !isText(region))
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
-  const outbox = { tableName, delivery, region, traceparent }
+  const outbox = { tableName, delivery, region, traceparent, turns: createTurns(clock) }
   const session = createSession(chooseClient(options))
   const commit = (request: CommitRequest) => commitTransaction({ session, clock, outbox }, request)
   const transact: Outbox['transact'] = async (transaction) => {
@@ -130,7 +131,8 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
     const outcome = await commit({ writes, events, onExisting, ...rest })
     if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome)
-    return { duplicate: outcome.status === 'duplicate', events: outcome.events, tooLate: outcome.tooLate }
+    const { status, ...result } = outcome
+    return { duplicate: status === 'duplicate', ...result }
   }
   return {
     kind: session.kind,

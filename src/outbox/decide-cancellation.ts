@@ -1,5 +1,5 @@
 import type { OnExisting } from './commit.ts'
-import type { RowAction } from './plan-attempt.ts'
+import type { RowAction } from './row-action.ts'
 
 /**
  * What is stored at the key of one of this call's rows:
@@ -10,8 +10,7 @@ import type { RowAction } from './plan-attempt.ts'
  * - `canceled`: nothing but the cancel of an event that was not written yet.
  * - `other`: anything else.
  *
- * For an event to cancel, `own` means that this call has canceled it, `other` that it is too late, and `absent` that it
- * can be canceled.
+ * For a pointer and for an event to cancel, `absent` means that nothing is in the way: the row is as the call expects.
  */
 export type Found = 'absent' | 'own' | 'equal' | 'canceled' | 'other'
 
@@ -26,6 +25,8 @@ export type Cancellation = {
     readonly found?: Found
   })[]
   readonly onExisting: OnExisting
+  /** Whether an earlier request with these actions may have been applied. */
+  readonly maybeApplied?: boolean
 }
 
 export type Decision =
@@ -62,12 +63,13 @@ const INVALID: ReadonlySet<string> = new Set(['ValidationError', 'ItemCollection
  *     some keys are stored, same content ─── conflict. With `onExisting: 'commit'`, these events are left out
  *     the caller's own condition failed ──── condition-failed
  *     a number is taken ──────────────────── change: the next number. If the caller gave the number, conflict
- *     an event to cancel was sent already ── change: without this cancel
- *     an event was canceled before ───────── change: its row is written as canceled
+ *     a key to cancel is sent or unknown ─── change: without this cancel, or with one that expects no event
+ *     a key was canceled before ──────────── change: the event replaces the row of the cancel
+ *     a timer was moved or has fired ─────── change: the timer is read again
  *
  * DynamoDB may not report every reason. So if unreported rows could change the decision, they are read first.
  */
-export function decideCancellation({ writes, guards, rows, onExisting }: Cancellation): Decision {
+export function decideCancellation({ writes, guards, rows, onExisting, maybeApplied }: Cancellation): Decision {
   if (rows.some(({ found }) => found === 'own')) return { kind: 'committed' }
   const look = rows.some(({ found }) => found === undefined) ? ({ kind: 'look' } as const) : undefined
   const guard = guards.indexOf(FAILED)
@@ -99,6 +101,8 @@ export function decideCancellation({ writes, guards, rows, onExisting }: Cancell
   const isStored = ({ event }: Cancellation['rows'][number]) => equal.some((key) => key.event === event)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
   if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. Use the next one`)
+  // Another call may have moved the pointer after this call had written it.
+  if (look && maybeApplied && rows.some(({ holds }) => holds === 'pointer')) return look
   const isTaken = equal.length > 0 || rows.some(({ found }) => found === 'other' || found === 'canceled')
   return isTaken ? { kind: 'change' } : { kind: 'again', code: 'TransactionCanceledException' }
 }

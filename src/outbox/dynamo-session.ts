@@ -6,7 +6,6 @@ import {
   TransactGetItemsCommand,
   type TransactGetItemsCommandOutput,
   TransactWriteItemsCommand,
-  type TransactWriteItemsInput,
 } from '@aws-sdk/client-dynamodb'
 import { createDynamoClient } from '../aws/dynamo-client.ts'
 import { isAttributeItem, unmarshalNative } from '../aws/marshal.ts'
@@ -21,6 +20,7 @@ import {
   type ClientChoice,
   type ClientWrite,
   type DocumentClient,
+  isAttributeWrite,
   marshalAction,
   marshalNative,
 } from './item-forms.ts'
@@ -50,31 +50,21 @@ export function nativeClient(client: DynamoDBClient): DocumentClient {
   return Object.assign(Object.create(client), { config: { ...client.config, translateConfig } })
 }
 
-export function createSession({ kind, client }: ChosenClient): Session {
-  if (kind === 'documentClient') return documentSession(client)
+export function createSession({ kind, client: chosen }: ChosenClient): Session {
+  const client: DocumentClient = chosen
+  const { marshallOptions, unmarshallOptions } = client.config?.translateConfig ?? {}
+  const toAttributes = (write: ClientWrite): AttributeWrite =>
+    isAttributeWrite(write) ? write : marshalNative(write, marshallOptions)
   return {
-    kind: 'client',
-    toAttributes: (write) => write as AttributeWrite,
-    fromOwn: marshalAction,
-    toClientForm: (item) => item,
-    send: (input) => client.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput)),
-    ...reads(client),
-  }
-}
-
-function documentSession(documentClient: DocumentClient): Session {
-  const { config } = documentClient
-  const toAttributes = (write: ClientWrite) => marshalNative(write, config.translateConfig?.marshallOptions)
-  return {
-    kind: 'documentClient',
+    kind,
     toAttributes,
-    fromOwn: (action) => action as ClientWrite,
+    fromOwn: kind === 'client' ? marshalAction : (action) => action as ClientWrite,
     // The SDK leaves the items of a failed condition in DynamoDB's own form.
     toClientForm: (item) =>
-      isAttributeItem(item) ? unmarshalNative(item, config.translateConfig?.unmarshallOptions) : item,
+      kind === 'documentClient' && isAttributeItem(item) ? unmarshalNative(item, unmarshallOptions) : item,
     send: ({ TransactItems, ...rest }) =>
-      documentClient.send(new TransactWriteItemsCommand({ ...rest, TransactItems: TransactItems.map(toAttributes) })),
-    ...reads(documentClient),
+      client.send(new TransactWriteItemsCommand({ ...rest, TransactItems: TransactItems.map(toAttributes) })),
+    ...reads(client),
   }
 }
 
@@ -106,17 +96,23 @@ function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'h
   }
 }
 
-/** The attributes by which a writer recognizes a row. */
+/** The attributes by which a writer recognizes a row, and those of a timer's pointer. */
+const ATTRIBUTES = [
+  'pk',
+  'id',
+  'hash',
+  'sequence',
+  'shard',
+  'due',
+  'canceled',
+  'call',
+  'eventKey',
+  'eventId',
+  'cleared',
+]
 const IDENTITY = {
-  ProjectionExpression: '#pk, #id, #hash, #sequence, #shard, #canceled',
-  ExpressionAttributeNames: {
-    '#pk': 'pk',
-    '#id': 'id',
-    '#hash': 'hash',
-    '#sequence': 'sequence',
-    '#shard': 'shard',
-    '#canceled': 'canceled',
-  },
+  ProjectionExpression: ATTRIBUTES.map((name) => `#${name}`).join(', '),
+  ExpressionAttributeNames: Object.fromEntries(ATTRIBUTES.map((name) => [`#${name}`, name])),
 }
 
 /** Rows for each further read, if the first row was not an event. */

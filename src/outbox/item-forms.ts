@@ -1,5 +1,5 @@
 import type { DynamoDBClient, TransactWriteItem, TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
-import { type MarshallOptions, marshalItem, type UnmarshallOptions } from '../aws/marshal.ts'
+import { isAttributeItem, type MarshallOptions, marshalItem, type UnmarshallOptions } from '../aws/marshal.ts'
 
 /**
  * The parts of a `DynamoDBDocumentClient` that this package uses. The type is written out here, so that you need
@@ -107,4 +107,9 @@ function marshalParts(write: ClientWrite | InternalWrite, marshal: (values: obje
 /** Converts an action with native values to DynamoDB's own form, as the document client with these options does. */
 export function marshalNative(write: ClientWrite, options: MarshallOptions = {}): AttributeWrite {
   return marshalParts(write, (values) => marshalItem(values, options))
+}
+
+/** Returns whether an action is in DynamoDB's own form. A native key is never an object, so this cannot be mistaken. */
+export function isAttributeWrite(write: ClientWrite): write is AttributeWrite {
+  return isAttributeItem(write.Put?.Item ?? (write.Update ?? write.Delete ?? write.ConditionCheck)?.Key)
 }

@@ -1,6 +1,6 @@
 import { marshalItem } from '../aws/marshal.ts'
 import { encodeBody } from '../event/codec.ts'
-import { type EventKey, formatSequence } from '../event/event.ts'
+import { formatSequence } from '../event/event.ts'
 import { invalidEvent } from '../event/validate.ts'
 import { given } from '../options.ts'
 import {
@@ -16,57 +16,44 @@ import {
   type RowKey,
   rowKey,
   rowVersion,
-  WAITING,
   waitingShard,
   workerShard,
 } from '../table/row.ts'
 import type { Call, Draft } from './call.ts'
+import { type CancelState, cancelByKey } from './cancel-row.ts'
 import { itemSize } from './check-transaction.ts'
-import type { CommitResult } from './commit.ts'
+import type { EnqueuedEvent, WrittenEvent } from './commit.ts'
 import type { InternalWrite } from './item-forms.ts'
 import { type Numbering, type Place, placeEvents } from './number-events.ts'
+import type { RowAction } from './row-action.ts'
+import { isSuperseded, type StoredTimer, timerActions } from './timers.ts'
 
 /** An event that an earlier call has stored under a key of this call. */
-export type StoredEvent = { readonly id: string; readonly sequence?: number }
+export type StoredEvent = Pick<EnqueuedEvent, 'id' | 'sequence' | 'state' | 'deliverAt'>
 
-/** One action on the outbox table. */
-export type RowAction = {
-  readonly key: RowKey
-  /** The part of the call that it is for, such as `events[1]`. Undefined for the check that a number is free. */
-  readonly path?: string
-  /** The draft that it is for. */
-  readonly event?: number
-  /** The event that it cancels: its index in `cancels` of the call. */
-  readonly cancel?: number
-  /**
-   * What the row is for. `key`: it makes the key of an event unique. `number`: it has an `auto` number. `cancel`: it
-   * belongs to an event to cancel. `own`: all others.
-   */
-  readonly holds: 'key' | 'number' | 'cancel' | 'own'
-  readonly write: InternalWrite
-}
-
-/** What earlier tries of a call found at the keys of its rows. It stays true for all later tries. */
+/** What earlier tries of a call found at the keys of its rows. */
 export type Findings = {
   /** By draft: events that are stored already. They are left out. */
   readonly stored: ReadonlyMap<number, StoredEvent>
-  /** Drafts of events that were canceled before they were written. They are stored as canceled. */
+  /** Drafts whose key was canceled before they were written. They replace the row that the cancel has left. */
   readonly canceled: ReadonlySet<number>
-  /** Cancels of events that were sent already. They are left out. */
-  readonly tooLate: ReadonlySet<number>
+  /** By `pk`: what the cancel of a key has found. Until then, its event is expected to wait. */
+  readonly cancels: ReadonlyMap<string, CancelState>
 }
 
-export const NOTHING_FOUND: Findings = { stored: new Map(), canceled: new Set(), tooLate: new Set() }
+export const NOTHING_FOUND: Findings = { stored: new Map(), canceled: new Set(), cancels: new Map() }
 
 /** Actions that are sent with one token, once or several times. Other actions are another attempt. */
 export type Attempt = {
   readonly token: string
+  readonly guards: readonly InternalWrite[]
   readonly actions: readonly RowAction[]
+  readonly timers: readonly StoredTimer[]
   readonly places: readonly (Place | undefined)[]
   readonly findings: Findings
 }
 
-type Plan = Pick<Attempt, 'token' | 'findings'> & {
+type Plan = Pick<Attempt, 'token' | 'findings' | 'timers'> & {
   /** For each group with `auto` events. */
   readonly numberings: ReadonlyMap<string, Numbering>
 }
@@ -75,24 +62,35 @@ type Plan = Pick<Attempt, 'token' | 'findings'> & {
  * Plans the actions of a call on the outbox table. Events that are stored already are left out. The others get the next
  * numbers, without gaps.
  */
-export function planAttempt(call: Call, { token, findings, numberings }: Plan): Attempt {
-  const { stored, canceled, tooLate } = findings
-  const places = placeEvents(call.drafts, numberings, stored)
-  const actions: RowAction[] = []
-  for (const [n, place] of places.entries())
-    if (!stored.has(n)) actions.push(...eventActions(call, n, { place, isCanceled: canceled.has(n) }))
+export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): Attempt {
+  const places = placeEvents(call.drafts, numberings, findings.stored)
+  const superseded = new Set(timers.filter((timer) => isSuperseded(call, timer)).map(({ event }) => event))
+  const written = [...places.keys()].filter((n) => !findings.stored.has(n) && !superseded.has(n))
+  const actions = written.flatMap((n) => eventActions(call, findings, n, places[n]))
   for (const [pk, { others }] of numberings)
     for (const sequence of others) actions.push(freeNumber(call.tableName, { pk, sk: formatSequence(sequence) }))
-  for (const n of call.cancels.keys()) if (!tooLate.has(n)) actions.push(cancelRow(call, n))
-  return { token, findings, places, actions }
+  actions.push(...cancelActions(call, findings))
+  // Only an event that will be delivered replaces the one that waits.
+  const isDelivered = (n: number): boolean => written.includes(n) && !isCanceledBefore(call, findings, n)
+  for (const timer of timers)
+    if (timer.event === undefined || isDelivered(timer.event)) actions.push(...timerActions(call, timer, actions))
+  const { guards = [], guardsFor } = call.request
+  const recording = guardsFor?.(written.map((n) => namesOf(call.drafts[n] as Draft, places[n])))
+  return { token, findings, places, actions, timers, guards: recording ?? guards }
+}
+
+function namesOf({ id, event: { source, type, key, group } }: Draft, place: Place | undefined): WrittenEvent {
+  return { id, source, type, ...given({ key, group, sequence: place?.sequence }) }
+}
+
+/** A cancel can overtake the write of its event. It then still counts, but only for an event with `deliverAt`. */
+export function isCanceledBefore({ drafts }: Call, { canceled }: Findings, event: number): boolean {
+  return canceled.has(event) && drafts[event]?.event.deliverAt !== undefined
 }
 
 /** The row of an event. An event with a key and a group also has a row for the key. */
-function eventActions(
-  call: Call,
-  event: number,
-  { place, isCanceled }: { readonly place: Place | undefined; readonly isCanceled: boolean },
-): RowAction[] {
+function eventActions(call: Call, findings: Findings, event: number, place: Place | undefined): RowAction[] {
+  const replacesCancel = findings.canceled.has(event)
   const draft = call.drafts[event] as Draft
   const { path, event: content } = draft
   const row = buildRow(call, draft, place)
@@ -107,12 +105,14 @@ function eventActions(
     const Put = {
       TableName: call.tableName,
       Item: { ...item },
-      ConditionExpression: 'attribute_not_exists(pk)',
+      ConditionExpression: replacesCancel && holds === 'key' ? 'attribute_not_exists(id)' : 'attribute_not_exists(pk)',
       ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
     } as const
     return { event, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
   }
-  if (isCanceled) return [{ event, path, holds: 'key', key: { pk: row.pk, sk: row.sk }, write: putCanceled(call, row) }]
+  if (isCanceledBefore(call, findings, event)) return [put(asCanceled(row), 'key')]
+  // The stream gives the relay only new rows. So the sweeper sends this one, and need not wait for the relay.
+  if (replacesCancel && place === undefined) return [put({ ...row, due: call.created }, 'key')]
   if (place === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
   const own = put(row, content.sequence === 'auto' ? 'number' : 'own')
   const keyRow = buildKeyRow(call, draft, place.sequence)
@@ -122,12 +122,13 @@ function eventActions(
 /** The pending row of an event. */
 export function buildRow(
   call: Pick<Call, 'created' | 'region' | 'delivery'>,
-  { event, path, id, dataText, hash, deliverAt }: Draft,
+  draft: Draft,
   place: Place | undefined,
 ): OutboxRow {
   const { created, region } = call
-  const { source, type, key, group, headers, time = new Date(created).toISOString() } = event
-  const parts = { id, source, type, time, headers, ...given({ key, group, sequence: place?.sequence }) }
+  const { event, path, id, dataText, hash, deliverAt } = draft
+  const { type, timer, headers, time = new Date(created).toISOString() } = event
+  const parts = { ...namesOf(draft, place), time, headers, ...given({ timer }) }
   const text = encodeBody({ ...parts, dataText })
   const { pk, sk } = eventRowKey(parts)
   const row = {
@@ -169,51 +170,28 @@ function buildKeyRow({ created }: Call, { event, id, hash }: Draft, sequence: nu
   return { ...at, id, v: rowVersion(at), created, hash, group, sequence, expires }
 }
 
-/** Replaces the row that a cancel has left. The event is now stored, and is never sent. */
-function putCanceled({ tableName, created }: Call, { shard: _, due: __, ...row }: OutboxRow): InternalWrite {
-  const expires = Math.ceil(created / 1000) + KEEP_CANCELED_SECONDS
-  return {
-    Put: {
-      TableName: tableName,
-      Item: { ...row, canceled: row.id, expires },
-      ConditionExpression: 'attribute_not_exists(#id)',
-      ExpressionAttributeNames: { '#id': 'id' },
-      ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
-    },
-  }
+/** The event is stored, and is never sent. */
+function asCanceled({ shard: _, due: __, ...row }: OutboxRow): OutboxRow {
+  return { ...row, canceled: row.id, expires: Math.ceil(row.created / 1000) + KEEP_CANCELED_SECONDS }
 }
 
-/**
- * Cancels an event. If it is not written yet, this leaves a row without an `id`, so that a request that arrives late
- * cannot write the event as waiting.
- *
- * The sweeper may fire the event at the same time. Only the first of the two writes succeeds:
- *
- *     sweeper first: fires (t# → p#) ────▶ the cancel is refused: too late
- *     cancel first:  t# → canceled ──────▶ the sweeper's write is refused
- */
-function cancelRow({ cancels, id, created, tableName }: Call, n: number): RowAction {
-  const key = rowKey(cancels[n] as EventKey)
-  const names = ['canceled', 'expires', 'v', 'created', 'shard', 'due']
-  const write = {
-    Update: {
-      TableName: tableName,
-      Key: key,
-      UpdateExpression:
-        'SET #canceled = :call, #expires = :expires, #v = if_not_exists(#v, :v), #created = if_not_exists(#created, :now) REMOVE #shard, #due',
-      ConditionExpression: 'attribute_not_exists(pk) OR begins_with(#shard, :waiting) OR attribute_exists(#canceled)',
-      ExpressionAttributeNames: Object.fromEntries(names.map((name) => [`#${name}`, name])),
-      ExpressionAttributeValues: {
-        ':call': id,
-        ':expires': Math.ceil(created / 1000) + KEEP_CANCELED_SECONDS,
-        ':v': rowVersion(key),
-        ':now': created,
-        ':waiting': WAITING,
-      },
-      ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
-    },
-  } as const
-  return { cancel: n, path: `cancels[${n}]`, holds: 'cancel', key, write }
+/** One action for each key to cancel. Those that are too late are left out. */
+function cancelActions(call: Call, findings: Findings): Iterable<RowAction> {
+  const actions = new Map<string, RowAction>()
+  for (const [n, cancel] of call.cancels.entries()) {
+    if ('timer' in cancel) continue
+    const key = rowKey(cancel)
+    const expected = findings.cancels.get(key.pk) ?? 'waiting'
+    if (expected === 'too-late') continue
+    actions.set(key.pk, {
+      path: `cancels[${n}]`,
+      holds: 'cancel',
+      key,
+      expected,
+      write: cancelByKey(call, key, expected),
+    })
+  }
+  return actions.values()
 }
 
 function freeNumber(tableName: string, key: RowKey): RowAction {
@@ -226,23 +204,4 @@ function freeNumber(tableName: string, key: RowKey): RowAction {
     },
   } as const
   return { holds: 'number', key, write }
-}
-
-/** The result if the attempt was applied. */
-export function committed(call: Call, attempt: Attempt): { readonly status: 'committed' } & CommitResult {
-  const { places, findings } = attempt
-  const events = call.draftOf.map(({ draft, twin }) => {
-    const before = findings.stored.get(draft)
-    if (before !== undefined) return { ...before, inserted: false }
-    const { sequence } = places[draft] ?? {}
-    const id = call.drafts[draft]?.id ?? ''
-    return sequence === undefined ? { id, inserted: !twin } : { id, inserted: !twin, sequence }
-  })
-  return { status: 'committed', events, tooLate: call.cancels.filter((_, n) => findings.tooLate.has(n)) }
-}
-
-/** The result if an earlier call did this work. Events without a key cannot be found, so they have no id here. */
-export function duplicate(call: Call, findings: Findings): { readonly status: 'duplicate' } & CommitResult {
-  const events = call.draftOf.map(({ draft }) => ({ ...findings.stored.get(draft), inserted: false }))
-  return { status: 'duplicate', events, tooLate: call.cancels.filter((_, n) => findings.tooLate.has(n)) }
 }

@@ -39,7 +39,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(result).toEqual({
       duplicate: false,
       tooLate: [],
-      events: [{ id: expect.stringMatching(UUID), inserted: true }],
+      events: [{ id: expect.stringMatching(UUID), inserted: true, state: 'pending' }],
     })
     expect(await shop.order('row')).toEqual({ id: 'row', total: 1, tags: ['x'] })
     const key = { pk: 'K#shop/row', sk: '-' }
@@ -71,7 +71,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
   it('is a duplicate with the same id if an equal event is stored', proves('key-already-stored'), async () => {
     const { outbox, order, newOrder } = shop
     const { events } = await outbox.transact({ events: [{ ...placed, key: 'dup', data: { a: 1, b: [2] } }] })
-    const stored = [{ id: events[0]?.id, inserted: false }]
+    const stored = [{ id: events[0]?.id, inserted: false, state: 'pending' }]
     const again = { events: [{ ...placed, key: 'dup', data: { b: [2], a: 1 } }] }
     expect(await outbox.transact({ writes: [newOrder('dup-2')], ...again })).toEqual({
       duplicate: true,
@@ -119,7 +119,10 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(await job()).toEqual({
       duplicate: true,
       tooLate: [],
-      events: [{ id, inserted: false }, { inserted: false }],
+      events: [
+        { id, inserted: false, state: 'pending' },
+        { inserted: false, state: 'skipped' },
+      ],
     })
     expect(await shop.order('job-counter')).toMatchObject({ count: 1 })
   })
@@ -233,7 +236,11 @@ describe('an ordered event with a key', () => {
     await shop.outbox.transact({ events: [{ ...event, key: 'order-8' }] })
     shop.clock.advance(3_600_000)
     const again = await shop.other.transact({ events: [event] })
-    expect(again).toEqual({ duplicate: true, tooLate: [], events: [{ ...events[0], inserted: false }] })
+    expect(again).toEqual({
+      duplicate: true,
+      tooLate: [],
+      events: [{ ...events[0], inserted: false, state: 'stored' }],
+    })
     expect((await shop.rows()).filter(({ pk }) => pk === 'G#shop/customer-1')).toHaveLength(2)
     const keyRow = (await shop.rows()).find(({ pk }) => pk === 'K#shop/order-7')
     expect(keyRow).toMatchObject({ id: events[0]?.id, sequence: events[0]?.sequence, group: 'customer-1' })

@@ -71,7 +71,7 @@ describe('an event', () => {
     expect(refusal(null)).toBe('event must be an event; got null.')
     expect(refusal('shop')).toBe('event must be an event; got string.')
     expect(refusal({ ...good, header: {} })).toBe(
-      'event has the unknown member header; allowed are source, type, data, key, group, sequence, headers, time, deliverAt.',
+      'event has the unknown member header; allowed are source, type, data, key, group, sequence, headers, time, deliverAt, timer.',
     )
   })
 

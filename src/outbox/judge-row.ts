@@ -1,0 +1,47 @@
+import { plainItem } from '../aws/marshal.ts'
+import { rowState } from '../table/row.ts'
+import type { Call } from './call.ts'
+import { type CancelState, cancelStateOf } from './cancel-row.ts'
+import type { Found } from './decide-cancellation.ts'
+import type { StoredEvent } from './plan-attempt.ts'
+import type { RowAction } from './row-action.ts'
+
+/** What is stored at the key of a row. `stored`: the event of an earlier call. `cancel`: what a key's cancel finds. */
+export type Seen = { readonly found: Found; readonly stored?: StoredEvent; readonly cancel?: CancelState }
+
+type Item = Readonly<Record<string, unknown>>
+
+/** Says what the stored item at the key of a row means for this call. It may be in either client's form. */
+export function judgeRow(call: Call, action: RowAction, item: Item | undefined): Seen {
+  const { holds, expected } = action
+  const row = item && plainItem(item)
+  if (row?.['canceled'] === call.id || row?.['call'] === call.id) return { found: 'own' }
+  const free = (isAsExpected: boolean): Found => (isAsExpected ? 'absent' : 'other')
+  const cancel = cancelStateOf(row)
+  switch (holds) {
+    case 'pointer':
+      return { found: free(row?.['call'] === expected) }
+    case 'replaced':
+      return { found: free(row?.['id'] === expected && cancel === 'waiting') }
+    case 'cancel':
+      return { found: free(cancel !== 'too-late' && (cancel === 'unknown') === (expected === 'unknown')), cancel }
+    default:
+      return row === undefined ? { found: 'absent' } : judgeEventRow(call, action, row)
+  }
+}
+
+function judgeEventRow({ drafts }: Call, { holds, event }: RowAction, row: Item): Seen {
+  const { id, hash, canceled } = row
+  const draft = event === undefined ? undefined : drafts[event]
+  if (draft !== undefined && id === draft.id) return { found: 'own' }
+  if (holds === 'key' && canceled !== undefined && id === undefined) return { found: 'canceled' }
+  if (holds !== 'key' || hash !== draft?.hash || typeof id !== 'string') return { found: 'other' }
+  return { found: 'equal', stored: { id, ...stateOf(row) } }
+}
+
+function stateOf({ sequence, shard, canceled, due }: Item): StoredEvent {
+  if (typeof sequence === 'number') return { sequence, state: 'stored' }
+  const state = rowState(shard as string | undefined, canceled)
+  if (state === 'waiting') return { state, deliverAt: new Date(Number(due)).toJSON() }
+  return { state: state === 'worker' ? 'pending' : state }
+}

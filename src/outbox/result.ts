@@ -1,0 +1,59 @@
+import type { Cancel, EventKey } from '../event/event.ts'
+import { given } from '../options.ts'
+import { rowKey } from '../table/row.ts'
+import type { Call, Draft } from './call.ts'
+import type { CancelState } from './cancel-row.ts'
+import type { CancelResult, CommitResult, EnqueuedEvent } from './commit.ts'
+import { type Attempt, isCanceledBefore } from './plan-attempt.ts'
+import { isSuperseded } from './timers.ts'
+
+/** The result if the attempt was applied. */
+export function committed(call: Call, attempt: Attempt): { readonly status: 'committed' } & CommitResult {
+  const events = call.draftOf.map(({ draft, twin }) => {
+    const event = eventResult(call, attempt, draft)
+    return twin ? { ...event, inserted: false } : event
+  })
+  return { status: 'committed', events, ...cancelResults(call, attempt, 'canceled') }
+}
+
+/** The result if an earlier call did this work. Events without a key cannot be found, so they have no id here. */
+export function duplicate(call: Call, attempt: Attempt): { readonly status: 'duplicate' } & CommitResult {
+  const events = call.draftOf.map(
+    ({ draft }): EnqueuedEvent => ({ inserted: false, state: 'skipped', ...attempt.findings.stored.get(draft) }),
+  )
+  return { status: 'duplicate', events, ...cancelResults(call, attempt, 'skipped') }
+}
+
+function eventResult(call: Call, { places, findings, timers }: Attempt, n: number): EnqueuedEvent {
+  const stored = findings.stored.get(n)
+  if (stored !== undefined) return { ...stored, inserted: false }
+  const timer = timers.find(({ event }) => event === n)
+  if (timer !== undefined && isSuperseded(call, timer)) return { inserted: false, state: 'superseded' }
+  const { id, deliverAt } = call.drafts[n] as Draft
+  if (isCanceledBefore(call, findings, n)) return { id, inserted: true, state: 'canceled' }
+  const previous = timer && (timer.state === 'waiting' ? 'canceled' : timer.state)
+  const written = { id, inserted: true, ...given({ sequence: places[n]?.sequence, previous }) }
+  if (deliverAt === undefined) return { ...written, state: 'pending' }
+  return { ...written, state: 'waiting', deliverAt: new Date(deliverAt).toISOString() }
+}
+
+/** `ifWaiting`: what has become of an event that was waiting. */
+function cancelResults(call: Call, attempt: Attempt, ifWaiting: CancelResult['status']): Omit<CommitResult, 'events'> {
+  const tooLate = new Map<string, EventKey>()
+  const cancels = call.cancels.map((cancel): CancelResult => {
+    const { key, state } = foundFor(cancel, attempt)
+    const event = { ...cancel, key }
+    if (state === 'too-late') tooLate.set(rowKey(event).pk, event)
+    return { ...cancel, status: state === 'waiting' ? ifWaiting : state }
+  })
+  return { tooLate: [...tooLate.values()], ...(cancels.length === 0 ? {} : { cancels }) }
+}
+
+function foundFor(
+  cancel: Cancel,
+  { findings, timers }: Attempt,
+): { readonly key: string; readonly state: CancelState } {
+  if (!('timer' in cancel)) return { key: cancel.key, state: findings.cancels.get(rowKey(cancel).pk) ?? 'waiting' }
+  const stored = timers.find(({ source, timer }) => source === cancel.source && timer === cancel.timer)
+  return { key: stored?.pointer?.eventKey ?? '', state: stored?.state ?? 'unknown' }
+}

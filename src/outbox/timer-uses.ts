@@ -1,0 +1,39 @@
+import { OutboxError } from '../errors.ts'
+import type { Cancel, TimerKey } from '../event/event.ts'
+import { invalidEvent, type ValidEvent } from '../event/validate.ts'
+import { timerRowKey } from '../table/timer-row.ts'
+
+/** A timer that a call sets to the draft `event`, or clears. `path`: where the call names it. */
+export type TimerUse = TimerKey & { readonly path: string; readonly event?: number }
+
+/** Each needs two of the 100 actions of a transaction. This is checked first, because a read has the same limit. */
+const MAX_TIMERS = 50
+
+/** The timers of a call. Throws `INVALID_EVENT` if it sets one twice, or sets and clears it. */
+export function timersOf(
+  drafts: readonly { readonly event: ValidEvent; readonly path: string }[],
+  cancels: readonly Cancel[],
+): readonly TimerUse[] {
+  const uses = new Map<string, TimerUse>()
+  const add = (use: TimerUse): void => {
+    const { pk } = timerRowKey(use)
+    const before = uses.get(pk)
+    if (before?.event !== undefined)
+      throw invalidEvent(
+        `${use.path}.timer`,
+        `is also the timer of ${before.path}. Name each timer once: setting it cancels its waiting event`,
+      )
+    uses.set(pk, before ?? use)
+  }
+  for (const [event, draft] of drafts.entries()) {
+    const { source, timer } = draft.event
+    if (timer !== undefined) add({ source, timer, path: draft.path, event })
+  }
+  for (const [n, cancel] of cancels.entries()) if ('timer' in cancel) add({ ...cancel, path: `cancels[${n}]` })
+  if (uses.size > MAX_TIMERS)
+    throw new OutboxError(
+      'INVALID_TRANSACTION',
+      `Not sent: the call names ${uses.size} timers. A transaction has room to set 33, or to clear ${MAX_TIMERS}. Split the work into several transactions.`,
+    )
+  return [...uses.values()]
+}
