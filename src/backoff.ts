@@ -2,8 +2,10 @@
 export type Backoff = {
   /** The delay after the first failed attempt. It doubles with each further one. 0–86,400 seconds. Default: 5. */
   readonly firstSeconds: number
-  /** The longest delay. 0–86,400 seconds. Default: 300. */
+  /** The longest delay. 0–86,400 seconds. Default: 300, or `firstSeconds` if that is longer. */
   readonly capSeconds: number
+  /** Shortens each delay at random, by up to half, so that events do not all come back at once. Default: false. */
+  readonly jitter?: boolean
 }
 
 /** 5 s, doubling with each failure, up to 5 minutes. */

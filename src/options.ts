@@ -67,16 +67,20 @@ export function checkShortName(path: string, name: string): string {
 }
 
 const DELAY = { min: 0, max: 86_400, unit: 'seconds' }
-const BACKOFF = { firstSeconds: true, capSeconds: true } satisfies Record<keyof Backoff, true>
+const BACKOFF = { firstSeconds: true, capSeconds: true, jitter: true } satisfies Record<keyof Backoff, true>
 
 /** Returns the delays, with defaults for those that are missing. Throws `INVALID_SETTING` if one is out of range. */
 export function checkBackoff(backoff: Partial<Backoff> = {}): Backoff {
   checkOptions('backoff', backoff, BACKOFF)
-  const { firstSeconds, capSeconds } = DEFAULT_BACKOFF
-  return {
-    firstSeconds: inRange('backoff.firstSeconds', backoff.firstSeconds, { ...DELAY, default: firstSeconds }),
-    capSeconds: inRange('backoff.capSeconds', backoff.capSeconds, { ...DELAY, default: capSeconds }),
-  }
+  const { jitter } = backoff
+  if (jitter !== undefined && typeof jitter !== 'boolean')
+    throw invalidSetting('backoff.jitter', 'must be true or false')
+  const firstSeconds = inRange('backoff.firstSeconds', backoff.firstSeconds, {
+    ...DELAY,
+    default: DEFAULT_BACKOFF.firstSeconds,
+  })
+  const cap = { ...DELAY, default: Math.max(firstSeconds, DEFAULT_BACKOFF.capSeconds) }
+  return { firstSeconds, capSeconds: inRange('backoff.capSeconds', backoff.capSeconds, cap), ...given({ jitter }) }
 }
 
 /** Returns whether this is text and not empty. */

@@ -16,6 +16,8 @@ export const VARIABLES = {
   ledgerKeepDays: 'LEDGER_KEEP_DAYS',
   /** URL of the consumer's queue. */
   queueUrl: 'QUEUE_URL',
+  /** How long that queue keeps a message, in seconds. Optional. */
+  queueRetentionSeconds: 'QUEUE_RETENTION_SECONDS',
   /** URL of its dead-letter queue. */
   deadLetterQueueUrl: 'DEAD_LETTER_QUEUE_URL',
 } as const

@@ -1,3 +1,5 @@
+import { describeThrown } from './thrown.ts'
+
 /** The CloudWatch namespace of all metrics. */
 export const METRICS_NAMESPACE = 'DynamoDBOutbox'
 
@@ -124,10 +126,18 @@ export const consoleLogger: Logger = {
 
 function line(level: string, message: string, fields: Record<string, unknown>): string {
   try {
-    return JSON.stringify({ level, message, ...fields })
+    return JSON.stringify({ level, message, ...fields }, readable)
   } catch {
     return JSON.stringify({ level, message: String(message), fields: 'cannot be written as JSON' })
   }
+}
+
+/** JSON shows an error as `{}`, and refuses a bigint. Only the lines of your own code contain errors. */
+function readable(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  const original = this[name]
+  if (original instanceof Error || Object.prototype.toString.call(original) === '[object Error]')
+    return describeThrown(original)
+  return typeof value === 'bigint' ? String(value) : value
 }
 
 /** Returns a logger and telemetry that never throw. If a log line cannot be written, the batch must still go on. */

@@ -1,10 +1,15 @@
 import { jitter, yieldSeconds } from '../backoff.ts'
+import type { ClaimRequest } from '../ledger/decide-claim.ts'
+import { unavailable } from '../ledger/ledger.ts'
 import { pagesOf } from '../pages.ts'
 import { eachAtOnce } from '../pool.ts'
-import { type Delivery, type DeliveryDependencies, deliver, planJobs } from './delivery.ts'
+import { deliver } from './delivery.ts'
 import type { Invocation } from './invocation.ts'
+import { planJobs } from './jobs.ts'
 import type { Message } from './message.ts'
 import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
+import { claimRequest, type Job } from './run-handler.ts'
+import { type Delivery, type DeliveryDependencies, runOf } from './run-job.ts'
 
 /**
  * How many groups run at the same time. A batch of a FIFO queue has at most ten. A batch of a standard queue can have
@@ -21,7 +26,7 @@ type KeptMessage = {
   readonly due: number
 }
 
-type Batch = Omit<Delivery, 'message'> & {
+type Batch = Omit<Delivery, 'message' | 'turn'> & {
   readonly messages: readonly Message[]
   /** Messages that this process must not handle. The queue refused their receipt handle, or they have no id. */
   readonly lost: ReadonlySet<Message>
@@ -39,10 +44,13 @@ export async function runBatch(
   messages: readonly Message[],
   invocation: Invocation,
 ): Promise<readonly Message[]> {
-  const { queue, clock } = dependencies
-  const lost = await holdMessages(queue, messages, invocation.lease - clock.now())
+  const { queue, clock, ledger, registry } = dependencies
+  const [lost] = await Promise.all([
+    holdMessages(queue, messages, invocation.lease - clock.now()),
+    ledger.pauses?.refresh(registry.handlers.map(({ name }) => `${registry.name}/${name}`)),
+  ])
   const held = messages.filter((message) => !lost.has(message))
-  const { suspect, looked } = await findSuspect(dependencies, held, invocation.lease)
+  const { suspect, looked } = await findSuspect(dependencies, held, invocation)
   if (suspect === undefined) return runMessages(dependencies, { messages, lost, invocation, alone: false, looked })
   // Earlier messages of the same group must be done before this one runs. Usually they are.
   const turn = messages.slice(0, messages.indexOf(suspect) + 1).filter(({ group }) => group === suspect.group)
@@ -64,13 +72,19 @@ export async function runBatch(
 async function findSuspect(
   { ledger, registry, logger }: DeliveryDependencies,
   messages: readonly Message[],
-  lease: number,
+  invocation: Invocation,
 ): Promise<{ readonly suspect?: Message | undefined; readonly looked: boolean }> {
   const known = messages.filter(({ receiveCount }) => receiveCount > 1)
   const asked = known.flatMap((message) => planJobs(message, registry).map((job) => ({ message, job })))
   if (asked.length === 0) return { looked: true }
-  const requests = asked.map(({ message: { id, round }, job }) => ({ ...job, id, round, lease, alone: false }))
-  const decisions = await ledger.look(requests)
+  const requestOf = async ({ message, job }: { message: Message; job: Job }): Promise<ClaimRequest> => {
+    const own = claimRequest(runOf({ message, invocation, alone: false, turn: { progress: false, late: false } }, job))
+    // In a held group, the message runs the event at the head.
+    const held = job.holds ? await ledger.letters?.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
+    const parked = held?.row
+    return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
+  }
+  const decisions = await Promise.all(asked.map(requestOf)).then((requests) => ledger.look(requests), unavailable)
   if ('status' in decisions) {
     logger.warn('ledger unavailable', { reason: decisions.reason, table: ledger.tableName })
     return { looked: false }
@@ -90,9 +104,11 @@ async function runMessages(dependencies: DeliveryDependencies, batch: Batch): Pr
   const { clock, logger } = dependencies
   const kept: KeptMessage[] = []
   const groups = Map.groupBy(messages, ({ group }) => group).values()
-  await eachAtOnce(groups, MAX_CONCURRENT_GROUPS, async (group) => {
+  await eachAtOnce([...groups].entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
+    const turn = { progress: false, late: place >= MAX_CONCURRENT_GROUPS }
     for (const [n, message] of group.entries()) {
-      const due = lost.has(message) ? clock.now() : await deliver(dependencies, { ...batch, message })
+      turn.progress ||= n > 0
+      const due = lost.has(message) ? clock.now() : await deliver(dependencies, { ...batch, message, turn })
       if (due === undefined) continue
       kept.push(...group.slice(n).map((later) => ({ message: later, due })))
       return

@@ -1,9 +1,13 @@
 import { type ErrorDetails, errorName, memberOf, OutboxError } from '../errors.ts'
+import { causedBy } from '../event/cause.ts'
+import type { Event } from '../event/event.ts'
 import type { Claim, Ledger } from '../ledger/ledger.ts'
 import { checkOptions, given } from '../options.ts'
-import type { CommitOutcome, CommitRequest, Committer } from '../outbox/commit.ts'
+import type { CommitOutcome, CommitRequest, CommitResult, Committer, EnqueuedEvent } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
+import type { Logger } from '../telemetry.ts'
 import type { Commit } from './handler.ts'
+import type { Reporter } from './local-report.ts'
 
 /** How the commits of a handler have ended. */
 export type CommitState =
@@ -26,6 +30,12 @@ type CommitContextOptions = {
   readonly outbox?: Committer | undefined
   /** Until when conflicts are retried, in ms since 1970. */
   readonly deadline: number
+  readonly logger: Logger
+  readonly report?: Reporter | undefined
+  /** The event that is being handled. */
+  readonly event?: Event | undefined
+  /** Writes events and cancels, even if the handler has finished this event before. */
+  readonly eventsAgain?: boolean | undefined
 }
 
 type CommitContext = {
@@ -40,21 +50,65 @@ type CommitContext = {
   readonly end: () => Promise<CommitState>
 }
 
+/** The result of one call of `commit`. It knows whether the handler has asked for it: `await` calls `then`. */
+class Answer extends Promise<CommitResult> {
+  static override readonly [Symbol.species] = Promise
+  isAwaited = false
+  failure: { readonly error: unknown } | undefined
+
+  static of(result: Promise<CommitResult>): Answer {
+    const answer = new Answer((resolve) => resolve(result))
+    result.catch((error) => {
+      answer.failure = { error }
+    })
+    // If the handler does not await it, a rejection must not end the process.
+    answer.catch(() => {})
+    answer.isAwaited = false
+    return answer
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: this is a promise
+  override then: Promise<CommitResult>['then'] = (onResult, onError) => {
+    this.isAwaited = true
+    return super.then(onResult, onError)
+  }
+}
+
 /** Creates the `commit` function for one run of a handler, and remembers how its commits ended. */
-export function createCommitContext({ claim, ledger, outbox, deadline }: CommitContextOptions): CommitContext {
+export function createCommitContext(context: CommitContextOptions): CommitContext {
+  const { claim, ledger, outbox, logger } = context
+  const skipsEvents = claim.row?.finished === true && !context.eventsAgain
+  const answers: Answer[] = []
   let state: CommitState = { status: 'open' }
   let running: Promise<unknown> | undefined
   let ended = false
+
+  const unnoticed = (): Answer['failure'] => answers.find(({ isAwaited, failure }) => failure && !isAwaited)?.failure
+
+  /** A commit finishes the event. So it is not sent if the writes of another one were lost without notice. */
+  const checkOthers = async (): Promise<void> => {
+    await Promise.resolve()
+    if (answers.length > 1) await new Promise((resolve) => setImmediate(resolve))
+    const lost = unnoticed()
+    if (lost !== undefined) throw lost.error
+  }
+
+  const committed = (items: readonly ClientWrite[], options: CommitOptions, outcome: CommitOutcome): CommitResult => {
+    const { events = [], cancels = [] } = skipsEvents ? {} : options
+    context.report?.({ handler: claim.name, committed: { items, events, cancels } })
+    if (skipsEvents) return { events: skipped(context, options), tooLate: [] }
+    // If the answer was lost, the ledger shows that the commit was written, but not which events were new.
+    if (!('events' in outcome)) return { events: [], tooLate: [] }
+    const { status: _, ...result } = outcome
+    return result
+  }
 
   const run: Commit = async (items, options = {}) => {
     let outcome: CommitOutcome
     try {
       checkOptions('commit', options, { events: true, cancels: true } satisfies Record<keyof typeof options, true>)
-      const { events = [], cancels = [] } = options
-      if (outbox === undefined && events.length + cancels.length > 0)
-        await misuse('commit needs an outbox for events and cancels. Give the consumer one: `outbox: createOutbox()`')
-      const guards = [ledger.completion(claim)]
-      const request: CommitRequest = { writes: items, guards, events, cancels, onExisting: 'commit', deadline }
+      const request = planRequest(context, items, skipsEvents ? {} : options)
+      await checkOthers()
       outcome = await (outbox ?? ledger.committer).commit(request)
     } catch (error) {
       state = { status: 'refused', error }
@@ -62,9 +116,7 @@ export function createCommitContext({ claim, ledger, outbox, deadline }: CommitC
     }
     if (isCommitted(outcome, claim)) {
       state = { status: 'committed' }
-      // If the answer was lost, the ledger shows that the commit was written, but not which events it wrote.
-      const { events, tooLate } = 'events' in outcome ? outcome : { events: [], tooLate: [] }
-      return { events, tooLate }
+      return committed(items, options, outcome)
     }
     const error = commitError(outcome, items)
     // If only its own condition failed, the handler decides what to do.
@@ -73,27 +125,86 @@ export function createCommitContext({ claim, ledger, outbox, deadline }: CommitC
     throw error
   }
 
+  const misuse = (): string | undefined => {
+    if (ended) return 'commit was called after its handler had ended; await all work inside the handler'
+    if (state.status === 'committed')
+      return 'commit was called again after it had succeeded; a handler can commit only once'
+    return running && 'commit was called while another one is running; await the first one'
+  }
+
+  const start: Commit = (items, options) => {
+    const rule = misuse()
+    if (rule !== undefined) {
+      // This does not change the state, because it says nothing about the other commit.
+      logger.error('the items and events of a ctx.commit were not written', { reason: rule })
+      return Promise.reject(new OutboxError('INVALID_USE', `${rule}.`))
+    }
+    state = { status: 'open' }
+    const result = run(items, options)
+    running = result.then(
+      () => (running = undefined),
+      () => (running = undefined),
+    )
+    return result
+  }
+
   return {
-    // These errors do not change the state, because they say nothing about the other commit.
-    commit: (items, given) => {
-      if (ended) return misuse('commit was called after its handler had ended; await all work inside the handler')
-      if (state.status === 'committed')
-        return misuse('commit was called again after it had succeeded; a handler can commit only once')
-      if (running !== undefined) return misuse('commit was called while another one is running; await the first one')
-      state = { status: 'open' }
-      const result = run(items, given)
-      running = result.then(
-        () => (running = undefined),
-        () => (running = undefined),
-      )
-      return result
+    commit: (items, options) => {
+      const answer = Answer.of(start(items, options))
+      answers.push(answer)
+      return answer
     },
     end: async () => {
       ended = true
+      // The handler cannot have seen how a commit ends that is still running.
+      const unfinished = answers.filter(({ failure }) => failure === undefined)
       await running
-      return state
+      const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure
+      if (state.status !== 'open' || lost === undefined) return state
+      const message =
+        'ctx.commit failed, and the handler did not await it. Nothing was written. Use `await ctx.commit(…)`.'
+      logger.error(message, {})
+      return { status: 'refused', error: new OutboxError('INVALID_USE', message, { cause: lost.error }) }
     },
   }
+}
+
+type CommitOptions = NonNullable<Parameters<Commit>[1]>
+
+function planRequest(
+  { claim, ledger, outbox, deadline, event }: CommitContextOptions,
+  writes: readonly ClientWrite[],
+  { events = [], cancels = [] }: CommitOptions,
+): CommitRequest {
+  if (outbox === undefined && events.length + cancels.length > 0) {
+    const message = 'commit needs an outbox for events and cancels. Give the consumer one: `outbox: createOutbox()`.'
+    throw new OutboxError('INVALID_USE', message)
+  }
+  const request = {
+    writes,
+    guards: [ledger.completion(claim)],
+    events,
+    cancels,
+    onExisting: 'commit',
+    deadline,
+  } as const
+  if (!Array.isArray(events) || events.length === 0) return request
+  const handled = { id: claim.id, headers: event?.headers ?? {} }
+  return {
+    ...request,
+    events: events.map((one) => causedBy(handled, one)),
+    guardsFor: (written) => [ledger.completion(claim, written)],
+  }
+}
+
+/** Returns the result for the events that a replay has left out. */
+function skipped(
+  { logger }: CommitContextOptions,
+  { events = [], cancels = [] }: CommitOptions,
+): readonly EnqueuedEvent[] {
+  const message = 'the handler has finished this event before, so its events and cancels are not written again'
+  if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
+  return events.map(() => ({ inserted: false }))
 }
 
 /**
@@ -147,11 +258,4 @@ function troubleOf(reason: string, cause: unknown, items: readonly ClientWrite[]
   const [, named] = (typeof message === 'string' && /:table\/([\w.-]+)/.exec(message)) || []
   const tables = new Set(items.flatMap((item) => Object.values(item).map((action) => action?.TableName)))
   return { reason, ...given({ table: named ?? ([...tables].join(', ') || undefined) }) }
-}
-
-function misuse(rule: string): Promise<never> {
-  const refused = Promise.reject(new OutboxError('INVALID_USE', `${rule}.`))
-  // If the handler does not await this promise, its rejection must not end the process.
-  refused.catch(() => {})
-  return refused
 }

@@ -4,17 +4,18 @@ import type { Ledger } from '../ledger/ledger.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
-import { markConsumer, VARIABLES } from '../settings.ts'
+import { DEV_VARIABLE, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
 import { runBatch } from './batch.ts'
 import { type Around, checkRegistry, type Handler } from './handler.ts'
 import { beginInvocation } from './invocation.ts'
-import { type Decode, readMessage } from './message.ts'
+import { beginReports } from './local-report.ts'
+import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
 import { createSqsQueue } from './sqs-queue.ts'
 
-export type ConsumerOptions = {
+export type ConsumerOptions = ReadingOptions & {
   /**
    * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it: a consumer with another name
    * handles all events again.
@@ -36,14 +37,9 @@ export type ConsumerOptions = {
    * none.
    */
   readonly ignore?: readonly string[]
-  /**
-   * Reads messages in a format of your own. CloudEvents, EventBridge events and SNS notifications need none.
-   * Default: none.
-   */
-  readonly decode?: Decode
   /** Wraps each call of a handler, for example in a span. Default: none. */
   readonly around?: Around
-  /** Gets the log lines. It never gets data, sources, keys or groups. Default: JSON lines on the console. */
+  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
   readonly logger?: Logger
   /** Counts what happens, for your metrics. Default: nothing is counted. */
   readonly telemetry?: Telemetry
@@ -54,7 +50,21 @@ export type ConsumerOptions = {
    * two seconds after the timeout of the function.
    */
   readonly leaseSeconds?: number
+  /**
+   * How long the queue keeps a message. Shortly before that, an event that still has to wait becomes a dead letter.
+   * 60–1,209,600 seconds. Default: the environment variable `QUEUE_RETENTION_SECONDS`, or 14 days.
+   */
+  readonly retentionSeconds?: number
+  /**
+   * Stops handlers that cause each other in a loop: an event with more than so many events before it in its chain
+   * becomes a dead letter. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
+   */
+  readonly maxDepth?: number
+  /** Also logs the messages of your handlers' errors, which may contain data. Default: only in `dev` and the test kit. */
+  readonly logErrorMessages?: boolean
 }
+
+const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds' }
 
 const OPTIONS = {
   name: true,
@@ -64,11 +74,16 @@ const OPTIONS = {
   handlers: true,
   ignore: true,
   decode: true,
+  decodeFirst: true,
+  largeNumbers: true,
   around: true,
   logger: true,
   telemetry: true,
   clock: true,
   leaseSeconds: true,
+  retentionSeconds: true,
+  maxDepth: true,
+  logErrorMessages: true,
 } satisfies Record<keyof ConsumerOptions, true>
 
 /** A Lambda handler for an SQS mapping with `ReportBatchItemFailures`. */
@@ -84,25 +99,30 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
 export function createConsumer(options: ConsumerOptions): Consumer {
   markConsumer()
   checkOptions('createConsumer', options, OPTIONS)
-  const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), decode, around } = options
+  const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), around } = options
   // A ledger that the caller passes may use another kind of client.
   const hasOwnOutbox = options.ledger === undefined && process.env[VARIABLES.outboxTable]
   const { outbox = hasOwnOutbox ? createOutbox({ clock }) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
-  for (const [name, option] of Object.entries({ decode, around }))
-    if (option !== undefined && typeof option !== 'function') throw invalidSetting(name, 'must be a function')
+  if (around !== undefined && typeof around !== 'function') throw invalidSetting('around', 'must be a function')
+  const { logErrorMessages = Boolean(process.env[DEV_VARIABLE]) } = options
+  if (typeof logErrorMessages !== 'boolean') throw invalidSetting('logErrorMessages', 'must be true or false')
+  checkReading(options)
   checkRegistry(options, ledger, outbox)
   const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
-  const dependencies = { ledger, queue, clock, registry: options, outbox }
+  const retention = options.retentionSeconds ?? optionalNumber(process.env, VARIABLES.queueRetentionSeconds)
+  const retentionSeconds = inRange('retentionSeconds', retention, RETENTION)
+  const dependencies = { ledger, queue, clock, registry: options, outbox, retentionSeconds, logErrorMessages }
 
   // Lambda would take a declared third parameter for a callback.
   return async (event, context, ...[fromMiddy]: unknown[]) => {
     const records = checkRecords('SQS', event?.Records)
     const instruments = instrumentsOf(context, options, ledger.tableName)
+    const report = beginReports(options, context)
     const begun = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments.logger)
-    const messages = records.map((record) => readMessage(withTextBody(record), decode))
-    const kept = await runBatch({ ...dependencies, ...instruments }, messages, invocation)
+    const messages = records.map((record) => readMessage(withTextBody(record), options))
+    const kept = await runBatch({ ...dependencies, ...instruments, report }, messages, invocation)
     invocation.end()
     return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
   }

@@ -8,6 +8,7 @@ import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, RA
 import type { CommitResult, Committer } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
 import type { Logger } from '../telemetry.ts'
+import type { Envelope } from './formats.ts'
 
 /** One handler of a consumer, made by {@link on}. */
 export type Handler = {
@@ -16,6 +17,7 @@ export type Handler = {
   readonly name: string
   readonly maxAttempts: number
   readonly backoff: Backoff
+  readonly onDeadLetter?: 'continue' | 'hold'
   /** Validates the data, then runs the handler's function. */
   readonly run: (event: Event, context: HandlerContext) => Promise<void>
 }
@@ -25,9 +27,14 @@ export type HandlerOptions = {
   readonly maxAttempts?: number
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
   readonly backoff?: Partial<Backoff>
+  /**
+   * What this handler does with the later events of a group after a dead letter. `'hold'` parks them until you redrive
+   * or discard it, and needs a FIFO queue. Default: `'continue'`.
+   */
+  readonly onDeadLetter?: 'continue' | 'hold'
 }
 
-const OPTIONS = { maxAttempts: true, backoff: true } satisfies Record<keyof HandlerOptions, true>
+const OPTIONS = { maxAttempts: true, backoff: true, onDeadLetter: true } satisfies Record<keyof HandlerOptions, true>
 
 /** The events of a handler: a definition by `defineEvent`, or the name of a type. With a name alone, the data is `unknown`. */
 export type Handled = string | { readonly type: string; readonly schema: StandardSchema }
@@ -41,7 +48,7 @@ export type HandledEvent<What extends Handled> = What extends string
 
 /**
  * Handles one event. If it throws, an attempt is used up, and the event is retried. After a `permanentError`, it is not
- * retried. The return value is ignored.
+ * retried. After `retryLater`, it waits without using up an attempt. The return value is ignored.
  */
 export type HandleFunction<Handling extends Event = Event> = (event: Handling, context: HandlerContext) => unknown
 
@@ -63,9 +70,13 @@ export function on<const What extends Handled>(
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
+  const { onDeadLetter = 'continue' } = options
+  if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
+    throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
   return {
     types,
     name,
+    onDeadLetter,
     maxAttempts: inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts),
     backoff: checkBackoff(options.backoff),
     run: async (event, context) => {
@@ -116,6 +127,8 @@ export type HandlerContext = {
   readonly commit: Commit
   /** Writes log lines with the id of the event and the name of the handler. */
   readonly logger: Logger
+  /** The SQS record, and the other wrappers that the event came in. Workers and `processOnce` have none. */
+  readonly envelope?: Envelope
 }
 
 export type Commit = (
@@ -131,10 +144,17 @@ export type Registry = {
   /** Types that need no handler. */
   readonly ignore?: readonly string[]
   readonly around?: Around
+  readonly maxDepth?: number
 }
 
+const DEPTH = { min: 1, max: 1_000_000, default: 0, unit: 'events' }
+
 /** Throws now for options that would fail at the first event. */
-export function checkRegistry({ name, handlers, ignore }: Registry, ledger: Ledger, outbox?: Committer): void {
+export function checkRegistry(
+  { name, handlers, ignore, maxDepth }: Registry,
+  ledger: Ledger,
+  outbox?: Committer,
+): void {
   checkShortName('name', name)
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (!Array.isArray(handlers) || handlers.length === 0)
@@ -150,9 +170,19 @@ export function checkRegistry({ name, handlers, ignore }: Registry, ledger: Ledg
       seen.add(nameAndType)
     }
   }
+  inRange('maxDepth', maxDepth, DEPTH)
+  checkHolds(handlers, ledger)
   const { kind } = ledger.committer
   if (outbox !== undefined && outbox.kind !== kind) {
     const rule = `must use the same kind of client as the ledger; it has ${outbox.kind}, and the ledger has ${kind}`
     throw invalidSetting('outbox', rule)
   }
+}
+
+function checkHolds(handlers: readonly Handler[], ledger: Ledger): void {
+  const holding = new Set(handlers.filter(({ onDeadLetter }) => onDeadLetter === 'hold').map(({ name }) => name))
+  if (holding.size > 0 && ledger.letters === undefined)
+    throw invalidSetting('ledger', "must be made by createLedger if a handler has onDeadLetter: 'hold'")
+  const n = handlers.findIndex(({ name, onDeadLetter }) => holding.has(name) && onDeadLetter !== 'hold')
+  if (n >= 0) throw invalidSetting(`handlers[${n}]`, "needs onDeadLetter: 'hold', like the other handler of this name")
 }

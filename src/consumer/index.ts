@@ -1,8 +1,10 @@
 export { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from '../backoff.ts'
 export { permanentError } from '../errors.ts'
+export type { LargeNumbers } from '../event/read-json.ts'
 export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
 export type { Ledger } from '../ledger/ledger.ts'
 export { type Consumer, type ConsumerOptions, createConsumer } from './consumer.ts'
+export type { Envelope } from './formats.ts'
 export {
   type Around,
   type Commit,
@@ -14,7 +16,7 @@ export {
   type HandlerOptions,
   on,
 } from './handler.ts'
-export type { Decode, ForeignEvent } from './message.ts'
+export type { Decode, ForeignEvent, ReadingOptions } from './message.ts'
 export { type OnceOutcome, type ProcessOnceOptions, processOnce } from './process-once.ts'
 export type {
   BatchResponse,
@@ -28,6 +30,7 @@ export type {
   VisibilityEntry,
   VisibilityOutcome,
 } from './queue.ts'
+export { type RetryLaterOptions, retryLater } from './retry-later.ts'
 export { createSqsQueue, type SqsQueueOptions } from './sqs-queue.ts'
 
 /** Handles events once, with retries and dead letters: `dynamodb-outbox/consumer`. */

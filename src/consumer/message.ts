@@ -1,6 +1,6 @@
 import { thrownReason } from '../errors.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
-import { uniqueId } from '../event/event.ts'
+import { type Event, sourcedId, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { given, invalidSetting, isText } from '../options.ts'
@@ -9,10 +9,8 @@ import type { SqsAttribute, SqsRecord } from './queue.ts'
 
 /** One message of a batch. */
 export type Message = {
-  /** The id in the ledger. It is that of the event, or the SQS message id if the message is not an event. */
+  /** The id in the ledger and in the log. It is that of the event, or else the SQS message id. */
   readonly id: string
-  /** The id in the log. It does not contain the source, because a source is never logged. */
-  readonly eventId: string
   readonly messageId: string
   readonly receiptHandle: string
   /** The original text. A dead letter has the same one. */
@@ -91,11 +89,10 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     rerun === undefined || isValidRerun(rerun)
       ? openBody(body, { decode: decodeOwn, decodeFirst, largeNumbers })
       : { content: BAD_RERUN }
-  const id = content.ok ? uniqueId(content.event) : messageId
+  const id = content.ok ? ledgerId(content.event, rerun) : messageId
   const groupId = textOf(record?.attributes?.MessageGroupId) || messageId
   return {
     id,
-    eventId: content.ok ? content.event.id : messageId,
     messageId,
     receiptHandle: textOf(record?.receiptHandle),
     body,
@@ -110,6 +107,11 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     envelope: { sqs: record, ...wrappers },
     ...given({ rerun }),
   }
+}
+
+/** A dead letter keeps its id, even if the event of another source that had the usual one has expired. */
+function ledgerId(event: Event, rerun: Rerun | undefined): string {
+  return rerun?.id !== undefined && rerun.id === sourcedId(event) ? rerun.id : uniqueId(event)
 }
 
 function textOf(value: unknown): string {

@@ -16,6 +16,10 @@ export type ProcessOnceOptions = {
   readonly eventId: string
   /** Give a later time to run an event again that was handled. In ms since 1970. Default: 0. */
   readonly round?: number
+  /** In a later round of an event that was handled, `ctx.commit` writes events and cancels again. Default: false. */
+  readonly eventsAgain?: boolean
+  /** How often the event was delivered. Waits that use up no attempt grow with it. Default: 1. */
+  readonly receiveCount?: number
   /**
    * How long others wait before they take over the event. Your function must take less time. 1–3,600 seconds.
    * Default: 60.
@@ -44,12 +48,15 @@ export type ProcessOnceOptions = {
 
 /** Half of the length that DynamoDB allows for a partition key. */
 const MAX_ID_BYTES = 1024
+const RECEIVES = { min: 1, max: Number.MAX_SAFE_INTEGER, default: 1, unit: 'deliveries' }
 
 const OPTIONS = {
   consumer: true,
   handler: true,
   eventId: true,
   round: true,
+  eventsAgain: true,
+  receiveCount: true,
   leaseSeconds: true,
   maxAttempts: true,
   backoff: true,
@@ -100,7 +107,7 @@ export async function processOnce<Result>(
   checkOptions('processOnce', options, OPTIONS)
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (typeof fn !== 'function') throw invalidSetting('fn', 'must be a function')
-  const { consumer, handler, eventId, round = 0, alone = true, outbox } = options
+  const { consumer, handler, eventId, round = 0, alone = true, outbox, eventsAgain } = options
   const { clock = systemClock } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
   if (!isText(eventId) || Buffer.byteLength(eventId) > MAX_ID_BYTES) {
@@ -109,6 +116,7 @@ export async function processOnce<Result>(
   if (!Number.isSafeInteger(round) || round < 0) throw invalidSetting('round', 'must be whole milliseconds since 1970')
   const backoff = checkBackoff(options.backoff)
   const maxAttempts = inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
+  const receiveCount = inRange('receiveCount', options.receiveCount, RECEIVES)
   const leaseMs = inRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds) * 1000
   const lease = clock.now() + leaseMs
   const deadline = lease - Math.min(1000, leaseMs / 5)
@@ -124,7 +132,7 @@ export async function processOnce<Result>(
   const dependencies = { ledger, ...unfailing(options), clock, outbox }
   const { signal = new AbortController().signal } = options
   const job = { name, maxAttempts, backoff, run }
-  const once = { job, id: eventId, eventId, round, receiveCount: 1, redriven: false, lease, deadline, signal, alone }
+  const once = { job, id: eventId, eventsAgain, round, receiveCount, redriven: false, lease, deadline, signal, alone }
   const outcome = await runHandler(dependencies, once)
   switch (outcome.status) {
     case 'handled':

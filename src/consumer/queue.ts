@@ -1,3 +1,5 @@
+import type { SqsAttribute } from '../ledger/letter.ts'
+
 /**
  * The parts of Lambda's SQS event that a consumer reads. The types of `@types/aws-lambda` fit too, but you do not need
  * them.
@@ -13,17 +15,13 @@ export type SqsRecord = {
     /** ms since 1970 */
     readonly SentTimestamp?: string | undefined
     readonly MessageGroupId?: string | undefined
+    readonly SequenceNumber?: string | undefined
   }
   readonly messageAttributes: Readonly<Record<string, SqsAttribute>>
   readonly eventSourceARN: string
 }
 
-export type SqsAttribute = {
-  readonly dataType: string
-  readonly stringValue?: string | undefined
-  /** Base64. */
-  readonly binaryValue?: string | undefined
-}
+export type { SqsAttribute }
 
 /** The part of Lambda's context that a consumer reads. */
 export type LambdaContext = { readonly getRemainingTimeInMillis: () => number }

@@ -1,55 +1,23 @@
-import { type Backoff, jitter, retryBackoff, waitSeconds } from '../backoff.ts'
-import type { Clock } from '../clock.ts'
-import { type ErrorCode, errorName, failureReason, isOutboxError, thrownReason } from '../errors.ts'
+import { jitter, waitSeconds } from '../backoff.ts'
+import { permanentError } from '../errors.ts'
+import { causeOf } from '../event/cause.ts'
 import { sha256 } from '../event/event.ts'
-import type { Exhausted } from '../ledger/decide-claim.ts'
-import type { Claim, ClaimOutcome, Ledger, LedgerWriteOutcome } from '../ledger/ledger.ts'
-import { NEVER } from '../ledger/ledger-row.ts'
-import type { Committer } from '../outbox/commit.ts'
-import type { Logger, MetricKey, Telemetry } from '../telemetry.ts'
-import { type CommitState, createCommitContext } from './commit-context.ts'
-import type { HandlerContext } from './handler.ts'
-import type { Invocation } from './invocation.ts'
-import type { Message } from './message.ts'
+import type { ClaimRequest } from '../ledger/decide-claim.ts'
+import {
+  type Claim,
+  type ClaimOutcome,
+  type LedgerWriteOutcome,
+  type Unavailable,
+  unavailable,
+} from '../ledger/ledger.ts'
+import { type LedgerKey, NEVER, nameEvent } from '../ledger/ledger-row.ts'
+import type { Logger } from '../telemetry.ts'
+import { createCommitContext } from './commit-context.ts'
+import { decideResult, type Ended, errorFields } from './decide-result.ts'
+import { spread } from './retry-later.ts'
+import type { HandlerRun, RunDependencies, RunOutcome } from './run.ts'
 
-export type RunDependencies = {
-  readonly ledger: Ledger
-  readonly outbox?: Committer | undefined
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly telemetry: Telemetry
-}
-
-/** One handler to run for one event, with its own row in the ledger. */
-export type Job = {
-  /** `consumer/handler`, the row's sort key. */
-  readonly name: string
-  readonly maxAttempts: number
-  readonly backoff: Backoff
-  readonly run: (context: HandlerContext) => Promise<unknown>
-  /**
-   * Only set if the handler is missing. Then this is counted when the event fails, because a deployment should fix it.
-   */
-  readonly metric?: MetricKey
-}
-
-export type HandlerRun = Pick<Message, 'id' | 'eventId' | 'round' | 'receiveCount'> &
-  Pick<Invocation, 'lease' | 'deadline' | 'signal'> & {
-    readonly job: Job
-    readonly redriven: boolean
-    /** Whether this process runs nothing else until the handler has ended. */
-    readonly alone: boolean
-  }
-
-export type RunOutcome =
-  /** There is nothing left to do. The event was handled now, or was done or dead before. */
-  | { readonly status: 'handled' | 'done' | 'dead' }
-  /** The event failed or has to wait. Try again at `due`, in ms since 1970. */
-  | { readonly status: 'retry'; readonly due: number }
-  /** Its process crashed before, so it may only run alone. */
-  | { readonly status: 'suspect' }
-  /** Copy the event to the dead-letter queue, then mark the row as dead. */
-  | { readonly status: 'exhausted'; readonly exhausted: Exhausted }
+export type { HandlerRun, Job, RunDependencies, RunOutcome } from './run.ts'
 
 /**
  * Claims an event, runs one handler, and stores the result. Never throws.
@@ -57,22 +25,75 @@ export type RunOutcome =
  * It always waits until the handler has ended. A handler cannot be stopped, and the next one must not run beside it.
  */
 export async function runHandler(dependencies: RunDependencies, run: HandlerRun): Promise<RunOutcome> {
-  const { ledger, outbox, telemetry } = dependencies
-  const { job, id, eventId, round, lease, deadline, signal, alone, redriven } = run
-  const claimed = await ledger.claim({ ...job, id, round, lease, alone })
+  const { ledger, telemetry, clock } = dependencies
+  const { name } = run.job
+  const pauses = run.early ? undefined : ledger.pauses
+  const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
+  // Unless a pause is known, the read runs beside the claim, and takes no time of its own.
+  const refreshed = pauses?.refresh([name])
+  if (isPaused()) await refreshed
+  if (isPaused()) return waitForResume(dependencies, run)
+  const [claimed] = await Promise.all([ledger.claim(claimRequest(run)), refreshed])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, run, claimed)
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
   if (takenOver === 'crashed') telemetry.count('crashed')
+  if (isPaused()) {
+    await persist(dependencies, run, () => ledger.release(claim, { due: clock.now(), reason: 'the handler is paused' }))
+    return waitForResume(dependencies, run)
+  }
+  const outcome = await runClaimed(dependencies, { ...run, id: claim.id }, claim)
+  const isDone = outcome.status === 'handled' || outcome.status === 'done'
+  return isDone && claim.row?.letter !== undefined ? dropLetter(dependencies, run, claim, outcome) : outcome
+}
 
-  // From here on, the handler may have done something. So each outcome must be stored.
-  const commits = createCommitContext({ claim, ledger, outbox, deadline })
+export function claimRequest(run: HandlerRun): ClaimRequest {
+  const { job, id, round, lease, alone, parked, early, event, groupId, sentAt, sequenceNumber } = run
+  const about = { event: event && nameEvent(event), groupId, sentAt, sequenceNumber }
+  return { ...job, id, round, lease, alone, parked, early, about, life: event?.life }
+}
+
+/** The event asks again after the usual wait, because an operator may end the pause at any time. */
+function waitForResume({ telemetry, clock }: RunDependencies, { receiveCount }: HandlerRun): RunOutcome {
+  telemetry.count('deferred')
+  return { status: 'retry', due: spread(waitSeconds(receiveCount), clock) }
+}
+
+/** If the letter of a finished event cannot be emptied, the message comes back, and finds the row done. */
+async function dropLetter(
+  dependencies: RunDependencies,
+  run: HandlerRun,
+  { id, name }: LedgerKey,
+  outcome: RunOutcome,
+): Promise<RunOutcome> {
+  const failed = await dependencies.ledger.letters?.drop({ id, name }).catch(unavailable)
+  return failed ? waitForLedger(dependencies, { ...run, claim: { name } }, failed) : outcome
+}
+
+/** A deeper chain is probably a loop. Lambda does not detect loops that go through DynamoDB. */
+const USUAL_DEPTH = 100
+
+/** Throws if the event is too deep in its chain to run. A redrive lets it pass. */
+function checkDepth({ event, job: { maxDepth }, redriven }: HandlerRun, logger: Logger): void {
+  const depth = event === undefined ? 0 : causeOf(event).depth
+  if (depth <= (maxDepth ?? USUAL_DEPTH)) return
+  logger.error('the chain of events is very deep; check whether handlers cause each other in a loop', { depth })
+  if (maxDepth !== undefined && !redriven)
+    throw permanentError(`the chain of events is deeper than maxDepth (${maxDepth})`)
+}
+
+/** From here on, the handler may have done something. So each outcome must be stored. */
+async function runClaimed(dependencies: RunDependencies, run: HandlerRun, claim: Claim): Promise<RunOutcome> {
+  const { ledger, outbox, telemetry, report } = dependencies
+  const { job, id, event, eventsAgain, deadline, signal, redriven } = run
   const attempt = claim.attempts + 1
-  const logger = withFields(dependencies.logger, { eventId, handler: job.name, attempt })
+  const logger = withFields(dependencies.logger, { eventId: id, handler: job.name, attempt })
+  const commits = createCommitContext({ claim, ledger, outbox, deadline, logger, event, eventsAgain, report })
   // The key does not contain the round. So after a replay, other services recognize what they have already done.
   const idempotencyKey = sha256(`${id} ${job.name}`)
   let thrown: Ended['thrown']
   try {
+    checkDepth(run, logger)
     await job.run({ attempt, signal, redriven, idempotencyKey, commit: commits.commit, logger })
   } catch (error) {
     thrown = { error }
@@ -84,7 +105,7 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
     if (thrown !== undefined) {
       telemetry.count('thrownAfterCommit')
       const message = 'handler threw after ctx.commit; the event counts as handled and is not retried'
-      logger.error(message, { error: codeOf(thrown.error) })
+      logger.error(message, errorFields(dependencies, thrown.error))
     }
     return { status: 'handled' }
   }
@@ -114,7 +135,7 @@ async function notClaimed(
   switch (outcome.status) {
     case 'done':
       telemetry.count('duplicatesSuppressed')
-      return outcome
+      return outcome.letter === undefined ? outcome : dropLetter(dependencies, run, outcome.letter, outcome)
     case 'dead':
       telemetry.count('deadSuppressed')
       return outcome
@@ -124,7 +145,7 @@ async function notClaimed(
     case 'suspect':
       return outcome
     case 'exhausted':
-      if (outcome.exhausted.status === 'alone') telemetry.count('crashed')
+      if (outcome.crashed || outcome.exhausted.status === 'alone') telemetry.count('crashed')
       return outcome
     case 'unavailable': {
       const { claim, reason } = outcome
@@ -135,79 +156,6 @@ async function notClaimed(
       return notWritten(dependencies, { ...run, claim: run.job }, outcome)
     }
   }
-}
-
-/** Logs contain only this. The text of an error may contain data of the event, so only the ledger stores it. */
-const codeOf = (error: unknown): string => (isOutboxError(error) ? error.code : errorName(error))
-
-type Ended = {
-  readonly claim: Claim
-  readonly commit: Exclude<CommitState, { status: 'committed' }>
-  /** What the handler threw. It can be any value, even undefined. */
-  readonly thrown: { readonly error: unknown } | undefined
-}
-
-type Result = {
-  /** Stores the result. It only succeeds while the claim is ours. */
-  readonly write: () => Promise<LedgerWriteOutcome>
-  /** What follows if the result was stored. */
-  readonly outcome: RunOutcome
-  readonly counts: readonly MetricKey[]
-}
-
-/** Decides how a run has ended, if no commit was written. */
-function decideResult(
-  { ledger, clock, logger }: RunDependencies,
-  { job, receiveCount }: HandlerRun,
-  { claim, commit, thrown }: Ended,
-): Result {
-  const failed = thrown ?? (commit.status === 'open' ? undefined : commit)
-  if (failed === undefined)
-    return { write: () => ledger.complete(claim), outcome: { status: 'handled' }, counts: ['handled'] }
-
-  // A commit that was refused is never temporary or permanent by itself. Only the handler can say so, by throwing.
-  const isPermanent = isOutboxError(thrown?.error, 'PERMANENT')
-  const trouble = isPermanent ? undefined : troubleOf(commit.status === 'undecided' ? commit.error : thrown?.error)
-  if (trouble !== undefined) {
-    logger.warn('event waits; no attempt is used up', trouble)
-    const where = trouble.table === undefined ? '' : ` (table ${trouble.table})`
-    const reason = failureReason(`waits because of ${trouble.reason}${where}`)
-    const due = clock.now() + waitSeconds(receiveCount) * 1000
-    // A release also decides a commit of unknown outcome. If the commit was written, the row is done. If it is still on
-    // its way, its condition fails from now on.
-    return {
-      write: () => ledger.release(claim, { due, reason }),
-      outcome: { status: 'retry', due },
-      counts: ['deferred'],
-    }
-  }
-
-  logger.warn('handler failed', { error: thrown === undefined ? 'commit refused' : codeOf(thrown.error) })
-  const attempts = claim.attempts + 1
-  const failure = thrownReason(failed.error)
-  const isLast = isPermanent || attempts >= job.maxAttempts
-  const due = isLast ? NEVER : clock.now() + retryBackoff(attempts, job.backoff) * 1000
-  return {
-    // After the last attempt, the row is stored as failed before the event is copied to the dead-letter queue. So if the
-    // process crashes in between, the next delivery continues there, and does not run the handler again.
-    write: () => ledger.fail(claim, { attempts, due, reason: failure }),
-    outcome: isLast
-      ? { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure } }
-      : { status: 'retry', due },
-    counts: job.metric === undefined ? ['failed'] : ['failed', job.metric],
-  }
-}
-
-/** A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause. */
-const PASSING: readonly ErrorCode[] = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN']
-
-/** Returns the reason of a temporary error, and its table if it is known. Undefined for other errors. */
-function troubleOf(error: unknown): { readonly reason: string; readonly table?: string } | undefined {
-  if (!isOutboxError(error) || !PASSING.some((code) => isOutboxError(error, code))) return undefined
-  // Any code can throw an error that looks like ours. So only text that can be a name is logged.
-  const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w.:/, -]{1,300}$/.test(value)
-  const { reason, table } = error.details ?? {}
-  return { reason: isName(reason) ? reason : error.code, ...(isName(table) ? { table } : {}) }
 }
 
 /**
@@ -228,7 +176,7 @@ async function persist(
   }
 }
 
-type Unwritten = Pick<HandlerRun, 'eventId' | 'receiveCount'> & {
+type Unwritten = Pick<HandlerRun, 'id' | 'receiveCount'> & {
   readonly claim: Pick<Claim, 'name'> & Partial<Pick<Claim, 'token' | 'lease'>>
 }
 
@@ -240,17 +188,14 @@ type Unwritten = Pick<HandlerRun, 'eventId' | 'receiveCount'> & {
  * lost. Otherwise, the event waits for the process that has it now.
  */
 export function notWritten(
-  { telemetry, clock, logger, ledger }: RunDependencies,
-  { eventId, receiveCount, claim }: Unwritten,
+  dependencies: RunDependencies,
+  unwritten: Unwritten,
   outcome: Exclude<LedgerWriteOutcome, { status: 'written' }>,
 ): RunOutcome {
+  if (outcome.status === 'unavailable') return waitForLedger(dependencies, unwritten, outcome)
+  const { telemetry, clock } = dependencies
+  const { receiveCount, claim } = unwritten
   const soon = clock.now() + waitSeconds(receiveCount) * 1000
-  if (outcome.status === 'unavailable') {
-    telemetry.count('ledgerUnavailable')
-    const { reason } = outcome
-    logger.warn('ledger unavailable', { eventId, handler: claim.name, reason, table: ledger.tableName })
-    return { status: 'retry', due: Math.max(soon, claim.lease ?? 0) }
-  }
   const { entry } = outcome
   if (entry?.status === 'done' && entry.token === claim.token) {
     telemetry.count('handled')
@@ -259,5 +204,15 @@ export function notWritten(
   telemetry.count('claimLost')
   if (entry?.status === 'done' || entry?.status === 'dead') return { status: entry.status }
   const held = entry?.status === 'failed' ? entry.due : (entry?.lease ?? 0)
-  return { status: 'retry', due: Math.max(soon, held) }
+  return { status: 'retry', due: held === NEVER ? soon : Math.max(soon, held) }
+}
+
+export function waitForLedger(
+  { telemetry, clock, logger, ledger }: RunDependencies,
+  { id, receiveCount, claim }: Unwritten,
+  { reason }: Unavailable,
+): Extract<RunOutcome, { status: 'retry' }> {
+  telemetry.count('ledgerUnavailable')
+  logger.warn('ledger unavailable', { eventId: id, handler: claim.name, reason, table: ledger.tableName })
+  return { status: 'retry', due: Math.max(clock.now() + waitSeconds(receiveCount) * 1000, claim.lease ?? 0) }
 }

@@ -131,6 +131,9 @@ export function decodeSource(text: string): string | undefined {
  */
 export const RERUN_ATTRIBUTE = 'outbox'
 
+/** The longest partition key that DynamoDB allows. */
+const MAX_ID_BYTES = 2048
+
 export type Rerun = {
   /**
    * The time when the round began, in ms. It is always later than that of earlier rounds. A message without this
@@ -143,6 +146,10 @@ export type Rerun = {
   readonly attempts?: number
   /** Only on a dead letter: why it failed. 1–512 bytes without control characters. */
   readonly reason?: string
+  /** Only on a dead letter: the id of its row in the ledger. */
+  readonly id?: string
+  /** A handler that has finished this event before writes its events and cancels again. */
+  readonly events?: true
 }
 
 /**
@@ -161,7 +168,7 @@ export function decodeRerun(text: string): Rerun | undefined {
   // Most messages have no such attribute. An error of the JSON parser would take longer than reading the whole body.
   if (text === '') return undefined
   // Dead letters and replays of events with hashed ids call the round `life`.
-  const { life, round = life, handlers, attempts, reason } = membersOf(text)
+  const { life, round = life, handlers, attempts, reason, id, events } = membersOf(text)
   // A copy in the dead-letter queue gets the next higher round, which must be a safe integer too.
   if (!Number.isSafeInteger(round) || (round as number) < 0 || round === Number.MAX_SAFE_INTEGER) return undefined
   if (!Array.isArray(handlers) || handlers.length === 0 || !handlers.every((name) => typeof name === 'string'))
@@ -171,6 +178,8 @@ export function decodeRerun(text: string): Rerun | undefined {
     handlers: handlers as string[],
     ...(Number.isSafeInteger(attempts) ? { attempts: attempts as number } : {}),
     ...(typeof reason === 'string' ? { reason } : {}),
+    ...(isText(id) && Buffer.byteLength(id) <= MAX_ID_BYTES ? { id } : {}),
+    ...(events === true ? { events } : {}),
   }
 }
 

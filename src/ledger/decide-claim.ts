@@ -1,5 +1,7 @@
 import { type Backoff, retryBackoff } from '../backoff.ts'
-import { type LedgerKey, type LedgerRow, NEVER } from './ledger-row.ts'
+import { sourcedId } from '../event/event.ts'
+import { isExpired, type LedgerKey, type LedgerRow, NEVER } from './ledger-row.ts'
+import type { Ordered } from './open-index.ts'
 
 /** A request to run one handler for one event. */
 export type ClaimRequest = LedgerKey & {
@@ -15,6 +17,16 @@ export type ClaimRequest = LedgerKey & {
   /** After this many attempts, the event becomes a dead letter. 1–100. */
   readonly maxAttempts: number
   readonly backoff: Backoff
+  /** The event's names, and what orders it in listings. */
+  readonly about?: Ordered | undefined
+  /** Only for an event with a hashed id. Rounds before this one belong to an earlier event with the same id. */
+  readonly life?: number | undefined
+  /** The handler holds a group behind its dead letter. Then a row with a position only runs as `parked`. */
+  readonly holds?: boolean | undefined
+  /** The row, as it was read at the head of its hold. */
+  readonly parked?: LedgerRow | undefined
+  /** Claims a failed row before it is due, in order to give the event up. */
+  readonly early?: boolean | undefined
 }
 
 /** What a claim writes, apart from its token, lease and times. */
@@ -36,8 +48,8 @@ export type TakenOver = 'lapsed' | 'crashed'
 
 /** Why a handler may not run now. */
 export type Refusal =
-  /** The event was done or dead in this round or a later one. There is nothing to do. */
-  | { readonly status: 'done' }
+  /** The event was done or dead in this round or a later one. `letter`: it still has one, which can go. */
+  | { readonly status: 'done'; readonly letter?: LedgerKey }
   | { readonly status: 'dead' }
   /**
    * Another process runs the handler, or the event waits for its next attempt. No attempt is used up. `until` is in ms
@@ -49,8 +61,8 @@ export type Refusal =
    * process crashes again, this handler was the cause.
    */
   | { readonly status: 'suspect' }
-  /** Copy the event to the dead-letter queue, then call `markDead`. */
-  | { readonly status: 'exhausted'; readonly exhausted: Exhausted }
+  /** Copy the event to the dead-letter queue, then call `markDead`. `crashed`: this claim found the last crash. */
+  | { readonly status: 'exhausted'; readonly exhausted: Exhausted; readonly crashed?: true }
 
 export type ClaimDecision =
   /** The handler may run. First write `state`, if the row has not changed since it was read. */
@@ -61,6 +73,8 @@ const UNKNOWN_FAILURE = 'no reason stored'
 
 /** If a row was changed more than this far in the future, a wrong clock wrote its times. In ms. */
 const MAX_SKEW_MS = 600_000
+/** How long an event waits after another process has changed its row, in ms. */
+export const CONTENDED_MS = 1000
 
 /**
  * Decides from a ledger row whether the handler may run. The decision is then written under the condition that the row
@@ -74,10 +88,31 @@ const MAX_SKEW_MS = 600_000
  * A later round starts a done or dead row again. An expired row counts as missing.
  */
 export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, now: number): ClaimDecision {
+  if (request.holds && row?.position !== request.parked?.position)
+    return { status: 'deferred', until: now + CONTENDED_MS }
+  const decision = decideByStatus(row, request, now)
+  if (decision.status !== 'done' || row?.letter === undefined) return decision
+  return { ...decision, letter: { id: row.id, name: row.name } }
+}
+
+/** If the row belongs to an event of another source with the same id, returns the id that this event gets instead. */
+export function idBeside(
+  row: LedgerRow | undefined,
+  { id, about }: Pick<ClaimRequest, 'id' | 'about'>,
+  now: number,
+): string | undefined {
+  const event = about?.event
+  if (event === undefined || row?.event === undefined || row.event.source === event.source || isExpired(row, now))
+    return undefined
+  const beside = sourcedId({ id, ...event })
+  return beside === id ? undefined : beside
+}
+
+function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: number): ClaimDecision {
   const { round } = request
   const runs = (row?.runs ?? 0) + 1
   const anew = { status: 'free', state: { status: 'running', attempts: 0, round, runs } } as const
-  if (row === undefined || row.expires * 1000 <= now) return anew
+  if (row === undefined || isExpired(row, now)) return anew
   const later = round > row.round
   // Ignore times from a wrong clock. Otherwise a clock that is a day ahead would block the event for a day.
   const wait = (until: number): Refusal | undefined =>
@@ -90,7 +125,7 @@ export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, n
       return later ? anew : { status: row.status }
     case 'failed':
       if (row.due === NEVER) return later ? anew : exhausted(row)
-      return wait(row.due) ?? { status: 'free', state: { ...state, status: 'running' } }
+      return wait(request.early ? 0 : row.due) ?? { status: 'free', state: { ...state, status: 'running' } }
     case 'running':
       if (!request.alone) return wait(row.lease) ?? { status: 'suspect' }
       return wait(row.lease) ?? { status: 'free', state: { ...state, status: 'alone' }, takenOver: 'lapsed' }

@@ -3,9 +3,7 @@ import {
   BatchExecuteStatementCommand,
   type BatchStatementRequest,
   type BatchStatementResponse,
-  type DynamoDBClient,
 } from '@aws-sdk/client-dynamodb'
-import { batchRead } from '../aws/batch-read.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { type Clock, systemClock } from '../clock.ts'
 import { errorName } from '../errors.ts'
@@ -15,6 +13,9 @@ import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice, InternalWrite } from '../outbox/item-forms.ts'
 import { fromEnvironment, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import { coalesce } from './coalesce.ts'
+import { createPauses } from './dynamo-pauses.ts'
+import { readItems, readRows } from './dynamo-reads.ts'
+import { type Item, type LedgerTable, rowKey } from './items.ts'
 import { type Claim, createClaims, type Ledger } from './ledger.ts'
 import {
   type LedgerKey,
@@ -23,7 +24,10 @@ import {
   type LedgerWrite,
   parseLedgerRow,
   type WriteAnswer,
+  type WrittenEvent,
 } from './ledger-row.ts'
+import { createLetters } from './letters.ts'
+import { OPEN_KEYS } from './open-index.ts'
 
 export type LedgerOptions = ClientChoice & {
   /** The ledger table. Default: the environment variable `LEDGER_TABLE`, which the constructs set. */
@@ -45,6 +49,8 @@ const OPTIONS = {
   keepDays: true,
 } satisfies Record<keyof LedgerOptions, true>
 const KEEP_DAYS: Range = { min: 1, max: 3650, default: 30, unit: 'days' }
+/** Replays can add events to a row. So many fit into an item, even with the longest names. */
+const MAX_WRITTEN = 200
 const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
 
 /**
@@ -64,12 +70,15 @@ export function createLedger(options: LedgerOptions = {}): Ledger {
   const keepSeconds = inRange('keepDays', keepDays, KEEP_DAYS) * 86_400
   const { kind, client } = chooseClient(options)
   const committer = createCommitter({ [kind]: client, clock })
-  const store = createDynamoStore({ client, tableName, clock })
+  const table = { client, tableName, clock }
+  const store = createDynamoStore(table)
   return {
     tableName,
     ...createClaims({ store, clock, keepSeconds }),
-    completion: (claim) => completionAction(tableName, claim, clock.now()),
+    completion: (claim, wrote) => completionAction(tableName, claim, clock.now(), wrote),
     committer,
+    letters: createLetters(table, keepSeconds),
+    pauses: createPauses(table),
   }
 }
 
@@ -80,16 +89,24 @@ export function createLedger(options: LedgerOptions = {}): Ledger {
  *     A: claims (token t1) ── frozen ───────────────────── items + done if t1 ──▶ refused as a whole
  *     B:                  lease ends ── claims (token t2) ── items + done if t2 ──▶ written
  */
-export function completionAction(tableName: string, claim: Claim, now: number): InternalWrite {
-  const { id, name, token, status } = claim
+export function completionAction(
+  tableName: string,
+  claim: Claim,
+  now: number,
+  written: readonly WrittenEvent[] = [],
+): InternalWrite {
+  const { id, name, token, status, row } = claim
+  const all = new Map([...(row?.wrote ?? []), ...written].map((event) => [event.id, event]))
+  const wrote = written.length > 0 && { ':wrote': JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }
+  const more = (wrote ? ', wrote = :wrote' : '') + (row ? ` REMOVE ${OPEN_KEYS.join(', ')}` : '')
   return {
     Update: {
       TableName: tableName,
       Key: { pk: id, sk: name },
-      UpdateExpression: 'SET #status = :done, #changed = :now',
+      UpdateExpression: `SET #status = :done, #changed = :now${more}`,
       ConditionExpression: '#token = :token AND #status = :status',
       ExpressionAttributeNames: { '#status': 'status', '#token': 'token', '#changed': 'changed' },
-      ExpressionAttributeValues: { ':done': 'done', ':token': token, ':status': status, ':now': now },
+      ExpressionAttributeValues: { ':done': 'done', ':token': token, ':status': status, ':now': now, ...wrote },
       ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
     },
   }
@@ -97,8 +114,6 @@ export function completionAction(tableName: string, claim: Claim, now: number): 
 
 /** The most statements in one `BatchExecuteStatement`. Each must be for another item. */
 const MAX_STATEMENTS = 25
-/** How often rows are requested that DynamoDB left unprocessed because of throttling. */
-const MAX_READS = 4
 
 /** An INSERT says `DuplicateItem`. An UPDATE says `ConditionalCheckFailed`, also if there is no row. */
 const REFUSED: ReadonlySet<unknown> = new Set(['ConditionalCheckFailed', 'DuplicateItem'])
@@ -111,22 +126,13 @@ const PASSING: ReadonlySet<string> = new Set([
   'TransactionConflict',
 ])
 
-type Item = Record<string, AttributeValue>
-
-type DynamoStoreOptions = {
-  /** A document client works too: the requests contain AttributeValues. */
-  readonly client: Pick<DynamoDBClient, 'send'>
-  readonly tableName: string
-  readonly clock: Clock
-}
-
 /**
  * Stores the ledger in DynamoDB. Up to 25 writes share one request.
  *
  * If a write is refused, the answer contains the current row. Some local engines leave it out. Then one consistent
  * `BatchGetItem` reads the rows of all refused writes.
  */
-export function createDynamoStore(options: DynamoStoreOptions): LedgerStore {
+export function createDynamoStore(options: LedgerTable): LedgerStore {
   const send = async (writes: readonly LedgerWrite[]): Promise<readonly WriteAnswer[]> => {
     try {
       const Statements = writes.map((write) => toStatement(options.tableName, write))
@@ -135,9 +141,9 @@ export function createDynamoStore(options: DynamoStoreOptions): LedgerStore {
         const { Code, Item } = Responses[n]?.Error ?? {}
         return REFUSED.has(Code) && Item === undefined
       })
-      const rows = refused.length === 0 ? new Map() : await readItems(options, refused).catch(() => undefined)
+      const rows = refused.length === 0 ? [] : await readItems(options, refused.map(rowKey)).catch(() => undefined)
       return writes.map((write, n) =>
-        toAnswer(Responses[n], rows === undefined ? 'not-read' : rows.get(keyText(write))),
+        toAnswer(Responses[n], rows === undefined ? 'not-read' : rows[refused.indexOf(write)]),
       )
     } catch (error) {
       // The whole request failed, even after the SDK's retries. Each write may have been applied or not.
@@ -146,11 +152,7 @@ export function createDynamoStore(options: DynamoStoreOptions): LedgerStore {
   }
   return {
     write: coalesce({ maxJobs: MAX_STATEMENTS, keyOf: keyText, send }),
-    read: async (keys) => {
-      const distinct = [...new Map(keys.map((key) => [keyText(key), key])).values()]
-      const rows = await readItems(options, distinct)
-      return keys.map((key) => fromItem(rows.get(keyText(key)) ?? {}))
-    },
+    read: (keys) => readRows(options, keys),
   }
 }
 
@@ -158,24 +160,15 @@ export function createDynamoStore(options: DynamoStoreOptions): LedgerStore {
 function toAnswer(response: BatchStatementResponse | undefined, read: Item | 'not-read' | undefined): WriteAnswer {
   if (response === undefined) return { status: 'failed', reason: 'NoAnswer', retryable: true }
   if (response.Error === undefined) return { status: 'applied' }
-  const { Code: reason = 'Error', Item: item = read } = response.Error
+  const { Code: reason = 'Error', Item: shown } = response.Error
+  const item = shown === undefined ? read : plainItem(shown)
   if (!REFUSED.has(reason)) return { status: 'failed', reason, retryable: PASSING.has(reason) }
   if (item === 'not-read') return { status: 'failed', reason: 'RowNotRead', retryable: false }
   if (item === undefined) return { status: 'refused', entry: undefined }
-  const entry = fromItem(item)
+  const entry = parseLedgerRow(item)
   return entry === undefined
     ? { status: 'failed', reason: 'UnreadableRow', retryable: false }
     : { status: 'refused', entry }
-}
-
-/**
- * Reads rows with consistent reads. Requests unprocessed rows again a few times. Rejects if some rows could not be
- * read.
- */
-async function readItems(options: DynamoStoreOptions, keys: readonly LedgerKey[]): Promise<ReadonlyMap<string, Item>> {
-  const asked = keys.map(({ id, name }) => ({ pk: { S: id }, sk: { S: name } }))
-  const items = await batchRead({ ...options, maxReads: MAX_READS }, asked, { ConsistentRead: true })
-  return new Map(items.map((item) => [keyText({ id: item['pk']?.S ?? '', name: item['sk']?.S ?? '' }), item]))
 }
 
 /** Names contain no space, so the last space ends the id. */
@@ -202,7 +195,8 @@ function toStatement(tableName: string, { id, name, expect, set }: LedgerWrite):
   const changes = marshalItem(set)
   const conditions = marshalItem({ ...key, token: expect.token, status: expect.status })
   const equations = (item: Item): string[] => Object.keys(item).map((field) => `"${field}" = ?`)
-  const Statement = `UPDATE "${tableName}" SET ${equations(changes).join(', ')} WHERE ${equations(conditions).join(' AND ')}`
+  const removals = Object.keys(set).flatMap((field) => (set[field] === undefined ? ` REMOVE "${field}"` : []))
+  const Statement = `UPDATE "${tableName}" SET ${equations(changes).join(', ')}${removals.join('')} WHERE ${equations(conditions).join(' AND ')}`
   const Parameters = [...Object.values(changes), ...Object.values(conditions)]
   return { Statement, Parameters, ReturnValuesOnConditionCheckFailure }
 }

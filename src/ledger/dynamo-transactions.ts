@@ -3,6 +3,7 @@ import { marshalItem } from '../aws/marshal.ts'
 import { jitter } from '../backoff.ts'
 import { sha256 } from '../event/event.ts'
 import { classifyError } from '../outbox/classify-error.ts'
+import { readRows } from './dynamo-reads.ts'
 import {
   type Hold,
   holdKey,
@@ -14,7 +15,7 @@ import {
   rowKey,
   tombstoneKey,
 } from './items.ts'
-import { FOREVER, type LedgerKey, type LedgerRow } from './ledger-row.ts'
+import { FOREVER, type LedgerKey, type LedgerRow, NEVER } from './ledger-row.ts'
 import { type Letter, packLetter } from './letter.ts'
 import { letterPlace, OPEN_KEYS, openKeys } from './open-index.ts'
 
@@ -136,6 +137,13 @@ export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token:
 export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {
   const expires = event === undefined ? seconds(now) : FOREVER
   return { key: positionKey(hold.id, position), set: { id: event?.id, name: event?.name, expires } }
+}
+
+/** Ends the wait of a row for its next attempt. False if it does not wait. */
+export async function makeDue(table: LedgerTable, key: LedgerKey): Promise<boolean> {
+  const [row] = await readRows(table, [key])
+  if (row?.status !== 'failed' || row.due === NEVER) return false
+  return transact(table, [changeRow({ ...key, row }, { due: Math.min(row.due, table.clock.now()) })])
 }
 
 const MAX_TRIES = 5

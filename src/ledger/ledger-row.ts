@@ -55,7 +55,7 @@ type RowDetails = {
   /** The hold that the event is in, and its position there. */
   readonly hold: string
   readonly position: number
-  /** The events that the handler has committed. */
+  /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
   /** The handler has finished this event in an earlier round. */
   readonly finished: true
@@ -176,8 +176,17 @@ const DETAILS = Object.entries({
 } satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
 
 /** Reads the details of a row or a letter. Leaves out those that have another form. */
-export function parseDetails(item: Readonly<Record<string, unknown>>): Partial<RowDetails> {
+export function parseDetails(stored: Readonly<Record<string, unknown>>): Partial<RowDetails> {
+  const item = isText(stored['wrote']) ? { ...stored, wrote: parseJson(stored['wrote']) } : stored
   return Object.fromEntries(DETAILS.filter(([name, fits]) => fits(item[name])).map(([name]) => [name, item[name]]))
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
 }
 
 /** One conditional write to one row. */
@@ -188,11 +197,10 @@ export type LedgerWrite = LedgerKey & {
    */
   readonly expect: Pick<LedgerRow, 'token' | 'status'> | undefined
   readonly set: Change
-  /** Attributes to remove from a row that exists. */
-  readonly remove?: readonly string[]
 }
 
-export type Change = Partial<Omit<LedgerRow, 'id' | 'name'>> & Pick<LedgerRow, 'status'>
+/** Undefined removes an attribute. */
+export type Change = Readonly<Record<string, unknown>> & Pick<LedgerRow, 'status'>
 
 export type WriteAnswer =
   | { readonly status: 'applied' }

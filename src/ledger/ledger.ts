@@ -4,16 +4,34 @@ import { errorName } from '../errors.ts'
 import { given } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { InternalWrite } from '../outbox/item-forms.ts'
+import type { Thrown } from '../thrown.ts'
 import {
   type ClaimDecision,
   type ClaimedState,
   type ClaimRequest,
+  CONTENDED_MS,
   decideClaim,
   type Exhausted,
+  idBeside,
   type Refusal,
   type TakenOver,
 } from './decide-claim.ts'
-import type { Change, LedgerRow, LedgerStore, LedgerWrite } from './ledger-row.ts'
+import type { Pauses } from './dynamo-pauses.ts'
+import { type Item, rowKey } from './items.ts'
+import {
+  type Change,
+  FOREVER,
+  isExpired,
+  type LedgerRow,
+  type LedgerStore,
+  type LedgerWrite,
+  NEVER,
+  parseLedgerRow,
+  type WrittenEvent,
+} from './ledger-row.ts'
+import type { Letters } from './letters.ts'
+import { type Ordered, openKeys, placeOf } from './open-index.ts'
+import { reopened, UNLISTED, withAttempt } from './row-changes.ts'
 
 /**
  * Decides who may run which handler for which event, and stores the results. Its functions never throw: in an outage,
@@ -39,16 +57,25 @@ export type Ledger = {
    */
   readonly markDead: (exhausted: Exhausted) => Promise<LedgerWriteOutcome>
   /** Does the same as `complete`, but as part of a transaction. Its condition only holds for the owner of the claim. */
-  readonly completion: (claim: Claim) => InternalWrite
+  readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[]) => InternalWrite
   /**
    * Writes the items of `ctx.commit` if the consumer has no outbox. It cannot write events. The items have the form of
    * its client.
    */
   readonly committer: Committer
+  /** Without it, dead letters are only in the dead-letter queue, and no handler can hold a group. */
+  readonly letters?: Letters
+  /** Without it, no handler is paused. */
+  readonly pauses?: Pauses
 }
 
 /** The right to run one handler for one event until `lease`, in ms since 1970. */
-export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> & ClaimedState
+export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
+  ClaimedState & {
+    readonly about?: Ordered
+    /** The row after this claim. Only if there was a row before. */
+    readonly row?: LedgerRow
+  }
 
 export type Failure = {
   /** The attempts so far, including this one. */
@@ -57,6 +84,8 @@ export type Failure = {
   readonly due: number
   /** 1–512 bytes without control characters. */
   readonly reason: string
+  /** What the handler threw. The row keeps it for the last attempts. */
+  readonly thrown?: Thrown
 }
 
 export type ClaimOutcome =
@@ -84,11 +113,18 @@ export type Unavailable = {
   readonly reason: string
 }
 
+export function unavailable(error: unknown): Unavailable {
+  return { status: 'unavailable', reason: errorName(error) }
+}
+
 /** How often a claim is tried while other processes keep changing the row. */
 const MAX_CLAIM_TRIES = 5
 /** How often one write is sent after throttling, a conflict or no answer. */
 const MAX_TRIES = 5
-const CONTENDED_MS = 1000
+
+const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
+
+type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
 type ClaimsOptions = {
   readonly store: LedgerStore
@@ -111,9 +147,14 @@ export function createClaims(
   const look = async (requests: readonly ClaimRequest[]): Promise<readonly ClaimDecision[] | Unavailable> => {
     try {
       const rows = await store.read(requests)
-      return requests.map((request, n) => decideClaim(rows[n], request, clock.now()))
+      const keys = requests.map((request, n) => ({
+        ...request,
+        id: idBeside(rows[n], request, clock.now()) ?? request.id,
+      }))
+      const own = keys.every(({ id }, n) => id === requests[n]?.id) ? rows : await store.read(keys)
+      return requests.map((request, n) => decideClaim(own[n], request, clock.now()))
     } catch (error) {
-      return { status: 'unavailable', reason: errorName(error) }
+      return unavailable(error)
     }
   }
 
@@ -126,21 +167,85 @@ export function createClaims(
    */
   const claim = async (request: ClaimRequest): Promise<ClaimOutcome> => {
     const token = clock.id()
-    let seen: LedgerRow | undefined
+    let seen = request.parked
     for (let look = 0; look < MAX_CLAIM_TRIES; look++) {
-      const now = clock.now()
-      const decision = decideClaim(seen, request, now)
-      if (decision.status !== 'free') return decision
-      const { id, name, lease } = request
-      const { state, takenOver } = decision
-      const claimed: Claim = { id, name, token, lease, ...state }
-      const set = { ...state, token, lease, changed: now, expires: Math.floor(now / 1000) + keepSeconds }
-      const outcome = await write({ id, name, expect: seen, set: seen === undefined ? { due: 0, ...set } : set })
-      if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...given({ takenOver }) }
-      if (outcome.status === 'unavailable') return { ...outcome, claim: claimed }
+      const outcome = await claimRow(seen, request, token)
+      if (outcome.status !== 'stale') return outcome
       seen = outcome.entry
     }
     return { status: 'deferred', until: clock.now() + CONTENDED_MS }
+  }
+
+  const claimRow = async (
+    seen: LedgerRow | undefined,
+    request: ClaimRequest,
+    token: string,
+  ): Promise<ClaimOutcome | Stale> => {
+    const now = clock.now()
+    const { id, name, lease, about } = request
+    const beside = idBeside(seen, request, now)
+    if (seen !== undefined && beside !== undefined) {
+      // The other event's row leads to ours, so it must not expire first.
+      const kept = await write({ id, name, expect: seen, set: { status: seen.status, expires: expiry(seen, now) } })
+      return kept.status === 'written' ? claim({ ...request, id: beside }) : kept
+    }
+    const decision = decideClaim(seen, request, now)
+    if (decision.status === 'exhausted' && seen?.status === 'alone') return fence(seen, decision.exhausted, about)
+    if (decision.status !== 'free') return decision
+    const { state, takenOver } = decision
+    const details = seen === undefined ? { due: 0 } : claimedAgain(seen, request)
+    const set = {
+      ...details,
+      ...state,
+      ...given({ event: about?.event }),
+      token,
+      lease,
+      changed: now,
+      expires: expiry(seen, now),
+    }
+    const row = seen && parseLedgerRow({ ...rowKey(seen), ...seen, ...set })
+    const claimed: Claim = { id, name, token, lease, ...state, ...given({ about, row }) }
+    const outcome = await write({ id, name, expect: seen, set })
+    if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...given({ takenOver }) }
+    return outcome.status === 'unavailable' ? { ...outcome, claim: claimed } : outcome
+  }
+
+  const expiry = (row: LedgerRow | undefined, from: number): number =>
+    row?.letter === undefined ? Math.floor(from / 1000) + keepSeconds : FOREVER
+
+  /** A crash writes nothing, so the claim that takes over puts the row into the index. */
+  const claimedAgain = (row: LedgerRow, { about, life }: ClaimRequest): Item => {
+    const now = clock.now()
+    const changes = reopened(row, now, life)
+    if (row.status === 'done' || isExpired(row, now)) return changes
+    const hasCrashed = row.status === 'running' || row.status === 'alone'
+    return {
+      ...changes,
+      ...listed({ ...row, row, ...given({ about }) }, 0),
+      ...(hasCrashed && { failure: LEASE_ENDED }),
+    }
+  }
+
+  const listed = ({ id, name, about, row }: Pick<Claim, 'id' | 'name' | 'about' | 'row'>, due: number): Item => ({
+    ...openKeys(due === NEVER ? 'dead' : 'retrying', row?.openKey ?? placeOf({ id, name, ...about })),
+    since: row?.since ?? clock.now(),
+  })
+
+  /**
+   * Ends the claim of a last run that seems to have crashed, before its event becomes a dead letter. Otherwise:
+   *
+   *     A: runs alone (t1) ── frozen ──────────────── commits if t1, alone ──▶ written
+   *     B:                    lease ends ── copies ────────────────────────── the copy is redriven, and commits again
+   */
+  const fence = async (
+    row: LedgerRow,
+    exhausted: Exhausted,
+    about: Ordered | undefined,
+  ): Promise<ClaimOutcome | Stale> => {
+    const { attempts, failure: reason } = exhausted
+    const outcome = await fail({ ...row, status: 'alone', row, ...given({ about }) }, { attempts, due: NEVER, reason })
+    if (outcome.status !== 'written') return outcome
+    return { status: 'exhausted', exhausted: { ...exhausted, status: 'failed' }, crashed: true }
   }
 
   /**
@@ -151,13 +256,14 @@ export function createClaims(
    *     us  ── write (token t) ──▶ refused: the row has token t and our status, so the first write was applied
    */
   const write = async (change: LedgerWrite): Promise<LedgerWriteOutcome> => {
-    const { token = change.expect?.token, status } = change.set
+    const { token = change.expect?.token, status, due } = change.set
     for (let tries = 1; ; tries++) {
       const answer = await store.write(change)
       if (answer.status === 'applied') return { status: 'written' }
       if (answer.status === 'refused') {
         const { entry } = answer
-        return entry?.token === token && entry?.status === status ? { status: 'written' } : { status: 'stale', entry }
+        const isOurs = entry?.status === status && entry.token === token && entry.due === (due ?? entry.due)
+        return isOurs ? { status: 'written' } : { status: 'stale', entry }
       }
       if (!answer.retryable || tries === MAX_TRIES) return { status: 'unavailable', reason: answer.reason }
       await clock.sleep(jitter(tries, clock.random))
@@ -177,13 +283,35 @@ export function createClaims(
   const update = ({ id, name, token, status }: Claim | Exhausted, set: Change): Promise<LedgerWriteOutcome> =>
     write({ id, name, expect: { token, status }, set: { ...set, changed: clock.now() } })
 
+  const giveBack = (
+    claim: Claim,
+    { due, reason }: Omit<Failure, 'attempts'>,
+    more: Item,
+  ): Promise<LedgerWriteOutcome> => {
+    // A row must not expire while it waits.
+    const isLong = due !== NEVER && due - clock.now() > (keepSeconds * 1000) / 2
+    const kept = isLong ? { expires: expiry(claim.row, due) } : {}
+    return update(claim, { status: 'failed', due, failure: reason, ...listed(claim, due), ...kept, ...more })
+  }
+
+  const fail: Ledger['fail'] = (claim, failure) => {
+    const { attempts, thrown } = failure
+    const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: clock.now(), attempt: attempts })
+    return giveBack(claim, failure, { attempts, ...given({ errors }), ...(claim.row?.waits && { waits: null }) })
+  }
+
   return {
     look,
     claim,
     renew: (claim, lease) => update(claim, { status: claim.status, lease }),
-    complete: (claim) => update(claim, { status: 'done' }),
-    fail: (claim, { attempts, due, reason }) => update(claim, { status: 'failed', attempts, due, failure: reason }),
-    release: (claim, { due, reason }) => update(claim, { status: 'failed', due, failure: reason }),
-    markDead: (dead) => update(dead, { status: 'dead', attempts: dead.attempts, failure: dead.failure }),
+    complete: (claim) => update(claim, { status: 'done', ...(claim.row && UNLISTED) }),
+    fail,
+    release: (claim, wait) => giveBack(claim, wait, { waits: true }),
+    markDead: (dead) =>
+      update(dead, {
+        status: 'dead',
+        attempts: dead.attempts,
+        ...(dead.status !== 'failed' && { failure: dead.failure }),
+      }),
   }
 }

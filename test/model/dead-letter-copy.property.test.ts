@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { deadLetterCopy } from '../../src/consumer/delivery.ts'
+import { deadLetterCopy } from '../../src/consumer/dead-letter.ts'
 import { readMessage } from '../../src/consumer/message.ts'
 import type { SqsAttribute } from '../../src/consumer/queue.ts'
 import { RERUN_ATTRIBUTE } from '../../src/event/codec.ts'

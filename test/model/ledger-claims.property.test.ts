@@ -59,6 +59,9 @@ describe('claims in any order', () => {
                 // A crash at the limit ends its round; a later one begins as any other does.
                 const anew = before?.status === 'alone' && before.attempts + 1 >= MAX_ATTEMPTS && round > before.round
                 if (held) expect(outcome.claim.status).toBe(anew ? 'running' : 'alone')
+              } else if (outcome.status === 'exhausted' && before?.status === 'alone') {
+                // The last run may only be frozen. It must not be able to finish any more.
+                expect(store.row(key)).toMatchObject({ status: 'failed', due: NEVER, attempts: MAX_ATTEMPTS })
               } else {
                 expect(store.row(key)).toEqual(before)
               }

@@ -4,8 +4,10 @@ import type { SqsRecord } from '../../src/consumer/queue.ts'
 import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../src/event/codec.ts'
 import { completionAction } from '../../src/ledger/dynamo-ledger.ts'
+import { createPauses } from '../../src/ledger/dynamo-pauses.ts'
 import { createClaims, type Ledger } from '../../src/ledger/ledger.ts'
 import type { LedgerRow } from '../../src/ledger/ledger-row.ts'
+import { createLetters } from '../../src/ledger/letters.ts'
 import type { CommitOutcome, CommitRequest, Committer } from '../../src/outbox/commit.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
 import { createManualClock } from '../../src/testing/clocks.ts'
@@ -56,6 +58,8 @@ export function createConsumerKit({ handlers, consumer: more = {}, sqs: sqsOptio
     ...createClaims({ store, clock, keepSeconds: 30 * 86_400 }),
     completion: (claim) => completionAction('ledger', claim, clock.now()),
     committer,
+    letters: createLetters(store.direct, 30 * 86_400),
+    pauses: createPauses(store.direct),
   }
   const counts = new Map<MetricKey, number>()
   const lines: { level: string; message: string; fields: Record<string, unknown> }[] = []

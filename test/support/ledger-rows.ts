@@ -35,6 +35,8 @@ export function createLedgerRows(clock: Clock) {
       if (faults[0] === 'outage') throw Object.assign(new Error('down'), { name: 'TimeoutError' })
       return readable.read(keys)
     },
+    /** The table without faults. */
+    direct: { client: fastClient(fake), tableName, clock },
     faults,
     table,
     all: (): LedgerRow[] => table.items().flatMap((item) => fromItem(item) ?? []),

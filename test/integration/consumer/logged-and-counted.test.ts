@@ -126,7 +126,11 @@ describe('metrics and log tell', () => {
       {
         level: 'error',
         message: 'unexpected error; the message stays in the queue',
-        fields: { eventId: id, error: 'RangeError' },
+        fields: {
+          eventId: id,
+          error: 'RangeError',
+          frames: expect.arrayContaining([expect.stringContaining('logged-and-counted')]),
+        },
       },
     ])
     expect(kit.comesBackAt()).toBe(START + 5000)

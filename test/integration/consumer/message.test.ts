@@ -103,7 +103,7 @@ describe('reading a message', () => {
     }
     const { id: eventId, source, time } = change
     const event = { id: eventId, source, type: 'Object Created', time, data: detail, headers: {} }
-    expect(read(change)).toMatchObject({ id: 'aws.s3/e-7', eventId: 'e-7', content: { ok: true, event } })
+    expect(read(change)).toMatchObject({ id: 'aws.s3/e-7', content: { ok: true, event } })
   })
 
   it('understands SNS notifications, and the events in them', () => {

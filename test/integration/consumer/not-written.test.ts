@@ -36,5 +36,5 @@ it.each<[string, Unwritten, seconds: number]>([
     clock: testClock(NOW),
     ledger: { tableName: 'ledger' } as Ledger,
   }
-  expect(notWritten(dependencies, { eventId: 'e', claim, receiveCount: 1 }, outcome)).toEqual({ status: 'retry', due })
+  expect(notWritten(dependencies, { id: 'e', claim, receiveCount: 1 }, outcome)).toEqual({ status: 'retry', due })
 })

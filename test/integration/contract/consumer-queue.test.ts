@@ -5,7 +5,7 @@ import {
   SQSClient,
 } from '@aws-sdk/client-sqs'
 import { describe, expect, it, vi } from 'vitest'
-import { deadLetterCopy } from '../../../src/consumer/delivery.ts'
+import { deadLetterCopy } from '../../../src/consumer/dead-letter.ts'
 import { readMessage } from '../../../src/consumer/message.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
@@ -129,6 +129,7 @@ describe.each(subjects)("consumer's queue, %s", (_, create) => {
         MessageAttributes: { tenant: { StringValue: 'blue', DataType: 'String' } },
       })
       expect(decodeRerun(copy?.MessageAttributes?.[RERUN_ATTRIBUTE]?.StringValue ?? '')).toEqual({
+        id: expect.stringMatching(/^event-/),
         round: 6,
         handlers: ['shop/reserve'],
         attempts: 8,

@@ -175,13 +175,13 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
           clock.advance(LEASE_MS + 300_000)
           outcome = await ledger.claim(request({ alone: true }))
           if (outcome.status !== 'claimed') {
-            expect(outcome).toMatchObject({ status: 'exhausted', exhausted: { attempts: 3, status: 'alone' } })
+            expect(outcome).toMatchObject({ status: 'exhausted', exhausted: { attempts: 3, status: 'failed' } })
             break
           }
           attempts.push(claimOf(outcome).attempts)
         }
         expect(attempts).toEqual([0, 1, 2])
-        expect(await read(key)).toMatchObject({ status: 'alone', attempts: 2 })
+        expect(await read(key)).toMatchObject({ status: 'failed', attempts: 3 })
       },
     )
   })

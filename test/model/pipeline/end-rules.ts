@@ -10,7 +10,7 @@ import type { World } from './world.ts'
 export function unfinished({ outbox, ledger, queue, story }: World, keepsDead: boolean): string[] {
   const isOpen = (state: RowState): boolean => state === 'pending' || (state === 'dead' && !keepsDead)
   const rows = outbox.items().filter((item) => isOpen(rowState(item.shard?.S)) && item.region?.S === REGION)
-  const entries = ledger.items().filter(({ status }) => status?.S !== 'done')
+  const entries = ledger.items().filter(({ status, data }) => (status?.S ?? 'done') !== 'done' || data !== undefined)
   const queues = CONSUMERS.flatMap(({ queue: name }) => [name, name.replace('.', '-dead.')]).flatMap((name) => {
     const { visible, invisible } = queue(name).depth()
     return visible + invisible === 0 ? [] : [`${visible + invisible} messages in ${name}`]

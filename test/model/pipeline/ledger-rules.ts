@@ -1,10 +1,10 @@
-import { isDeepStrictEqual } from 'node:util'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
-import { type LedgerRow, NEVER } from '../../../src/ledger/ledger-row.ts'
+import { FOREVER, type LedgerRow, NEVER } from '../../../src/ledger/ledger-row.ts'
 import type { Table } from '../stage/dynamo.ts'
 import { type Books, count, roundKey } from './books.ts'
 import { MAX_ATTEMPTS } from './plan.ts'
 
+const STATE = ['status', 'token', 'lease', 'attempts', 'runs', 'due', 'changed', 'round', 'failure'] as const
 const KEEP_SECONDS = { min: 86_400 * 29.9, max: 86_400 * 30.1 }
 
 export type LedgerRules = {
@@ -19,17 +19,21 @@ export type LedgerRules = {
  */
 export function watchLedger(table: Table, books: Books, { skew, nameOf }: LedgerRules): void {
   table.onChange(({ before: old, after: now, at, by }) => {
-    if (now === undefined) return
+    if (now === undefined || now.sk?.S?.startsWith('! ')) return
     const before = old === undefined ? undefined : fromItem(old)
     const after = fromItem(now)
     if (after === undefined) return books.breach('a row of the ledger that cannot be read')
-    // Only an operator's act was noted on it.
-    if (isDeepStrictEqual(before, after)) return
+    if ((after.letter !== undefined) !== (after.expires === FOREVER))
+      books.breach('a letter, and the expiry does not fit')
+    // Only a letter was stored or emptied, or an operator's act was noted.
+    if (STATE.every((name) => before?.[name] === after[name])) return
     const wrong = (text: string): void =>
       books.breach(`ledger ${nameOf(after.id)} ${after.name}: ${text} (${stateOf(before)} → ${stateOf(after)})`)
     const isClaim = after.token !== before?.token
     const fault = isClaim ? faultOfClaim(before, after, at, skew) : faultOfEnd(before, after)
-    if (!isClaim && after.status !== 'dead' && by?.owns(after.token) !== true)
+    const isLastCrash =
+      before?.status === 'alone' && before.lease <= at + skew && after.due === NEVER && after.attempts >= MAX_ATTEMPTS
+    if (!isClaim && after.status !== 'dead' && !isLastCrash && by?.owns(after.token) !== true)
       wrong(`written by ${by?.name}, whose it is not`)
     if (fault !== undefined) wrong(fault)
     if (isClaim) {
@@ -38,7 +42,8 @@ export function watchLedger(table: Table, books: Books, { skew, nameOf }: Ledger
       if (after.status === 'alone' && by !== undefined && (!by.isAlive() || by.isFrozen()))
         count(books.spent, roundKey(after))
       const seconds = after.expires - at / 1000
-      if (!(seconds > KEEP_SECONDS.min && seconds < KEEP_SECONDS.max)) wrong(`expires in ${seconds} s`)
+      if (after.letter === undefined && !(seconds > KEEP_SECONDS.min && seconds < KEEP_SECONDS.max))
+        wrong(`expires in ${seconds} s`)
     }
     if (after.status === 'dead') books.displaced.add(`${after.id} ${after.name}`)
     const spent = books.spent.get(roundKey(after)) ?? 0
@@ -81,9 +86,8 @@ function faultOfEnd(before: LedgerRow | undefined, after: LedgerRow): string | u
   const from = before?.status
   const more = after.attempts - (before?.attempts ?? 0)
   if (after.status === 'dead') {
-    if (from !== 'failed' && from !== 'alone') return 'dead without having failed'
-    const gaveUp = from === 'failed' ? before?.due === NEVER : (before?.attempts ?? 0) + 1 >= MAX_ATTEMPTS
-    return gaveUp ? undefined : 'dead before it had given up'
+    if (from !== 'failed') return 'dead without having failed'
+    return before?.due === NEVER ? undefined : 'dead before it had given up'
   }
   if (from !== 'running' && from !== 'alone') return 'written after its end'
   if (after.status === 'done') return more === 0 ? undefined : 'done, and attempts changed'

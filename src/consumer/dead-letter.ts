@@ -1,0 +1,102 @@
+import { waitSeconds } from '../backoff.ts'
+import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
+import { sha256 } from '../event/event.ts'
+import type { Exhausted } from '../ledger/decide-claim.ts'
+import { unavailable } from '../ledger/ledger.ts'
+import type { Letter } from '../ledger/letter.ts'
+import { given } from '../options.ts'
+import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
+import { claimRequest, type HandlerRun, notWritten, type RunDependencies, type RunOutcome } from './run-handler.ts'
+
+/**
+ * Stores the letter, copies it to the dead-letter queue, and marks the row as dead. Then the message can be deleted.
+ * The process can crash between any of these steps. The handler does not run again, and the next delivery continues
+ * here:
+ *
+ *     after the letter or the copy: both are written again, the copy with the same deduplication id
+ *     after the row is dead: the message is only acknowledged
+ */
+export async function deadLetter(
+  dependencies: RunDependencies & { readonly queue: ConsumerQueue },
+  letter: Letter,
+  run: HandlerRun,
+  exhausted: Exhausted,
+): Promise<RunOutcome> {
+  const { queue, ledger, clock, logger, telemetry } = dependencies
+  const { id: eventId, name: handler, attempts } = exhausted
+  const unwritten = { ...run, claim: exhausted }
+  const stored = await ledger.letters?.store({ ...claimRequest(run), ...exhausted }, letter).catch(unavailable)
+  if (stored?.status === 'forgotten') {
+    logger.warn('event was given up; it is forgotten, so it does not become a dead letter', { eventId, handler })
+    return { status: 'done' }
+  }
+  if (stored?.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !run.job.holds) {
+    const warning =
+      'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
+    logger.warn(warning, { eventId, handler, table: ledger.tableName })
+  } else if (stored !== undefined && stored.status !== 'written') return notWritten(dependencies, unwritten, stored)
+  const sent = await queue.deadLetter(deadLetterCopy(letter, exhausted))
+  if (sent.status === 'failed') {
+    telemetry.count('deferred')
+    logger.warn('event could not be sent to the dead-letter queue', { eventId, handler, reason: sent.reason })
+    return { status: 'retry', due: clock.now() + waitSeconds(run.receiveCount) * 1000 }
+  }
+  telemetry.count('deadLettered')
+  logger.error('event became a dead letter', { eventId, handler, attempts })
+  const marked = await ledger.markDead(exhausted)
+  return marked.status === 'written' ? { status: 'dead' } : notWritten(dependencies, unwritten, marked)
+}
+
+/** SQS allows ten attributes on a message, and one is ours. */
+const MAX_FOREIGN_ATTRIBUTES = 9
+/** The most bytes in one message: its body, and the name, type and value of each attribute. */
+const MAX_BYTES = 1_048_576
+
+type Attributes = Readonly<Record<string, SqsAttribute>>
+
+/**
+ * Returns the copy of a message for the dead-letter queue. Its body, group and attributes are the same. One more
+ * attribute contains the handler, the next round and the reason.
+ *
+ * The copy depends only on the message and the row. So if the process crashes, the next one creates the same copy. The
+ * next round is later than this one. So a redrive starts a new round of this handler, whether you use the AWS console
+ * or the command of this package.
+ */
+export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLetterCopy {
+  const { id, name, round, attempts, failure } = exhausted
+  const rerun = { round: round + 1, handlers: [name], attempts, reason: failure, id }
+  return {
+    body: message.body,
+    groupId: message.groupId,
+    deduplicationId: sha256(`${id} ${name} ${round}`),
+    attributes: rerunAttributes(message, rerun),
+  }
+}
+
+/**
+ * Returns the attributes of a copy or a redrive. A replay that asked for events again still does so.
+ *
+ * Leaves out attributes if the message would be too large with them. Otherwise SQS would refuse the copy, and the
+ * message would block its group for days.
+ *
+ * Only messages of other programs are that large. They are recognized by their SQS message id. So a redrive is a new
+ * event to each handler, with or without our attribute.
+ */
+export function rerunAttributes({ body, attributes }: Pick<Letter, 'body' | 'attributes'>, rerun: Rerun): Attributes {
+  const { events } = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '') ?? {}
+  const attribute = (value: Rerun): Attributes => ({
+    [RERUN_ATTRIBUTE]: { dataType: 'String', stringValue: encodeRerun({ ...value, ...given({ events }) }) },
+  })
+  const ours = attribute(rerun)
+  const { id: _, ...shorter } = rerun
+  const foreign = Object.entries(attributes).filter(([attribute]) => attribute !== RERUN_ATTRIBUTE)
+  const all = { ...Object.fromEntries(foreign.slice(0, MAX_FOREIGN_ATTRIBUTES)), ...ours }
+  const room = MAX_BYTES - Buffer.byteLength(body)
+  return [all, ours, attribute(shorter)].find((some) => attributeBytes(some) <= room) ?? {}
+}
+
+function attributeBytes(attributes: Attributes): number {
+  return Object.entries(attributes).reduce((sum, [name, { dataType, stringValue = '', binaryValue = '' }]) => {
+    return sum + Buffer.byteLength(name + dataType + stringValue) + Buffer.byteLength(binaryValue, 'base64')
+  }, 0)
+}

@@ -1,0 +1,140 @@
+import { retryBackoff, waitSeconds } from '../backoff.ts'
+import { type ErrorCode, failureReason, isOutboxError, thrownReason } from '../errors.ts'
+import { type Claim, type Failure, type Ledger, type LedgerWriteOutcome, unavailable } from '../ledger/ledger.ts'
+import { NEVER } from '../ledger/ledger-row.ts'
+import type { MetricKey } from '../telemetry.ts'
+import { describeThrown, thrownFields } from '../thrown.ts'
+import type { CommitState } from './commit-context.ts'
+import { planWait } from './retry-later.ts'
+import type { HandlerRun, RunDependencies, RunOutcome } from './run.ts'
+
+export type Ended = {
+  readonly claim: Claim
+  readonly commit: Exclude<CommitState, { status: 'committed' }>
+  /** What the handler threw. It can be any value, even undefined. */
+  readonly thrown: { readonly error: unknown } | undefined
+}
+
+type Result = {
+  /** Stores the result. It only succeeds while the claim is ours. */
+  readonly write: () => Promise<LedgerWriteOutcome>
+  /** What follows if the result was stored. */
+  readonly outcome: RunOutcome
+  readonly counts: readonly MetricKey[]
+}
+
+/** Decides how a run has ended, if no commit was written. */
+export function decideResult(dependencies: RunDependencies, run: HandlerRun, ended: Ended): Result {
+  const { ledger, clock, logger } = dependencies
+  const { claim, commit, thrown } = ended
+  const { job } = run
+  const failed = thrown ?? (commit.status === 'open' ? undefined : commit)
+  if (failed === undefined)
+    return { write: () => ledger.complete(claim), outcome: { status: 'handled' }, counts: ['handled'] }
+
+  // A commit that was refused is never temporary or permanent by itself. Only the handler can say so, by throwing.
+  const isPermanent = isOutboxError(thrown?.error, 'PERMANENT')
+  const waiting = isPermanent ? undefined : decideWait(dependencies, run, ended)
+  if (waiting !== undefined) return waiting
+
+  const fields = errorFields(dependencies, failed.error)
+  logger.warn(
+    'handler failed',
+    thrown === undefined ? { ...fields, error: 'commit refused', code: fields['error'] } : fields,
+  )
+  const attempts = claim.attempts + 1
+  const reason = thrownReason(failed.error)
+  const isLast = isPermanent || attempts >= job.maxAttempts
+  const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1
+  const due = isLast ? NEVER : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
+  const texts = { reason, thrown: describeThrown(failed.error) }
+  return {
+    // After the last attempt, the row is stored as failed before the event is copied to the dead-letter queue. So if the
+    // process crashes in between, the next delivery continues there, and does not run the handler again.
+    write: () => unlessForgotten(ledger, claim, texts, (allowed) => ledger.fail(claim, { attempts, due, ...allowed })),
+    outcome: isLast
+      ? { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure: reason } }
+      : { status: 'retry', due },
+    counts: job.metric === undefined ? ['failed'] : ['failed', job.metric],
+  }
+}
+
+/** The message of an error may contain data of the event. So it is only logged on request. */
+export function errorFields({ logErrorMessages }: RunDependencies, error: unknown): Record<string, unknown> {
+  return { ...thrownFields(error), ...(logErrorMessages && { reason: thrownReason(error) }) }
+}
+
+const WAITS = 'event waits; no attempt is used up'
+
+/**
+ * Returns the result of a run that uses up no attempt, or undefined if it does.
+ *
+ * A release also decides a commit of unknown outcome. If the commit was written, the row is done. If it is still on its
+ * way, its condition fails from now on.
+ */
+function decideWait(
+  { ledger, clock, logger }: RunDependencies,
+  { receiveCount, late, signal }: HandlerRun,
+  { claim, commit, thrown }: Ended,
+): Result | undefined {
+  const waiting = (due: number, write: Result['write']): Result => ({
+    write,
+    outcome: { status: 'retry', due },
+    counts: ['deferred'],
+  })
+
+  const asked = planWait(thrown?.error, receiveCount, clock)
+  if (asked !== undefined) {
+    const { due, pauseUntil } = asked
+    logger.warn(WAITS, { reason: 'retryLater', until: new Date(due).toISOString(), all: pauseUntil !== undefined })
+    const release = async ({ reason }: Texts): Promise<LedgerWriteOutcome> => {
+      const failed = pauseUntil && (await ledger.pauses?.extend(claim.name, pauseUntil, reason).catch(unavailable))
+      if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
+      return ledger.release(claim, { due, reason })
+    }
+    return waiting(due, () => unlessForgotten(ledger, claim, asked, release))
+  }
+
+  const trouble = troubleOf(commit.status === 'undecided' ? commit.error : thrown?.error)
+  if (trouble !== undefined) {
+    logger.warn(WAITS, trouble)
+    const where = trouble.table === undefined ? '' : ` (table ${trouble.table})`
+    const reason = failureReason(`waits because of ${trouble.reason}${where}`)
+    const due = clock.now() + waitSeconds(receiveCount) * 1000
+    return waiting(due, () => ledger.release(claim, { due, reason }))
+  }
+
+  if (!late || !signal.aborted) return undefined
+  const wait = { due: clock.now(), reason: 'earlier handlers had used a part of its time' }
+  logger.warn(WAITS, { reason: wait.reason })
+  return waiting(wait.due, () => ledger.release(claim, wait))
+}
+
+type Texts = Pick<Failure, 'reason' | 'thrown'>
+
+/**
+ * Keeps the texts of a handler out of the row of a forgotten event. If the event is forgotten after this read, its row
+ * is closed, and the write is refused.
+ */
+async function unlessForgotten(
+  { letters }: Ledger,
+  { id }: Claim,
+  texts: Texts,
+  write: (allowed: Texts) => Promise<LedgerWriteOutcome>,
+): Promise<LedgerWriteOutcome> {
+  const forgotten = await letters?.isForgotten(id).catch(unavailable)
+  if (typeof forgotten === 'object') return forgotten
+  return write(forgotten ? { reason: 'the event is forgotten, so the reason is not stored' } : texts)
+}
+
+/** A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause. */
+const PASSING: readonly ErrorCode[] = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN']
+
+/** Returns the reason of a temporary error, and its table if it is known. Undefined for other errors. */
+function troubleOf(error: unknown): { readonly reason: string; readonly table?: string } | undefined {
+  if (!isOutboxError(error) || !PASSING.some((code) => isOutboxError(error, code))) return undefined
+  // Any code can throw an error that looks like ours. So only text that can be a name is logged.
+  const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w.:/, -]{1,300}$/.test(value)
+  const { reason, table } = error.details ?? {}
+  return { reason: isName(reason) ? reason : error.code, ...(isName(table) ? { table } : {}) }
+}

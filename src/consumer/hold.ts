@@ -1,0 +1,92 @@
+import type { Held } from '../ledger/dynamo-reads.ts'
+import type { Hold } from '../ledger/items.ts'
+import type { LedgerRow } from '../ledger/ledger-row.ts'
+import type { Letter } from '../ledger/letter.ts'
+import type { Letters } from '../ledger/letters.ts'
+import { deadLetterCopy } from './dead-letter.ts'
+import { planJob } from './jobs.ts'
+import { type Message, readMessage } from './message.ts'
+import { claimRequest, type Job } from './run-handler.ts'
+import { type Delivery, type DeliveryDependencies, runJob, runOf, yieldUntil } from './run-job.ts'
+
+type HoldDependencies = DeliveryDependencies & { readonly letters: Letters }
+
+/** Half of the time for which the dead-letter queue keeps a copy. */
+const COPY_AGAIN_MS = 7 * 86_400_000
+
+/**
+ * Runs a handler that holds its group behind a dead letter. Returns when the message is due again, or undefined if it
+ * can be deleted. Rejects if the ledger does not answer.
+ *
+ * If the group is held, the event is parked first. Then the parked events run, from the head. The message in flight
+ * locks its FIFO group, so no later event overtakes them. It stays in the queue as long as any of them can run.
+ */
+export async function runHolding(
+  dependencies: HoldDependencies,
+  delivery: Delivery,
+  job: Job,
+): Promise<number | undefined> {
+  const { letters } = dependencies
+  const { message, invocation, turn } = delivery
+  const parking = await letters.park(claimRequest(runOf(delivery, job)), message)
+  if (parking.status === 'deferred') return parking.until
+  if (parking.status === 'free') return (await runJob(dependencies, delivery, job)).due
+  let { hold } = parking
+  while (hold.head < hold.tail) {
+    if (!invocation.hasTime()) return yieldUntil(dependencies, delivery)
+    const held = await letters.head(hold)
+    const stop = held && (await runHead(dependencies, delivery, hold, held))
+    if (stop !== undefined) return stop.due
+    hold = await letters.advance(hold)
+    turn.progress = true
+  }
+  return undefined
+}
+
+/** Returns undefined if the hold can move on. */
+async function runHead(
+  dependencies: HoldDependencies,
+  delivery: Delivery,
+  hold: Hold,
+  { id, name, row, letter }: Held,
+): Promise<{ readonly due?: number } | undefined> {
+  if (letter === undefined) return undefined
+  // Without a row, the handler may have finished the event. Only an operator can decide that.
+  if (row === undefined || row.status === 'dead') {
+    const fields = { eventId: delivery.message.id, handler: name, deadLetter: id }
+    dependencies.logger.warn('the group is held behind a dead letter; redrive or discard it', fields)
+    if (row !== undefined) await keepAlarmOn(dependencies, hold, row, letter)
+    return {}
+  }
+  const message = parkedMessage(dependencies, delivery.message, row, letter)
+  const job = { ...planJob(message, dependencies.registry, name), holds: true }
+  const outcome = await runJob(dependencies, { ...delivery, message, parked: row }, job)
+  return outcome.status === 'done' ? undefined : outcome
+}
+
+/** A parked event, as if the message in flight had brought it. That one is what waits, and what SQS may delete. */
+function parkedMessage({ registry }: HoldDependencies, inFlight: Message, row: LedgerRow, letter: Letter): Message {
+  const { messageId, body, attributes: messageAttributes, queueArn: eventSourceARN } = letter
+  const attributes = {
+    ApproximateReceiveCount: String(inFlight.receiveCount),
+    SentTimestamp: String(letter.sentAt),
+    MessageGroupId: letter.groupId,
+  }
+  const message = readMessage(
+    { messageId, receiptHandle: '', body, attributes, messageAttributes, eventSourceARN },
+    registry,
+  )
+  return { ...message, id: row.id, round: row.round, sentAt: inFlight.sentAt }
+}
+
+/** The alarm watches the dead-letter queue, which forgets a copy after 14 days. If this fails, the next event tries. */
+async function keepAlarmOn(
+  { queue, letters, clock }: HoldDependencies,
+  hold: Hold,
+  row: LedgerRow,
+  letter: Letter,
+): Promise<void> {
+  if (clock.now() - Math.max(hold.copied, row.changed) < COPY_AGAIN_MS) return
+  const sent = await queue.deadLetter(deadLetterCopy(letter, { failure: 'no reason stored', ...row }))
+  if (sent.status === 'sent') await letters.markCopied(hold)
+}

@@ -1,0 +1,190 @@
+import { OutboxError } from '../errors.ts'
+import { type ClaimRequest, decideClaim, type Exhausted, idBeside } from './decide-claim.ts'
+import { type Held, isForgotten, isTombstone, readHold, readItems, readPosition, readRows } from './dynamo-reads.ts'
+import {
+  changeHold,
+  closeRow,
+  dropLetter,
+  type ItemChange,
+  setPosition,
+  storeLetter,
+  transact,
+} from './dynamo-transactions.ts'
+import { type Hold, holdId, holdKey, type Item, type LedgerTable, parseHold, rowKey, tombstoneKey } from './items.ts'
+import { isExpired, type LedgerKey, type LedgerRow, openState, parseLedgerRow } from './ledger-row.ts'
+import type { Letter } from './letter.ts'
+import { placeOf } from './open-index.ts'
+import { reopened } from './row-changes.ts'
+
+/** What a consumer does with letters and holds. Each call can be repeated, and rejects if DynamoDB does not answer. */
+export type Letters = {
+  readonly isForgotten: (id: string) => Promise<boolean>
+  /** Stores a dead letter, and holds its group if the handler asks for that. A forgotten event is closed instead. */
+  readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
+  /** Empties the letter of a row that is done. */
+  readonly drop: (key: LedgerKey) => Promise<void>
+  /** Closes a dead row whose event has run in a later round, under another id or name. */
+  readonly closeMoved: (key: LedgerKey, round: number) => Promise<void>
+  /** If the group is held, parks the event, unless it is finished or parked already. */
+  readonly park: (request: ClaimRequest, letter: Letter) => Promise<Parking>
+  readonly holdOf: (request: Wanted, groupId: string) => Promise<Hold>
+  /** The event at the head of a hold. Undefined if it has left, or the hold is empty. */
+  readonly head: (hold: Hold) => Promise<Held | undefined>
+  /** Moves on to the next position, unless the hold has changed. Returns the hold as it is now. */
+  readonly advance: (hold: Hold) => Promise<Hold>
+  /** Notes that the dead letter at the head was copied to the dead-letter queue again. */
+  readonly markCopied: (hold: Hold) => Promise<void>
+}
+
+type Wanted = Pick<ClaimRequest, 'id' | 'name' | 'about' | 'holds'>
+
+type Storing =
+  | { readonly status: 'written' }
+  | { readonly status: 'forgotten' }
+  | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
+
+type Parking =
+  | { readonly status: 'free' }
+  | { readonly status: 'held'; readonly hold: Hold }
+  /** Another process runs the event, at most until then. */
+  | { readonly status: 'deferred'; readonly until: number }
+
+type Found = Wanted & { readonly row: LedgerRow | undefined; readonly hold: Hold; readonly forgotten: boolean }
+
+/** How often a change is planned while other processes keep changing its items. */
+const MAX_TRIES = 5
+
+/** `keepSeconds`: how long a row is kept once its letter is gone. */
+export function createLetters(table: LedgerTable, keepSeconds: number): Letters {
+  const { clock } = table
+
+  /** Reads, decides and writes until the conditions of the write hold. */
+  const settle = async <Result>(plan: () => Promise<readonly [Result, (readonly ItemChange[])?]>): Promise<Result> => {
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
+      const [result, changes] = await plan()
+      if (changes === undefined || (await transact(table, changes))) return result
+    }
+    throw new OutboxError('TRANSACTION_BUSY', `Other processes kept changing a row of table ${table.tableName}.`)
+  }
+
+  const find = async (wanted: Wanted, groupId: string): Promise<Found> => {
+    const own = holdId(wanted.name, groupId)
+    const [item = {}, stone, holdItem] = await readItems(table, [rowKey(wanted), tombstoneKey(wanted.id), holdKey(own)])
+    const row = parseLedgerRow(item)
+    const id = idBeside(row, wanted, clock.now())
+    if (id !== undefined) return find({ ...wanted, id }, groupId)
+    // An event stays in its hold, even if it comes again in another message group.
+    const hold =
+      row?.hold === undefined || row.hold === own ? parseHold(own, holdItem) : await readHold(table, row.hold)
+    return { ...wanted, row, hold, forgotten: isTombstone(stone) }
+  }
+
+  const storing = (found: Found, letter: Letter, set: Item): readonly ItemChange[] =>
+    storeLetter(found, letter, {
+      place: placeOf({ ...found, ...found.about }),
+      set: { ...set, event: found.about?.event, keep: keepSeconds },
+      now: clock.now(),
+    })
+
+  /** Stores the letter at a position of the hold. Returns the new hold too. */
+  const holding = (
+    found: Found,
+    letter: Letter,
+    set: Item,
+    position = found.hold.tail,
+  ): [Hold, readonly ItemChange[]] => {
+    const { hold } = found
+    const next = { ...hold, tail: Math.max(hold.tail, position + 1), token: clock.id() }
+    const changes = [changeHold(hold, next, clock.now()), setPosition(hold, position, found, clock.now())]
+    return [next, [...storing(found, letter, { ...set, hold: hold.id, position }), ...changes]]
+  }
+
+  const forgetting = (found: Found): readonly ItemChange[] => closeRow(found, { as: 'forgotten', now: clock.now() })
+
+  const head: Letters['head'] = async (hold) =>
+    hold.head < hold.tail ? readPosition(table, hold.id, hold.head) : undefined
+
+  const park: Letters['park'] = (request, letter) =>
+    settle<Parking>(async () => {
+      const found = await find(request, letter.groupId)
+      const { row, hold } = found
+      if (hold.head === hold.tail && row?.position === undefined) return [{ status: 'free' }]
+      const step = decideParking(found, request, clock.now())
+      if (step === undefined) return [{ status: 'held', hold }]
+      if ('until' in step) return [{ status: 'deferred', until: step.until }]
+      if (found.forgotten) return [{ status: 'held', hold }, forgetting(found)]
+      // A letter that has lost its row keeps its place at the head when it is redriven.
+      const isHead = row === undefined && request.round > 0 && (await head(hold))?.id === found.id
+      // The new token stops a claim that has read the row before it had a position.
+      const set = { ...step.set, token: clock.id() }
+      const [next, changes] = holding(found, letter, set, isHead ? hold.head : positionOf(found))
+      return [{ status: 'held', hold: next }, changes]
+    })
+
+  return {
+    isForgotten: (id) => isForgotten(table, id),
+    store: (exhausted, letter) =>
+      settle<Storing>(async () => {
+        const found = await find(exhausted, letter.groupId)
+        const { row } = found
+        if (row?.token !== exhausted.token || row.status !== exhausted.status) return [{ status: 'stale', entry: row }]
+        if (found.forgotten) return [{ status: 'forgotten' }, forgetting(found)]
+        const changes = found.holds ? holding(found, letter, {}, positionOf(found))[1] : storing(found, letter, {})
+        return [{ status: 'written' }, changes]
+      }),
+    drop: (key) =>
+      settle(async () => {
+        const [row] = await readRows(table, [key])
+        if (row?.status !== 'done' || row.letter === undefined) return [undefined]
+        return [undefined, dropLetter({ ...key, row }, clock.now())]
+      }),
+    closeMoved: (key, round) =>
+      settle(async () => {
+        const [row] = await readRows(table, [key])
+        if (row === undefined || openState(row) !== 'dead' || row.round >= round) return [undefined]
+        return [undefined, closeRow({ ...key, row }, { as: 'moved', now: clock.now() })]
+      }),
+    park,
+    holdOf: async (request, groupId) => (await find(request, groupId)).hold,
+    head,
+    advance: async (hold) => {
+      const next = { ...hold, head: hold.head + 1, token: clock.id() }
+      const changes = [changeHold(hold, next, clock.now()), setPosition(hold, hold.head, undefined, clock.now())]
+      return (await transact(table, changes)) ? next : readHold(table, hold.id)
+    },
+    markCopied: async (hold) => {
+      await transact(table, [changeHold(hold, { copied: clock.now(), token: clock.id() }, clock.now())])
+    },
+  }
+}
+
+function positionOf({ row, hold }: Found): number | undefined {
+  const { position = -1 } = row ?? {}
+  return position >= hold.head && position < hold.tail ? position : undefined
+}
+
+/** Returns how parking changes the row, or until when it has to wait. Undefined if there is nothing to do. */
+function decideParking(
+  found: Found,
+  request: ClaimRequest,
+  now: number,
+): { readonly set: Item } | { readonly until: number } | undefined {
+  const { row } = found
+  const anew = {
+    status: 'failed',
+    due: 0,
+    lease: 0,
+    attempts: 0,
+    runs: row?.runs ?? 0,
+    round: request.round,
+    changed: now,
+  }
+  if (row === undefined) return { set: anew }
+  const decision = decideClaim(row, { ...request, holds: false }, now)
+  // A duplicate of a finished event must not be parked: its row could expire before its turn, and it would run twice.
+  if (decision.status === 'done' || decision.status === 'dead') return undefined
+  const isNew = isExpired(row, now) || request.round > row.round
+  if (!isNew && positionOf(found) !== undefined) return undefined
+  if (decision.status === 'deferred' && row.status !== 'failed') return { until: decision.until }
+  return { set: isNew ? { ...reopened(row, now, request.life), ...anew } : {} }
+}
