@@ -9,7 +9,7 @@ import { ACTIONS, allow } from './grants.ts'
 export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
   const stack = Stack.of(scope)
   const path = stack.formatArn({ service: 'ssm', resource: `parameter${SYSTEMS_PATH}` })
-  // AWS does not document whether the last slash of a path counts. Commands of earlier versions send it.
+  // AWS does not document whether the last slash of a path counts.
   return (
     allow(grantee, ACTIONS.parameters, path.slice(0, -1), path)
       // AWS has no narrower resource for lists of mappings and of composite alarms.

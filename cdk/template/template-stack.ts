@@ -33,11 +33,15 @@ export class TemplateStack extends Stack {
       description: 'Allows functions to write events to the outbox',
     })
     outbox.grantEnqueue(writer)
+    const operator = new ManagedPolicy(this, 'OperatorPolicy', { description: 'Allows the command dynamodb-outbox' })
+    outbox.grantOperate(operator)
+    consumer.grantOperate(operator)
     this.takeCodeFromBucket({ relay: outbox.relay, sweeper: outbox.sweeper, consumer: handler })
 
     this.output({
       OutboxTable: [outbox.table.tableName, 'Set OUTBOX_TABLE to this name in functions that write events'],
       WriterPolicy: [writer.managedPolicyArn, 'Add this policy to the roles of these functions'],
+      OperatorPolicy: [operator.managedPolicyArn, 'Add this policy to the roles of people on call'],
       ConsumerRole: [handler.role?.roleName ?? '', 'Give this role access to the tables that your handlers use'],
       ConsumerQueue: [consumer.queue.queueUrl, 'The queue of the consumer'],
       AlarmTopic: [topic.topicArn, 'Subscribe to this topic to get alarms'],

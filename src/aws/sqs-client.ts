@@ -1,5 +1,6 @@
-import { SQSClient } from '@aws-sdk/client-sqs'
+import { SQSClient, type SQSClientConfig } from '@aws-sdk/client-sqs'
 import { clientSettings } from './client-settings.ts'
 
 /** `md5: false`: TLS already protects the messages. So the SDK need not spend CPU time on comparing checksums. */
-export const createSqsClient = (): SQSClient => new SQSClient({ ...clientSettings(), md5: false })
+export const createSqsClient = (more: SQSClientConfig = {}): SQSClient =>
+  new SQSClient({ ...clientSettings(), md5: false, ...more })

@@ -10,7 +10,7 @@ import { ensureBundles } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { readJson } from '../../support/pages.ts'
 
-const OUTPUTS = ['OutboxTable', 'WriterPolicy', 'ConsumerRole', 'ConsumerQueue', 'AlarmTopic']
+const OUTPUTS = ['OutboxTable', 'WriterPolicy', 'OperatorPolicy', 'ConsumerRole', 'ConsumerQueue', 'AlarmTopic']
 
 let parent: string
 beforeAll(async () => {

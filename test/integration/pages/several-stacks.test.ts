@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { Stack } from 'aws-cdk-lib'
-import { Template } from 'aws-cdk-lib/assertions'
+import { Match, Template } from 'aws-cdk-lib/assertions'
+import { Topic } from 'aws-cdk-lib/aws-sns'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import {
@@ -29,23 +30,28 @@ function createStacks(shippingAccount: string) {
   return { shop, shipping: new Stack(app, 'Shipping', { env: { account: shippingAccount, region } }) }
 }
 
-it('an outbox sends to the queue of a consumer in another stack', { timeout: 60_000 }, async () => {
-  const template = await synthesizeApp(PAGE, 'app.ts', { 'src/ship-order.ts': '' })
-  const queue = expect.stringMatching(/^Allow sqs:SendMessage on .*"Shipping:\w+ConsumerQueue\w+Arn/)
-  expect(relayMay(template('Shop'))).toContainEqual(queue)
-  expect(triggersOf(template('Shipping'))).toEqual(['ConsumerQueue.Arn → ShipOrder'])
+it('three services in three stacks get their events, and notify one topic', { timeout: 60_000 }, async () => {
+  const files = { 'src/place-order.ts': '', 'src/charge-order.ts': '', 'src/ship-order.ts': '' }
+  const template = await synthesizeApp(PAGE, 'app.ts', files)
+  for (const [stack, handler] of Object.entries({ Billing: 'ChargeOrder', Shipping: 'ShipOrder' })) {
+    const { QueueName } = resourceOf(template(stack), 'AWS::SQS::Queue', `${stack}Queue`).Properties
+    expect(relayMay(template('Shop'))).toContainEqual(
+      expect.stringMatching(`^Allow sqs:SendMessage on .*:${QueueName}`),
+    )
+    expect(triggersOf(template(stack))).toEqual([`OutboxConsumers${stack}Queue.Arn → ${handler}`])
+    template(stack).allResourcesProperties('AWS::CloudWatch::Alarm', { AlarmActions: [Match.anyValue()] })
+  }
+  expect(environmentOf(template('Billing'), 'ChargeOrder')['OUTBOX_TABLE']).toContain('OutboxTable')
 })
 
-it('the handlers of a consumer in another stack can write events', async () => {
+it('a consumer can be deployed before the outbox, and is on its dashboard', async () => {
   const { connect } = await import(join(folder, 'two-stacks.ts'))
   const { shop, shipping } = createStacks(SHOP)
-  connect(shop, shipping, someFunction(shipping))
-  const sends = `Allow sqs:SendMessage on arn:aws:sqs:${region}:${SHOP}:shipping.fifo`
-  expect(relayMay(Template.fromStack(shop))).toContain(sends)
-  const template = Template.fromStack(shipping)
-  expect(resourceOf(template, 'AWS::SQS::Queue', 'ConsumerQueue').Properties['QueueName']).toBe('shipping.fifo')
-  expect(environmentOf(template, 'Handler')['OUTBOX_TABLE']).toContain('OutboxTable')
-  expect(shipping.dependencies).toEqual([shop])
+  connect(new TransactionalOutbox(shop, 'Outbox'), shipping, someFunction(shipping), new Topic(shipping, 'Alarms'))
+  const template = Template.fromStack(shop)
+  expect(relayMay(template)).toContainEqual(expect.stringMatching(/^Allow sqs:SendMessage on .*ConsumerQueue/))
+  expect(JSON.stringify(resourcesOf(template, 'AWS::CloudWatch::Dashboard'))).toContain('Consumer: dead letters')
+  expect(shop.dependencies).toEqual([shipping])
 })
 
 it('an outbox sends to the queue of a consumer in another account', async () => {
