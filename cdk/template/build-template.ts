@@ -26,5 +26,15 @@ for (const resource of Object.values<Resource>(template.Resources)) {
   if (others.length > 0) resource.DependsOn = others
   else delete resource.DependsOn
 }
-// Indented by one space, because CloudFormation accepts only 51,200 bytes without a bucket.
-writeFileSync('dist/functions/template.json', `${JSON.stringify(template, null, 1)}\n`)
+
+/** Each property of a resource is on one line, because CloudFormation accepts only 51,200 bytes without a bucket. */
+function format(value: unknown, indent = ''): string {
+  if (indent.length === 4 || typeof value !== 'object' || value === null || Array.isArray(value))
+    return JSON.stringify(value)
+  const lines = Object.entries(value).map(
+    ([name, member]) => `${indent} ${JSON.stringify(name)}: ${format(member, `${indent} `)}`,
+  )
+  return `{\n${lines.join(',\n')}\n${indent}}`
+}
+
+writeFileSync('dist/functions/template.json', `${format(template)}\n`)
