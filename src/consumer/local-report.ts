@@ -1,5 +1,6 @@
 import type { CommitRequest } from '../outbox/commit.ts'
 import type { Registry } from './handler.ts'
+import type { ReadingOptions } from './message.ts'
 
 /**
  * The name of a symbol. Under it, the test kit and `dev` put a function into the context of an invocation, and the consumer
@@ -29,10 +30,11 @@ export type Report = { readonly outline: ConsumerOutline } | { readonly handler:
 export type Reporter = (report: Report) => void
 
 /** If the context asks for reports: reports the outline, and returns the function that takes further reports. */
-export function beginReports(registry: Registry, context: object): Reporter | undefined {
+export function beginReports(registry: Registry & ReadingOptions, context: object): Reporter | undefined {
   const report: Reporter | undefined = Reflect.get(context, Symbol.for(REPORT))
   if (report === undefined) return undefined
   const handlers = registry.handlers.map(({ name, types }) => ({ name, types }))
-  report({ outline: { name: registry.name, handlers, ignore: registry.ignore ?? [] } })
+  // `decode` may give an event any type.
+  if (!registry.decodeFirst) report({ outline: { name: registry.name, handlers, ignore: registry.ignore ?? [] } })
   return report
 }

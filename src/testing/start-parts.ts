@@ -1,6 +1,10 @@
 import { type DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { type ConsumerOptions, createConsumer } from '../consumer/consumer.ts'
+import type { Handler } from '../consumer/handler.ts'
+import type { Committed } from '../consumer/local-report.ts'
 import { createSqsQueue } from '../consumer/sqs-queue.ts'
+import { decodeBody } from '../event/codec.ts'
+import type { Event } from '../event/event.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import { relayFilter } from '../ops/doctor/check-mappings.ts'
 import { invalidSetting } from '../options.ts'
@@ -13,7 +17,8 @@ import type { RelayOptions } from '../relay/run.ts'
 import { createSqsPublisher } from '../relay/sqs-publisher.ts'
 import { createSweeper } from '../relay/sweeper.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'
-import type { Connections, FunctionCode } from './lambda/connect-sources.ts'
+import { askConsumer } from './lambda/ask-consumer.ts'
+import { type Connections, type FunctionCode, runnerOf } from './lambda/connect-sources.ts'
 import type { LocalAwsConnection } from './lambda/connection.ts'
 import type { FilterPattern } from './lambda/event-filter.ts'
 import type { FunctionOptions } from './lambda/function.ts'
@@ -22,7 +27,9 @@ import type { QueueSettings, QueueSource } from './lambda/queue-source.ts'
 import type { Schedule, ScheduledEvent } from './lambda/schedule.ts'
 import type { StreamSettings } from './lambda/stream-batches.ts'
 import type { StreamSource } from './lambda/stream-source.ts'
+import { runOneHandler, type TestEvent } from './run-handler.ts'
 import { createQueue, type LocalQueueInfo } from './sqs/local-queue.ts'
+import { createTypeRouter, type TypeRouter } from './type-router.ts'
 import type { Source } from './wait.ts'
 
 /** Set either `queue`, for all events, or `routes`. The other options are those of `createRelay`. */
@@ -60,10 +67,17 @@ type HandlersStart = Omit<ConsumerOptions, 'ledger' | 'queue' | 'clock'> & {
 
 export type Starters = {
   /**
-   * Starts the relay, and each of these consumers on its own queue. Each consumer gets every event. Call it once. Consumers
-   * that were created with `aws.env` put dead letters into the queue `dead-letters.fifo`.
+   * Starts the relay, and each of these consumers on its own queue. Each consumer gets the types that it handles. Call it
+   * once. Consumers that were created with `aws.env` put dead letters into the queue `dead-letters.fifo`.
    */
   readonly deliverTo: (...consumers: readonly FunctionCode<SqsEvent>[]) => Promise<void>
+  /** The events that no consumer of `deliverTo` takes, the oldest first. Each is also reported on standard error. */
+  readonly unhandled: () => readonly Event[]
+  /**
+   * Runs one handler once, on the local tables, and returns what it has committed. Rejects with the handler's own error
+   * if it fails.
+   */
+  readonly runHandler: (handler: Handler, event: TestEvent) => Promise<Committed>
   /** Starts the relay. Set `queue`, `routes` or `handler`. */
   readonly startRelay: (options?: RelayStart) => Promise<StreamSource>
   /** Starts the sweeper, which runs every minute. Set `queue`, `routes` or `handler`. */
@@ -125,17 +139,26 @@ export function createStarters(
     watched = true
   }
 
+  let router: TypeRouter | undefined
   const starters: Starters = {
     deliverTo: async (...consumers) => {
       if (consumers.length === 0 || !consumers.every(Boolean))
         throw invalidSetting('consumers', 'must be handlers that createConsumer has made, at least one')
-      const start = async (consumer: FunctionCode<SqsEvent>, n: number): Promise<Route> => {
+      router = createTypeRouter(console.warn)
+      for (const [n, consumer] of consumers.entries()) {
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
+        const setTakes = router.add(createSqsPublisher({ client: sqs, queueUrl: queue.url }))
+        const runner = runnerOf(consumer, connection)
+        // A function that fails without messages gets every event, and shows its error then.
+        await setTakes(await askConsumer(runner, clock).catch(() => 'everything' as const))
+        await runner.stop()
         starters.startConsumer({ queue, consumer })
-        return { to: createSqsPublisher({ client: sqs, queueUrl: queue.url }) }
       }
-      await starters.startRelay({ routes: await Promise.all(consumers.map(start)) })
+      await starters.startRelay({ routes: router.routes() })
     },
+    unhandled: () =>
+      (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
+    runHandler: (handler, event) => runOneHandler(connection, handler, event),
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
       const options = handler === undefined ? relayOptions(destinations) : undefined
       if (options !== undefined) onRelay(options)

@@ -80,16 +80,9 @@ export function createConnections({
 }: ConnectDependencies): Connections {
   const { dynamo, clock, address } = connection
   const { scale } = address
-  const env = connectionEnvironment(address)
 
-  const build = <Event>(
-    settings: FunctionOptions & { readonly handler: FunctionCode<Event> },
-  ): LocalFunction<Event> => {
-    const { handler } = settings
-    const runner: Runner<Event> =
-      typeof handler === 'function' ? inProcess(handler, clock) : handler.createRunner(scale, env)
-    return createFunction(settings, { clock, runner, onError })
-  }
+  const build = <Event>(settings: FunctionOptions & { readonly handler: FunctionCode<Event> }): LocalFunction<Event> =>
+    createFunction(settings, { clock, runner: runnerOf(settings.handler, connection), onError })
 
   return {
     connectStream: async (settings) => {
@@ -127,6 +120,15 @@ export function createConnections({
       return keep(createSchedule(settings.everyMs, { clock, function: build(settings), onActivity }))
     },
   }
+}
+
+export function runnerOf<Event>(
+  code: FunctionCode<Event>,
+  { address, clock }: Pick<LocalAwsConnection, 'address' | 'clock'>,
+): Runner<Event> {
+  return typeof code === 'function'
+    ? inProcess(code, clock)
+    : code.createRunner(address.scale, connectionEnvironment(address))
 }
 
 function checkFilters(filter: FilterPattern | readonly FilterPattern[] | undefined): void {

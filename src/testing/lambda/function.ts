@@ -1,4 +1,5 @@
 import type { Clock } from '../../clock.ts'
+import { REPORT, type Reporter } from '../../consumer/local-report.ts'
 import { errorName } from '../../errors.ts'
 import type { LambdaContext, LambdaHandler } from './lambda-events.ts'
 
@@ -11,6 +12,8 @@ export type Invocation<Event> = {
   readonly deadline: number
   /** Aborts when the invocation ends, also at the deadline. */
   readonly ended: AbortSignal
+  /** Gets what a consumer says about itself and its commits. */
+  readonly report?: Reporter | undefined
 }
 
 /** Runs a handler once. */
@@ -57,6 +60,7 @@ type Dependencies<Event> = {
   readonly clock: Clock
   readonly runner: Runner<Event>
   readonly onError?: (name: string, error: unknown) => void
+  readonly report?: Reporter
 }
 
 /**
@@ -68,7 +72,7 @@ type Dependencies<Event> = {
  */
 export function createFunction<Event>(
   options: FunctionOptions,
-  { clock, runner, onError }: Dependencies<Event>,
+  { clock, runner, onError, report }: Dependencies<Event>,
 ): LocalFunction<Event> {
   const { name = 'function', timeoutMs = 30_000 } = options
   const counts: FunctionCounts = { invoked: 0, ok: 0, error: 0, timeout: 0, throttled: 0 }
@@ -85,6 +89,7 @@ export function createFunction<Event>(
       requestId: clock.id(),
       deadline,
       ended: ended.signal,
+      report,
     }
     const answer = start(invocation).then(
       (response): InvokeOutcome => ({ status: 'ok', response: response === undefined ? null : viaJson(response) }),
@@ -132,11 +137,12 @@ export function createFunction<Event>(
 
 /** Runs a handler in this process. */
 export function inProcess<Event>(handler: LambdaHandler<Event>, clock: Clock): Runner<Event> {
-  const run: Run<Event> = async ({ event, functionName, requestId, deadline }) => {
+  const run: Run<Event> = async ({ event, functionName, requestId, deadline, report }) => {
     const context: LambdaContext = {
       functionName,
       awsRequestId: requestId,
       getRemainingTimeInMillis: () => Math.max(0, deadline - clock.now()),
+      ...(report && { [Symbol.for(REPORT)]: report }),
     }
     return await handler(event, context)
   }

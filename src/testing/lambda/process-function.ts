@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { pathToFileURL } from 'node:url'
+import { REPORT, type Report } from '../../consumer/local-report.ts'
 import { OutboxError } from '../../errors.ts'
 import { checkOptions, invalidSetting, isText } from '../../options.ts'
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../settings.ts'
@@ -129,7 +130,11 @@ function startSandbox(options: ProcessFunctionOptions, env: Readonly<Record<stri
   return sandbox
 }
 
-type Answer = { readonly response?: unknown; readonly error?: { readonly name: string; readonly message: string } }
+type Answer = {
+  readonly reports?: readonly Report[]
+  readonly response?: unknown
+  readonly error?: { readonly name: string; readonly message: string }
+}
 
 /** A process runs one invocation at a time, so the next message is its answer. */
 async function invokeIn<Event>(
@@ -137,13 +142,14 @@ async function invokeIn<Event>(
   invocation: Invocation<Event>,
   scale: TimeScale,
 ): Promise<unknown> {
-  const { event, functionName, requestId, deadline } = invocation
+  const { event, functionName, requestId, deadline, report } = invocation
   const answered = new Promise<Answer>((resolve) => {
     child.once('message', (message) => resolve(message as Answer))
   })
   const died = diedEarly({ child, gone })
-  child.send({ event, functionName, requestId, deadline, scale }, () => {})
-  const { response, error } = await Promise.race([answered, died])
+  child.send({ event, functionName, requestId, deadline, scale, reporting: report !== undefined }, () => {})
+  const { response, error, reports = [] } = await Promise.race([answered, died])
+  for (const said of reports) report?.(said)
   if (error !== undefined) throw Object.assign(new Error(error.message), { name: error.name })
   return response
 }
@@ -181,18 +187,25 @@ const loaded = imported.then((module) => {
     throw new TypeError('This file creates no consumer, so its handler is not called. Name the file that calls createConsumer, and put the command that starts your app after it: npx dynamodb-outbox dev ship-order.ts -- npm start')
   return handler
 })
+const asJson = (_, value) => {
+  if (value instanceof Set) return [...value]
+  if (value instanceof Map) return Object.fromEntries(value)
+  return typeof value === 'bigint' ? String(value) : value
+}
 const ready = () => process.send({ ready: true })
 loaded.then(ready, ready)
-process.on('message', async ({ event, functionName, requestId, deadline, scale }) => {
+process.on('message', async ({ event, functionName, requestId, deadline, scale, reporting }) => {
   const now = () => scale.origin + (Date.now() - scale.origin) * scale.speed
   const context = {
     functionName,
     awsRequestId: requestId,
     getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - now())),
   }
+  const reports = []
+  if (reporting) context[Symbol.for('${REPORT}')] = (report) => reports.push(JSON.parse(JSON.stringify(report, asJson)))
   try {
     const handler = await loaded
-    process.send({ response: await handler(event, context) })
+    process.send({ response: await handler(event, context), reports })
   } catch (error) {
     process.send({ error: { name: error?.name ?? 'Error', message: String(error?.message ?? error) } })
   }

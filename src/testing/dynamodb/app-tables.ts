@@ -1,0 +1,76 @@
+import {
+  CreateTableCommand,
+  type CreateTableInput,
+  type DynamoDBClient,
+  type KeySchemaElement,
+  type ScalarAttributeType,
+} from '@aws-sdk/client-dynamodb'
+import { checkOptions, invalidSetting, isText } from '../../options.ts'
+
+/** The names of the partition key and, if there is one, the sort key. `at:N` is a number, `hash:B` is bytes, others are text. */
+type Keys = readonly string[]
+
+/** `indexes`: global secondary indexes by their names. They have all attributes. */
+export type AppTable = { readonly keys: Keys; readonly indexes?: Readonly<Record<string, Keys>> }
+
+/** The tables of an app, by their names. */
+export type AppTables = Readonly<Record<string, Keys | AppTable>>
+
+/** Throws `INVALID_SETTING` for wrong keys, before it creates a table. */
+export async function createAppTables(client: DynamoDBClient, tables: AppTables): Promise<void> {
+  const inputs = Object.entries(tables).map(([name, table]) =>
+    tableInput(name, Array.isArray(table) ? { keys: table } : (table as AppTable)),
+  )
+  await Promise.all(inputs.map((input) => client.send(new CreateTableCommand(input))))
+}
+
+const TYPES: ReadonlyMap<string, ScalarAttributeType> = new Map([
+  ['s', 'S'],
+  ['string', 'S'],
+  ['n', 'N'],
+  ['number', 'N'],
+  ['b', 'B'],
+  ['binary', 'B'],
+])
+
+function tableInput(TableName: string, table: AppTable): CreateTableInput {
+  const path = `tables.${TableName}`
+  checkOptions(path, table, { keys: true, indexes: true } satisfies Record<keyof AppTable, true>)
+  const types = new Map<string, ScalarAttributeType | undefined>()
+  const schemaOf = (keys: Keys): KeySchemaElement[] => {
+    if (!Array.isArray(keys) || keys.length < 1 || keys.length > 2 || !keys.every(isText))
+      throw invalidSetting(path, "and each of its indexes must have one or two keys, such as ['customer', 'total:N']")
+    return keys.map((key, n) => {
+      const { name, type = types.get(name) } = readKey(key)
+      if ((types.get(name) ?? type) !== type) throw invalidSetting(path, `gives the key ${name} two different types`)
+      types.set(name, type)
+      return { AttributeName: name, KeyType: n === 0 ? 'HASH' : 'RANGE' }
+    })
+  }
+  const KeySchema = schemaOf(table.keys)
+  const indexes = Object.entries(table.indexes ?? {}).map(([IndexName, keys]) => ({
+    IndexName,
+    KeySchema: schemaOf(keys),
+    Projection: { ProjectionType: 'ALL' as const },
+  }))
+  return {
+    TableName,
+    BillingMode: 'PAY_PER_REQUEST',
+    AttributeDefinitions: Array.from(types, ([AttributeName, type]) => ({ AttributeName, AttributeType: type ?? 'S' })),
+    KeySchema,
+    ...(indexes.length > 0 && { GlobalSecondaryIndexes: indexes }),
+  }
+}
+
+function readKey(key: string): { readonly name: string; readonly type?: ScalarAttributeType } {
+  const [, name = '', ending = ''] = /^(.+):(\w+)$/.exec(key) ?? []
+  const type = TYPES.get(ending.toLowerCase())
+  return type === undefined ? { name: key } : { name, type }
+}
+
+/** `SHOP_TABLE` for the table `shop`. */
+export function tableVariables(tables: AppTables): Record<string, string> {
+  return Object.fromEntries(
+    Object.keys(tables).map((name) => [`${name.toUpperCase().replace(/\W/g, '_')}_TABLE`, name]),
+  )
+}

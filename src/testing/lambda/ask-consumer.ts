@@ -1,0 +1,16 @@
+import type { Clock } from '../../clock.ts'
+import type { Report } from '../../consumer/local-report.ts'
+import type { Takes } from '../type-router.ts'
+import { createFunction, type Runner } from './function.ts'
+import type { SqsEvent } from './lambda-events.ts'
+
+/** Learns what a consumer takes, from an invocation without messages. Rejects if that invocation fails. */
+export async function askConsumer(runner: Runner<SqsEvent>, clock: Clock): Promise<Takes> {
+  let takes: Takes = 'everything'
+  const report = (said: Report): void => {
+    if ('outline' in said) takes = said.outline
+  }
+  const outcome = await createFunction({}, { clock, runner, report }).invoke({ Records: [] })
+  if (outcome.status === 'error') throw outcome.error
+  return takes
+}
