@@ -60,7 +60,7 @@ export type OutboxConsumerProps = {
    */
   readonly ledgerTable?: ITable
   /**
-   * How long the ledger remembers a handled event, in whole days. Pass the same value to `createLedger` as `keepDays`.
+   * How long the ledger remembers a handled event, in whole days. Your function gets it as `LEDGER_KEEP_DAYS`.
    * @default - 30 days
    */
   readonly ledgerRetention?: Duration

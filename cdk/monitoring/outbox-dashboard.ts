@@ -10,9 +10,13 @@ import { usesStackOf } from '../stacks.ts'
 import { busyKeyOf, mappingMetric, throttlesOf } from './metrics.ts'
 
 type OutboxDashboardProps = {
+  /** The outbox to show. */
   readonly outbox: OutboxBase
+  /** Its relay. */
   readonly relay: IFunction
+  /** Its sweeper. */
   readonly sweeper: IFunction
+  /** The mapping from its stream to the relay. */
   readonly mapping: IEventSourceMapping
 }
 

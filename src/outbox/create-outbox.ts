@@ -81,7 +81,7 @@ export type Outbox<Write = ClientWrite> = Committer & {
   transact(transaction: Transaction<Write> & TransactOptions): Promise<TransactResult>
   /**
    * Runs your function, which adds actions and events to `tx`, and then writes them all as `transact` does. If your
-   * function throws, nothing is written.
+   * function throws, nothing is written. Returns the same as `transact`, and what your function returned as `result`.
    */
   collect<Result>(
     work: (tx: Collector<Write>) => Promise<Result> | Result,

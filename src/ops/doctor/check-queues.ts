@@ -122,7 +122,7 @@ function checkMemory(consumer: ConsumerFacts, queue: QueueFacts, dead: QueueFact
       wrong: `keeps events for ${kept} days, but a message can live for ${Math.round(longest)} days`,
       effect: 'An event that is redriven late can be handled twice.',
       property: 'OutboxConsumer.ledgerRetention',
-      command: `set LEDGER_KEEP_DAYS=${Math.ceil(longest)} for ${consumer.handlerName}, and pass it to createLedger as keepDays`,
+      command: `set LEDGER_KEEP_DAYS=${Math.ceil(longest)} for ${consumer.handlerName}`,
     },
   ]
 }
