@@ -15,13 +15,16 @@ import { destroy, typeForSample, updateInPlace } from './sample.ts'
 import { ROOT } from './shell.ts'
 import { deployTemplate } from './template.ts'
 import { deployTwoStacksTwice } from './two-stacks.ts'
+import { upgradeStack } from './upgrade.ts'
 
 /**
  * `npm run test:deploy`: deploys the app of docs/get-started.md and the sample, and uses them. With `--target aws` in the AWS account
  * of the environment, else on an emulator on this machine, which `--install` installs first. Stops at the first step that
- * fails, and deletes what it has deployed.
+ * fails, and deletes what it has deployed. `--only upgrade` runs only the steps with this text in their title.
  */
-const { values } = parseArgs({ options: { install: { type: 'boolean' }, target: { type: 'string' } } })
+const { values } = parseArgs({
+  options: { install: { type: 'boolean' }, target: { type: 'string' }, only: { type: 'string' } },
+})
 const onAws = values.target === 'aws'
 if (values.target !== undefined && (!onAws || process.env['AWS_ENDPOINT_URL']))
   throw new Error('The only target is aws, and then AWS_ENDPOINT_URL must not be set.')
@@ -44,6 +47,7 @@ const emulator = onAws ? undefined : await startEmulator(folder)
 Object.assign(process.env, emulator?.env)
 
 async function step(title: string, run: () => Promise<unknown>): Promise<void> {
+  if (!title.includes(values.only ?? '')) return
   const began = performance.now()
   process.stdout.write(`${title} … `)
   const found = await run()
@@ -73,6 +77,7 @@ try {
   await step('two teams, each with an outbox in a nested stack and a consumer in another one', () =>
     deployTwoStacksTwice(folder),
   )
+  await step('an upgrade from a141603 loses no waiting event and no dead letter', () => upgradeStack(folder))
   await step('cdk bootstrap and deploy, as in docs/deploy.md', async () => {
     await typeForSample('npx cdk bootstrap')
     await typeForSample('npx cdk deploy')

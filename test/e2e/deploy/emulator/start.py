@@ -4,6 +4,7 @@
 - nor does it know `BatchExecuteStatement`: each statement needs its own action, as `dynamodb:PartiQLUpdate`;
 - what `DescribeEventBus` names is a bus, not a rule, and its ARN is a name as well;
 - a PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names its item all the same: DynamoDB takes it;
+- an update of a `GlobalTable` lacks its logical id, so the table gets a new name: CloudFormation adds an index in place;
 - with TLS it would open port 443 too: only the port it was given.
 
 It writes each pair of principal and action to its log, once, and whether it was allowed. It listens where BIND_HOST and GATEWAY_PORT say.
@@ -15,6 +16,7 @@ import re
 from ministack import app
 from ministack.core import iam_actions, iam_evaluator
 from ministack.services import dynamodb, eventbridge, sts
+from ministack.services.cloudformation import provisioners
 
 as_it_was = {
     "enforce": iam_evaluator.enforce,
@@ -90,6 +92,9 @@ iam_actions.extract_resource_arn = iam_resource
 iam_actions.dynamodb_transaction_checks = iam_checks
 eventbridge._describe_event_bus = describe_event_bus
 dynamodb._pq_conditions = conditions
+provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
+    update=provisioners._ddb_update, update_with_logical_id=True
+)
 app._port_is_bindable = lambda host, port: False
 
 if __name__ == "__main__":
