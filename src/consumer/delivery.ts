@@ -8,9 +8,6 @@ import type { Message } from './message.ts'
 import { type Job, waitForLedger } from './run-handler.ts'
 import { type Delivery, type DeliveryDependencies, runJob, yieldUntil } from './run-job.ts'
 
-// biome-ignore lint/performance/noBarrelFile: the worker imports them from here
-export { HANDLER_MISSING_MS, planJobs } from './jobs.ts'
-
 /**
  * Runs the handlers of one message, one after the other. If one fails, the others still run. Returns when the next try
  * is due, in ms since 1970. Undefined if all handlers are finished, so that the message can be deleted. Never throws.

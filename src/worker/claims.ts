@@ -1,17 +1,19 @@
 import { type Backoff, retryBackoff } from '../backoff.ts'
 import { failureReason } from '../errors.ts'
-import { decodeBody } from '../event/codec.ts'
+import { readBody } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
+import { roundFrom } from '../event/hashed-id.ts'
 import type { Claim, LedgerWriteOutcome } from '../ledger/ledger.ts'
-import { NEVER } from '../ledger/ledger-row.ts'
+import { NEVER, nameEvent } from '../ledger/ledger-row.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../options.ts'
-import { relayGroup } from '../relay/relay-group.ts'
 import { openLane, relayRows } from '../relay/relay-rows.ts'
 import type { Answer, RelayRun } from '../relay/run.ts'
-import { planSweep } from '../relay/sweep-index.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
-import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
+import { isOrderedKey } from '../table/row.ts'
+import { createTurns } from './group-turn.ts'
+import { gaveUp } from './handle-row.ts'
+import { openTable, TABLE_OPTIONS, type TableOptions, type Work } from './table.ts'
 
 export type ClaimerOptions = TableOptions & {
   /**
@@ -55,7 +57,8 @@ export type ClaimedEvent = {
 export type Claimer = {
   /**
    * Claims events that are due, at most one of each group, in order. `limit`: 1–100. Default: 10. An event whose
-   * process crashed comes alone, after you have finished all others. Throws errors of the AWS SDK unchanged.
+   * process crashed comes alone, after you have finished all others. While the handler is paused, it returns none.
+   * Throws errors of the AWS SDK unchanged.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -80,24 +83,27 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   let suspect: IndexEntry | undefined
 
   const claimRow = async (row: PendingRow, found: Found[]): Promise<Answer> => {
-    const content = decodeBody(row.body)
+    const content = readBody(row.body, table.largeNumbers)
     if (!content.ok) return { status: 'refused', reason: content.reason }
     const alone = open.size === 0
     const lease = clock.now() + leaseMs
-    const request = { id: uniqueId(content.event), name, round: row.redrives, lease, alone, maxAttempts, backoff }
+    const { event } = content
+    const round = roundFrom(event.life, row.redrives)
+    const about = { event: nameEvent(event) }
+    const request = { id: uniqueId(event), name, round, lease, alone, maxAttempts, backoff, about }
     const outcome = await ledger.claim(request)
     switch (outcome.status) {
       case 'done':
         return { status: 'accepted' }
       case 'dead':
-        return { status: 'refused', reason: `${name} gave up before` }
+        return gaveUp(name)
       case 'exhausted':
         await ledger.markDead(outcome.exhausted)
-        return { status: 'refused', reason: `${name}: ${outcome.exhausted.failure}` }
+        return gaveUp(name, outcome.exhausted.failure)
       case 'claimed':
         open.set(outcome.claim.token, lease)
         if (outcome.claim.status === 'alone') single = outcome.claim.token
-        found.push({ row, event: content.event, claim: outcome.claim })
+        found.push({ row, event, claim: outcome.claim })
         return { status: 'unsent' }
       case 'suspect':
         suspect = { pk: row.pk, sk: row.sk, due: 0 }
@@ -113,6 +119,15 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         await table.postpone(row, outcome.until)
         return { status: 'unsent' }
     }
+  }
+
+  const takeTurn = createTurns(() => true)
+  const claimWork = async (run: RelayRun, work: Work): Promise<unknown> => {
+    const [key] = work
+    if (isOrderedKey(key)) return takeTurn(run, key.pk, work)
+    const readAt = clock.now()
+    const images = await run.ask((store, signal) => store.readRows([key], signal))
+    return relayRows(run, openLane(), { readings: images.map(run.read), readAt })
   }
 
   const hand = (run: RelayRun, { row, event, claim }: Found): ClaimedEvent => {
@@ -161,22 +176,17 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)
       const isFull = (): boolean =>
         found.length >= limit || (single !== undefined && open.has(single)) || (suspect !== undefined && open.size > 0)
-      if (isFull()) return []
+      await ledger.pauses?.refresh([name])
+      if (isFull() || (ledger.pauses?.until(name) ?? 0) > 0) return []
       const destination = { paused: () => false, send: (row: PendingRow) => claimRow(row, found) }
       const run = await table.begin(destination, isFull)
-      const entries = suspect === undefined ? await table.look(run) : [suspect]
+      const due: readonly Work[] = suspect === undefined ? await table.look(run) : [[suspect]]
       suspect = undefined
-      const { unordered, groups } = planSweep(entries, clock.now(), new Set())
-      for (const [pk, some] of groups) {
-        if (isFull()) break
-        const sequences = some.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)
-        await relayGroup(run, { pk, sequences, bounded: false })
-      }
-      for (const { pk, sk } of unordered) {
-        if (isFull()) break
-        const readAt = clock.now()
-        const images = await run.ask((store, signal) => store.readRows([{ pk, sk }], signal))
-        await relayRows(run, openLane(), { readings: images.map(run.read), readAt })
+      try {
+        for (const work of due) if (!isFull()) await claimWork(run, work)
+      } catch (error) {
+        // Events that are claimed and not returned would look like a crash.
+        if (found.length === 0) throw error
       }
       return found.map((one) => hand(run, one))
     },

@@ -1,19 +1,24 @@
-import { HANDLER_MISSING_MS, planJobs } from '../consumer/delivery.ts'
 import type { Registry } from '../consumer/handler.ts'
 import { beginInvocation } from '../consumer/invocation.ts'
-import { type Job, type RunOutcome, runHandler } from '../consumer/run-handler.ts'
-import { decodeBody } from '../event/codec.ts'
-import { uniqueId } from '../event/event.ts'
+import { HANDLER_MISSING_MS, planJobs } from '../consumer/jobs.ts'
+import type { Job, RunOutcome } from '../consumer/run.ts'
+import { runHandler } from '../consumer/run-handler.ts'
+import { readBody } from '../event/codec.ts'
+import { type Event, uniqueId } from '../event/event.ts'
+import { roundFrom } from '../event/hashed-id.ts'
+import { nameEvent } from '../ledger/ledger-row.ts'
 import type { Answer, Destination } from '../relay/run.ts'
 import type { PendingRow } from '../table/read-row.ts'
+import { createGate } from './gate.ts'
 import type { WorkerTable } from './table.ts'
+import { withinTime } from './time-limit.ts'
 
-/** Handlers must end this long before the lease ends. For a short lease, it is a fifth of the lease. */
-const MARGIN_MS = 2000
-/** The delay before a short retry, for example if the ledger did not answer. */
+/** The shortest delay before a row is looked at again. */
 const SOON_MS = 250
-/** How long this worker ignores an event that only a newer version may handle. Other workers can take it at once. */
-const UNKNOWN_MS = 5000
+/** How long this worker ignores an event that it cannot handle now. Other workers can take it at once. */
+const IGNORE_MS = 5000
+/** How long to wait for the ledger. A client without timeouts would otherwise keep its place without end. */
+const LEDGER_MS = 30_000
 
 export type Handling = WorkerTable & {
   readonly registry: Registry
@@ -21,107 +26,140 @@ export type Handling = WorkerTable & {
   readonly stop: AbortSignal
 }
 
+/** An event, and its handlers that the row does not name as finished. */
+type Task = {
+  readonly row: PendingRow
+  readonly id: string
+  readonly event: Event | undefined
+  readonly jobs: readonly Job[]
+}
+
+/** How each handler has ended, by its name. */
+type Ends = Map<string, RunOutcome>
+
 /**
  * Creates a destination that runs the handlers in this process. It accepts a row when all handlers have finished it.
  */
 export function createHandling(handling: Handling): Destination {
+  const { ledger, clock, logger, leaseMs, stop } = handling
   const gate = createGate()
   return {
     paused: () => false,
     send: async (row) => {
-      if (handling.stop.aborted) return { status: 'unsent' }
-      const content = decodeBody(row.body)
-      const id = content.ok ? uniqueId(content.event) : row.id
-      const jobs = planJobs({ content }, handling.registry)
-      const { ledger, clock, logger, leaseMs } = handling
+      if (stop.aborted) return { status: 'unsent' }
+      const content = readBody(row.body, handling.largeNumbers)
+      const event = content.ok ? content.event : undefined
+      const id = event === undefined ? row.id : uniqueId(event)
+      const jobs = planJobs({ content }, handling.registry).filter(({ name }) => !row.accepted.has(name))
+      const task = { row, id, event, jobs }
       const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
       if (isNew && jobs.some(({ metric }) => metric !== undefined)) {
         logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
-          eventId: row.id,
+          eventId: id,
         })
-        return postpone(handling, row, clock.now() + UNKNOWN_MS)
+        return postpone(handling, row, clock.now() + IGNORE_MS)
       }
-      const requests = jobs.map((job) => ({ ...job, id, round: 0, lease: clock.now() + leaseMs, alone: false }))
-      // A read first: it shows most events that other workers are handling, and saves a write.
-      const decisions = await ledger.look(requests)
-      if ('status' in decisions) return postpone(handling, row, clock.now() + SOON_MS)
-      // After a redrive, only handlers that have not finished run again.
-      const open = jobs.filter((_, n) => decisions[n]?.status !== 'done')
-      const waits = decisions.flatMap((decision) => (decision.status === 'deferred' ? [decision.until] : []))
-      if (waits.length === open.length && open.length > 0) return postpone(handling, row, Math.min(...waits))
+      // A read first: it shows most events that other workers are handling, and saves a write. It asks for round 0, so
+      // that after a redrive only handlers run that have not finished.
+      const first = { id, round: roundFrom(event?.life, 0), lease: clock.now() + leaseMs, alone: false }
+      const requests = jobs.map((job) => ({ ...job, ...first, about: { event: event && nameEvent(event) } }))
+      const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
+      if ('status' in decisions) return postpone(handling, row, unavailable(handling, id, decisions.reason))
+      const ends: Ends = new Map()
+      for (const [n, { name }] of jobs.entries()) {
+        const decision = decisions[n]
+        if (decision?.status === 'done') ends.set(name, decision)
+        if (decision?.status === 'deferred') ends.set(name, { status: 'retry', due: decision.until })
+      }
+      const open = jobs.filter(({ name }) => !ends.has(name))
       const alone = decisions.some(({ status }) => status === 'suspect')
-      const run = () => runJobs(handling, { row, id, jobs: open, alone })
-      return alone ? gate.alone(run) : gate.beside(run)
+      const run = async (): Promise<void> => {
+        if (stop.aborted) return
+        for (const job of open) {
+          if (!(await handling.isCurrent(row))) return
+          ends.set(job.name, await runJob(handling, task, job, alone))
+        }
+      }
+      if (open.length > 0) await (alone ? gate.alone(run) : gate.beside(run))
+      return settle(handling, task, ends)
     },
   }
 }
 
-type Work = { readonly row: PendingRow; readonly id: string; readonly jobs: readonly Job[]; readonly alone: boolean }
+const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
 
-/**
- * Runs the handlers one after the other. The row is accepted when all are done. It becomes dead if one has given up.
- */
-async function runJobs(handling: Handling, { row, id, jobs, alone }: Work): Promise<Answer> {
-  const { leaseMs, clock, ledger, logger, telemetry } = handling
-  const margin = Math.min(MARGIN_MS, leaseMs / 5)
-  const ends: RunOutcome[] = []
-  for (const job of jobs) {
-    const invocation = beginInvocation(clock, leaseMs - margin)
-    const run = { job, id, eventId: row.id, round: row.redrives, receiveCount: 1, redriven: row.redrives > 0 }
-    ends.push(await runHandler(handling, { ...run, ...invocation, alone }))
-    invocation.end()
+/** Reports that the ledger did not answer. Returns when to try again. */
+function unavailable({ telemetry, logger, ledger, clock }: Handling, eventId: string, reason: string): number {
+  telemetry.count('ledgerUnavailable')
+  logger.warn('ledger unavailable', { eventId, reason, table: ledger.tableName })
+  return clock.now() + IGNORE_MS
+}
+
+/** Runs one handler. If it has not ended after `leaseSeconds`, its attempt has failed, and the worker goes on. */
+async function runJob(handling: Handling, { row, id, event }: Task, job: Job, alone: boolean): Promise<RunOutcome> {
+  const { clock, leaseMs } = handling
+  const run: Job['run'] = (context) =>
+    withinTime(clock, leaseMs, job.run(context), () => {
+      const late = `the handler has not ended after ${leaseMs / 1000} s`
+      context.logger.error(`${late} and may still be running; use ctx.signal, or raise leaseSeconds`, {})
+      throw Object.assign(new Error(`${late} (leaseSeconds)`), { name: 'TimeoutError' })
+    })
+  const invocation = beginInvocation(clock, leaseMs)
+  const round = roundFrom(event?.life, row.redrives)
+  const delivery = { id, event, round, receiveCount: 1, redriven: row.redrives > 0 }
+  const running = runHandler(handling, { ...delivery, ...invocation, job: { ...job, run }, alone })
+  const giveUp = (): RunOutcome => ({ status: 'retry', due: unavailable(handling, id, NO_ANSWER.reason) })
+  const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(invocation.end)
+  if (outcome.status !== 'retry') return outcome
+  // During a pause, an event waits as long as it is old. So its row is read less and less often.
+  const doubled = 2 * clock.now() - (row.created ?? 0)
+  return { ...outcome, due: Math.max(outcome.due, Math.min(doubled, handling.ledger.pauses?.until(job.name) ?? 0)) }
+}
+
+/** The row is accepted when all handlers are done. It becomes dead when all have ended and one has given up. */
+async function settle(handling: Handling, { row, id, event, jobs }: Task, ends: Ends): Promise<Answer> {
+  const { clock, ledger, telemetry } = handling
+  const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
+  if (finished.length === jobs.length) {
+    // The event may have been dead because it had no handler. If that ledger row stays open, it only expires later.
+    const unhandled = { id, name: `${handling.registry.name}/-` }
+    const closing = row.redrives > 0 && ledger.letters?.closeMoved(unhandled, roundFrom(event?.life, row.redrives))
+    if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
+    return { status: 'accepted' }
   }
-  const dues = ends.flatMap((end) => (end.status === 'retry' ? [end.due] : end.status === 'suspect' ? [0] : []))
-  if (dues.length > 0) return postpone(handling, row, Math.max(Math.min(...dues), clock.now() + SOON_MS))
-  const reasons: string[] = []
-  for (const end of ends) {
-    if (end.status === 'dead') reasons.push('a handler gave up before')
+  // A row that waits or is dead can live longer than the ledger remembers who has finished it.
+  const isNoted = finished.length === 0 || (await handling.noteFinished(row, finished))
+  const dues = [...ends.values()].flatMap((end) =>
+    end.status === 'retry' ? [end.due] : end.status === 'suspect' ? [0] : [],
+  )
+  if (!isNoted || ends.size < jobs.length) dues.push(0)
+  if (dues.length > 0) return postpone(handling, row, Math.min(...dues))
+  const refusals: Answer[] = []
+  for (const [name, end] of ends) {
+    if (end.status === 'dead') refusals.push(gaveUp(name))
     if (end.status !== 'exhausted') continue
-    const { name: handler, attempts, failure } = end.exhausted
-    telemetry.count('deadLettered')
-    logger.error('event became a dead letter', { eventId: row.id, handler, attempts })
     // The row keeps the event until it is marked as dead. So nothing is lost if the process crashes here.
-    const marked = await ledger.markDead(end.exhausted)
-    if (marked.status === 'unavailable') return postpone(handling, row, clock.now() + SOON_MS)
-    reasons.unshift(`${handler}: ${failure}`)
+    const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
+    if (marked.status !== 'written')
+      return postpone(handling, row, marked.status === 'stale' ? 0 : unavailable(handling, id, marked.reason))
+    telemetry.count('deadLettered')
+    handling.logger.error('event became a dead letter', {
+      eventId: id,
+      handler: name,
+      attempts: end.exhausted.attempts,
+    })
+    refusals.unshift(gaveUp(name, end.exhausted.failure))
   }
-  const [reason] = reasons
-  return reason === undefined ? { status: 'accepted' } : { status: 'refused', reason }
+  return refusals[0] ?? { status: 'unsent' }
+}
+
+/** Makes a row dead. The text of an error may contain data of the event, so it is stored and not logged. */
+export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): Answer {
+  const texts = { reason: `${handler}: ${failure}`, logged: `${handler} gave up` }
+  return { status: 'refused', ...texts }
 }
 
 async function postpone(handling: Handling, row: PendingRow, due: number): Promise<Answer> {
-  await handling.postpone(row, due)
+  await handling.postpone(row, Math.max(due, handling.clock.now() + SOON_MS))
   return { status: 'failed' }
-}
-
-type Task<Result> = () => Promise<Result>
-
-/**
- * Runs tasks at the same time (`beside`), or one task `alone`. An event whose process crashed runs alone, because it
- * may crash the process again.
- */
-function createGate() {
-  const running = new Set<Promise<unknown>>()
-  let last: Promise<unknown> = Promise.resolve()
-  let singles = 0
-  return {
-    beside: async <Result>(task: Task<Result>): Promise<Result> => {
-      while (singles > 0) await last
-      const run = task()
-      running.add(run)
-      return run.finally(() => running.delete(run))
-    },
-    alone: <Result>(task: Task<Result>): Promise<Result> => {
-      singles += 1
-      const turn = last.then(async () => {
-        await Promise.allSettled(running)
-        return task()
-      })
-      const end = (): void => {
-        singles -= 1
-      }
-      last = turn.then(end, end)
-      return turn
-    },
-  }
 }

@@ -2,6 +2,7 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../clock.ts'
 import type { RunDependencies } from '../consumer/run-handler.ts'
 import { errorName } from '../errors.ts'
+import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { isName } from '../event/validate.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
@@ -11,9 +12,10 @@ import type { ClientChoice } from '../outbox/item-forms.ts'
 import { createDynamoRowStore } from '../relay/dynamo-row-store.ts'
 import { beginRun, type Destination, type RelayRun } from '../relay/run.ts'
 import { lookAtShards, type ShardCursor } from '../relay/sweep-index.ts'
+import { createTimeBudget } from '../relay/time-budget.ts'
 import { fromEnvironment, VARIABLES } from '../settings.ts'
 import type { IndexEntry } from '../table/queries.ts'
-import { type PendingRow, readRow } from '../table/read-row.ts'
+import { numberOf, type PendingRow, readRow } from '../table/read-row.ts'
 import { isDueAt, isOrderedKey, KEEP_RELAYED_SECONDS, keyText, type RowKey, workerShards } from '../table/row.ts'
 import { type Logger, type Telemetry, unfailing } from '../telemetry.ts'
 
@@ -31,10 +33,15 @@ export type TableOptions = ClientChoice & {
   /** The worker gets only events that were written in this Region. Default: the client's Region. */
   readonly region?: string
   /**
-   * The longest time that a handler may take, in seconds, 1–3600. If the process crashes, other workers take over its
-   * events after this time. Default: 60.
+   * The longest time that a handler may take, in seconds, 1–3600. Then its attempt has failed. If the process crashes,
+   * other workers take over its events after this time. Default: 60.
    */
   readonly leaseSeconds?: number
+  /**
+   * What you get for a number that JavaScript would round, such as a 64-bit id: its digits as a `'string'`, a
+   * `'bigint'`, or with `'round'` the nearest number. Default: `'string'`.
+   */
+  readonly largeNumbers?: LargeNumbers
   /** Gets the log lines. It never gets data, sources, keys or groups. Default: JSON lines on the console. */
   readonly logger?: Logger
   /** Counts what happens, for your metrics. Default: nothing is counted. */
@@ -51,6 +58,7 @@ export const TABLE_OPTIONS = {
   ledger: true,
   region: true,
   leaseSeconds: true,
+  largeNumbers: true,
   logger: true,
   telemetry: true,
   clock: true,
@@ -59,10 +67,15 @@ export const TABLE_OPTIONS = {
 /** The rows of one source that wait for workers. */
 export type WorkerTable = RunDependencies & {
   readonly leaseMs: number
+  readonly largeNumbers: LargeNumbers | undefined
   /** Starts the relay's engine with one destination. It starts no more rows when `isOver` returns true. */
   readonly begin: (destination: Destination, isOver: () => boolean) => Promise<RelayRun>
-  /** Returns rows that are due, in random order, so that several workers rarely take the same ones. */
-  readonly look: (run: RelayRun) => Promise<readonly IndexEntry[]>
+  /** Returns work that is due, in random order: several workers rarely take the same, and a backlog has no advantage. */
+  readonly look: (run: RelayRun) => Promise<readonly Work[]>
+  /** Whether a row still waits as it was read. Reads it again if that is more than a second ago. Never throws. */
+  readonly isCurrent: (row: PendingRow) => Promise<boolean>
+  /** Stores in the row that these handlers have finished it. Returns false if that has failed. */
+  readonly noteFinished: (row: PendingRow, names: readonly string[]) => Promise<boolean>
   /**
    * Ignores a row until `due`, in ms since 1970. For more than 5 s, it writes that to the row, so that all workers
    * ignore it.
@@ -70,8 +83,13 @@ export type WorkerTable = RunDependencies & {
   readonly postpone: (row: PendingRow, due: number) => Promise<void>
 }
 
-/** The most rows from one look. Before a worker came to more, others would have handled them. */
-const MOST_ENTRIES = 100
+/** The entries of one group, or that of one row without a group. */
+export type Work = readonly [IndexEntry, ...IndexEntry[]]
+
+/** A row that was read longer ago may have been forgotten or handled meanwhile. */
+const FRESH_MS = 1000
+/** The most groups and single rows from one look. Before a worker came to more, others would have handled them. */
+const MOST_WORK = 100
 /** A shorter wait is not worth a write. */
 const SHORT_WAIT_MS = 5000
 /**
@@ -82,7 +100,7 @@ const LONGEST_WAIT_MS = 300_000
 
 /** Throws `INVALID_SETTING` for wrong options. */
 export function openTable(options: TableOptions): WorkerTable {
-  const { source, region, clock = systemClock } = options
+  const { source, region, largeNumbers, clock = systemClock } = options
   const tableName = options.tableName ?? fromEnvironment('tableName', VARIABLES.outboxTable)
   const chosen = chooseClient(options)
   const client = chosen.client as DynamoDBClient
@@ -91,10 +109,13 @@ export function openTable(options: TableOptions): WorkerTable {
   if (region !== undefined && !isText(region)) throw invalidSetting('region', 'must be the name of a Region')
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (!isName(source, 'source')) throw invalidSetting('source', 'must be the source of the events')
+  checkLargeNumbers(largeNumbers)
   const leaseMs = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 60 }) * 1000
   const { logger, telemetry } = unfailing(options)
   const store = createDynamoRowStore({ client, tableName, clock })
   const shards: readonly ShardCursor[] = workerShards(source).map((shard) => ({ shard }))
+  const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
+  const readAt = new WeakMap<PendingRow, number>()
   let cursors = shards
   /** Groups and rows that this process ignores, and until when. */
   const held = new Map<string, number>()
@@ -106,6 +127,7 @@ export function openTable(options: TableOptions): WorkerTable {
     logger,
     telemetry,
     leaseMs,
+    largeNumbers,
     begin: async (destination, isOver) => {
       const regions = new Set([region ?? (await client.config.region())])
       const routing = { publishers: [], destinationsOf: () => [HERE] }
@@ -119,7 +141,11 @@ export function openTable(options: TableOptions): WorkerTable {
       }
       return {
         ...run,
-        read: (image) => readRow(image, regions, 'worker'),
+        read: (image) => {
+          const reading = readRow(image, regions, 'worker')
+          if (reading.kind === 'pending') readAt.set(reading.row, clock.now())
+          return reading
+        },
         destinations: new Map([[HERE, destination]]),
         marker: { ...run.marker, mark },
         over: isOver,
@@ -132,19 +158,33 @@ export function openTable(options: TableOptions): WorkerTable {
       cursors = shards.map((first) => next.find(({ shard }) => shard === first.shard) ?? first)
       const now = clock.now()
       for (const [name, until] of held) if (until <= now) held.delete(name)
-      return entries
-        .filter((entry) => isDueAt(entry.due, now) && isFree(entry, now))
-        .map((entry) => ({ entry, place: clock.random() }))
+      return [...Map.groupBy(entries, workName).values()]
+        .filter((work): work is [IndexEntry] => work.some((entry) => isDueAt(entry.due, now) && isFree(entry, now)))
+        .map((work) => ({ work, place: clock.random() }))
         .sort((one, other) => one.place - other.place)
-        .slice(0, MOST_ENTRIES)
-        .map(({ entry }) => entry)
+        .slice(0, MOST_WORK)
+        .map(({ work }) => work)
+    },
+    isCurrent: async (row) => {
+      if (clock.now() - (readAt.get(row) ?? 0) <= FRESH_MS) return true
+      const [image] = await budget.call((signal) => store.readRows([row], signal)).catch(() => [])
+      if (image === undefined || image['forgotten'] !== undefined) return false
+      return image['shard']?.S === row.shard && (numberOf(image['redrives']) ?? 0) === row.redrives
+    },
+    noteFinished: async (row, names) => {
+      try {
+        return (await budget.call((signal) => store.addAccepted(row, names, signal))) === 'written'
+      } catch (error) {
+        logger.warn('could not store which handlers have finished', { eventId: row.id, reason: errorName(error) })
+        return false
+      }
     },
     postpone: async (row, due) => {
       const now = clock.now()
       held.set(workName(row), Math.min(due, now + SHORT_WAIT_MS))
       if (due <= now + SHORT_WAIT_MS || due === row.due) return
       try {
-        await store.schedule(row, Math.min(due, now + LONGEST_WAIT_MS), new AbortController().signal)
+        await budget.call((signal) => store.schedule(row, Math.min(due, now + LONGEST_WAIT_MS), signal))
       } catch (error) {
         // The row is read too often then. The ledger still makes it wait.
         logger.warn('event could not be postponed', { eventId: row.id, reason: errorName(error) })

@@ -1,14 +1,14 @@
 import { type Around, checkRegistry, type Handler } from '../consumer/handler.ts'
 import { errorName } from '../errors.ts'
-import { checkOptions, inRange } from '../options.ts'
+import { checkOptions, inRange, invalidSetting } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { pagesOf } from '../pages.ts'
 import { createPool } from '../pool.ts'
-import { relayGroup } from '../relay/relay-group.ts'
 import { openLane, relayRows } from '../relay/relay-rows.ts'
-import { planSweep } from '../relay/sweep-index.ts'
+import { isOrderedKey } from '../table/row.ts'
+import { createTurns } from './group-turn.ts'
 import { createHandling } from './handle-row.ts'
-import { openTable, TABLE_OPTIONS, type TableOptions, workName } from './table.ts'
+import { openTable, TABLE_OPTIONS, type TableOptions, type Work, workName } from './table.ts'
 
 export type WorkerOptions = TableOptions & {
   /**
@@ -30,6 +30,13 @@ export type WorkerOptions = TableOptions & {
   readonly ignore?: readonly string[]
   /** Wraps each call of a handler. */
   readonly around?: Around
+  /**
+   * Stops handlers that cause each other in a loop: an event with more than so many events before it in its chain
+   * becomes a dead letter. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
+   */
+  readonly maxDepth?: number
+  /** Also logs the messages of your handlers' errors, which may contain data. Default: false. */
+  readonly logErrorMessages?: boolean
   /** Stops the worker. It takes no more events, and waits for running handlers. */
   readonly signal?: AbortSignal
   /** How many events are handled at the same time, each of a different group. 1–100. Default: 10. */
@@ -45,6 +52,8 @@ const OPTIONS = {
   outbox: true,
   ignore: true,
   around: true,
+  maxDepth: true,
+  logErrorMessages: true,
   signal: true,
   concurrency: true,
   idleSeconds: true,
@@ -62,7 +71,7 @@ const MAX_DOUBLINGS = 14
 
 /**
  * Handles the events of a source straight from the outbox table, without a queue. Runs until `signal` aborts, and
- * resolves when all running handlers have ended.
+ * resolves when all running handlers have ended or run out of time.
  *
  * Attempts, retries and order work as in `createConsumer`. During an outage, it waits and tries again. It only rejects
  * with `INVALID_SETTING`, at the start.
@@ -71,15 +80,27 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   checkOptions('runWorker', options, OPTIONS)
   const concurrency = inRange('concurrency', options.concurrency, CONCURRENCY)
   const idleMs = inRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
-  const { outbox, signal = new AbortController().signal } = options
+  const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
+  if (typeof logErrorMessages !== 'boolean') throw invalidSetting('logErrorMessages', 'must be true or false')
   const table = openTable(options)
   const { clock, logger } = table
   checkRegistry(options, table.ledger, outbox)
-  const handlers = createHandling({ ...table, outbox, registry: options, stop: signal })
+  const holding = options.handlers.findIndex(({ onDeadLetter }) => onDeadLetter === 'hold')
+  if (holding !== -1)
+    throw invalidSetting(
+      `handlers[${holding}]`,
+      "has onDeadLetter: 'hold', which needs a FIFO queue. Remove it, or use createConsumer",
+    )
+  const handlers = createHandling({ ...table, outbox, logErrorMessages, registry: options, stop: signal })
   const run = await table.begin(handlers, () => signal.aborted)
   const pool = createPool(concurrency)
   const busy = new Set<string>()
+  const takeTurn = createTurns(() => busy.size > concurrency)
 
+  const warn = (error: unknown): never[] => {
+    logger.warn('events could not be read', { reason: errorName(error) })
+    return []
+  }
   /** Resolves when the task has started. */
   const start = (work: string, task: () => Promise<unknown>): Promise<void> => {
     busy.add(work)
@@ -87,28 +108,28 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       try {
         if (!signal.aborted) await task()
       } catch (error) {
-        logger.warn('events could not be read', { reason: errorName(error) })
+        warn(error)
       }
       busy.delete(work)
     })
   }
-  /** Starts all events that are due and not running yet. Returns their number. */
+  const startPage = async (page: readonly Work[]): Promise<void> => {
+    const keys = page.map(([key]) => key).filter((key) => !isOrderedKey(key))
+    const readAt = clock.now()
+    const images = keys.length === 0 ? [] : await run.ask((store, abort) => store.readRows(keys, abort)).catch(warn)
+    for (const reading of images.map(run.read))
+      if (reading.kind !== 'unreadable')
+        await start(workName(reading.key), () => relayRows(run, openLane(), { readings: [reading], readAt }))
+    for (const work of page) {
+      const [key] = work
+      if (isOrderedKey(key)) await start(workName(key), () => takeTurn(run, key.pk, work))
+    }
+  }
+  /** Starts all events that are due and not running yet. Returns the number of their groups and single rows. */
   const startDue = async (): Promise<number> => {
-    const entries = (await table.look(run)).filter((entry) => !busy.has(workName(entry)))
-    const { unordered, groups } = planSweep(entries, clock.now(), new Set())
-    for (const [pk, some] of groups) {
-      const sequences = some.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)
-      await start(pk, () => relayGroup(run, { pk, sequences, bounded: false }))
-    }
-    for (const keys of pagesOf(unordered, PAGE_ROWS)) {
-      if (signal.aborted) break
-      const readAt = clock.now()
-      const images = await run.ask((store, abort) => store.readRows(keys, abort)).catch(() => [])
-      for (const reading of images.map(run.read))
-        if (reading.kind !== 'unreadable')
-          await start(workName(reading.key), () => relayRows(run, openLane(), { readings: [reading], readAt }))
-    }
-    return entries.length
+    const due = (await table.look(run)).filter(([key]) => !busy.has(workName(key)))
+    for (const page of pagesOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
+    return due.length
   }
 
   for (let quiet = 0; !signal.aborted; ) {

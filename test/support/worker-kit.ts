@@ -51,8 +51,18 @@ export function createWorkerKit() {
       }),
     start: (handlers: WorkerOptions['handlers'], more: Partial<WorkerOptions> = {}) => {
       const stop = new AbortController()
-      const ended = runWorker({ ...shared, name: 'shop', handlers, signal: stop.signal, ...more } as WorkerOptions)
+      let isAlive = true
+      const sleep: typeof clock.sleep = async (ms, signal) => {
+        await clock.sleep(ms, signal)
+        if (!isAlive) await new Promise(() => {})
+      }
+      const options = { ...shared, name: 'shop', handlers, signal: stop.signal, ...more }
+      const ended = runWorker({ ...options, clock: { ...options.clock, sleep } } as WorkerOptions)
       return {
+        /** From now on, no timer of this worker fires. */
+        kill: (): void => {
+          isAlive = false
+        },
         ended,
         stop: async (): Promise<void> => {
           stop.abort()

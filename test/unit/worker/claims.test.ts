@@ -116,6 +116,16 @@ describe('a loop of your own', () => {
     expect(await answered(kit, claimerOf(kit).claim())).toMatchObject([{ attempt: 1 }])
   })
 
+  it('claims nothing while its handler is paused', async () => {
+    const kit = createWorkerKit()
+    await kit.write({ key: 'k' })
+    await kit.ledger.pauses?.extend('export/write', kit.clock.now() + 60_000, 'the disk is full')
+    const claimer = claimerOf(kit)
+    expect(await answered(kit, claimer.claim())).toEqual([])
+    await kit.clock.advance(60_000)
+    expect(await answered(kit, claimer.claim())).toHaveLength(1)
+  })
+
   it('refuses options that cannot work', async () => {
     const kit = createWorkerKit()
     expect(() => claimerOf(kit, { consumer: 'a/b' })).toThrow('consumer')

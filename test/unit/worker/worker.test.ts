@@ -88,8 +88,9 @@ describe('a worker', () => {
     const wrong = on('order.placed', 'h', (event) =>
       nameOf(event) === 'a' ? new Promise(() => {}) : Promise.reject(new Error(`${++failures}`)),
     )
-    kit.start([wrong], { clock, ledger, concurrency: 2 })
+    const first = kit.start([wrong], { clock, ledger, concurrency: 2 })
     await kit.until(() => failures === 4)
+    first.kill()
     const right = kit.start([on('order.placed', 'h', () => {})])
     await kit.until(() => waiting(kit) === 0, 5 * 60_000)
     await right.stop()
@@ -136,8 +137,9 @@ describe('a worker', () => {
       let most = 0
       // A process that is gone: its handlers never end, and nothing of it is ever written.
       const gone = new Set<string>()
-      kit.start([on('order.placed', 'h', (event) => new Promise(() => gone.add(nameOf(event))))])
+      const first = kit.start([on('order.placed', 'h', (event) => new Promise(() => gone.add(nameOf(event))))])
       await kit.until(() => gone.size === 3)
+      first.kill()
       const handle = async (_: unknown, { attempt }: HandlerContext) => {
         most = Math.max(most, ++beside)
         await kit.clock.sleep(100)
@@ -162,8 +164,9 @@ describe('a worker', () => {
       const deadly = on('order.placed', 'h', () => new Promise(() => runs++), { maxAttempts: 1 })
       // The first death may have been a neighbor's fault. The second one was its own.
       for (const count of [1, 2]) {
-        kit.start([deadly])
+        const worker = kit.start([deadly])
         await kit.until(() => runs === count, 3 * LEASE_MS)
+        worker.kill()
       }
       const third = kit.start([deadly])
       await kit.until(() => isDead(kit, 'a'), 3 * LEASE_MS)
@@ -309,6 +312,37 @@ describe('a worker', () => {
     expect(waiting(kit)).toBe(1)
   })
 
+  it('logs a handler that never returns, counts its attempt, and can still be stopped', async () => {
+    const kit = createWorkerKit()
+    await kit.write({ key: 'k' })
+    const error = vi.fn()
+    const hang = vi.fn(() => new Promise(() => {}))
+    const worker = kit.start([on('order.placed', 'h', hang)], {
+      logger: { ...kit.shared.logger, error },
+      leaseSeconds: 5,
+    })
+    await kit.until(() => hang.mock.calls.length === 1)
+    await worker.stop()
+    expect(error).toHaveBeenCalledWith(
+      expect.stringContaining('not ended after 5 s'),
+      expect.objectContaining({ handler: 'shop/h' }),
+    )
+    expect(kit.entries.items()).toMatchObject([{ status: { S: 'failed' }, attempts: { N: '1' } }])
+  })
+
+  it.each(['look', 'claim'] as const)('goes on if the ledger never answers a %s', async (call) => {
+    const kit = createWorkerKit()
+    await kit.write({ key: 'k' })
+    const once = vi.fn(kit.ledger[call]).mockReturnValueOnce(new Promise<never>(() => {}))
+    const worker = kit.start([on('order.placed', 'h', () => {})], {
+      ledger: { ...kit.ledger, [call]: once },
+      leaseSeconds: 5,
+    })
+    await kit.until(() => waiting(kit) === 0, 60_000)
+    await worker.stop()
+    expect(kit.counts.get('ledgerUnavailable')).toBe(1)
+  })
+
   it('gives each handler of an event the whole lease', async () => {
     const kit = createWorkerKit()
     await kit.write({ key: 'k', data: 'k' })
@@ -348,6 +382,7 @@ describe('a worker', () => {
     [{ source: 'größe' }, 'source'],
     [{ concurrency: 101 }, 'concurrency must be a whole number of events from 1 to 100.'],
     [{ idleSeconds: 3601 }, 'idleSeconds must be a whole number of seconds from 1 to 3600.'],
+    [{ handlers: [on('t', 'h', () => {}, { onDeadLetter: 'hold' })] }, 'needs a FIFO queue'],
     [{ leaseSeconds: 0 }, 'leaseSeconds'],
   ])('refuses %o', async (options, message) => {
     await expect(createWorkerKit().start([on('t', 'h', () => {})], options).ended).rejects.toMatchObject({

@@ -1,0 +1,32 @@
+type Task<Result> = () => Promise<Result>
+type Gate = Readonly<Record<'beside' | 'alone', <Result>(task: Task<Result>) => Promise<Result>>>
+
+/**
+ * Runs tasks at the same time (`beside`), or one task `alone`. An event whose process crashed runs alone, because it
+ * may crash the process again. Each task must end in bounded time, because others wait for it.
+ */
+export function createGate(): Gate {
+  const running = new Set<Promise<unknown>>()
+  let last: Promise<unknown> = Promise.resolve()
+  let singles = 0
+  return {
+    beside: async <Result>(task: Task<Result>): Promise<Result> => {
+      while (singles > 0) await last
+      const run = task()
+      running.add(run)
+      return run.finally(() => running.delete(run))
+    },
+    alone: <Result>(task: Task<Result>): Promise<Result> => {
+      singles += 1
+      const turn = last.then(async () => {
+        await Promise.allSettled(running)
+        return task()
+      })
+      const end = (): void => {
+        singles -= 1
+      }
+      last = turn.then(end, end)
+      return turn
+    },
+  }
+}
