@@ -34,6 +34,8 @@ export type Job = {
   readonly metric?: MetricKey
   /** After a dead letter, the later events of its group are parked. */
   readonly holds?: boolean
+  /** The types of the handler, for its ledger row. */
+  readonly takes?: string
   /** An event that is deeper in its chain becomes a dead letter. */
   readonly maxDepth?: number | undefined
   /** The round to run in, if it is not that of the message. */

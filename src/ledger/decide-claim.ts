@@ -19,6 +19,8 @@ export type ClaimRequest = LedgerKey & {
   readonly backoff: Backoff
   /** The event's names, and what orders it in listings. */
   readonly about?: Ordered | undefined
+  /** The types of the handler, for its ledger row. */
+  readonly takes?: string | undefined
   /** Only for an event with a hashed id. Rounds before this one belong to an earlier event with the same id. */
   readonly life?: number | undefined
   /** The handler holds a group behind its dead letter. Then a row with a position only runs as `parked`. */

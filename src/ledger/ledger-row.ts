@@ -40,6 +40,8 @@ export type LedgerRow = LedgerKey & {
 /** What a row may have besides its state. A row that an older version wrote has none of it. */
 type RowDetails = {
   readonly event: EventNames
+  /** Short hashes of the types that the handler took at its last claim. A replay of missing events skips others. */
+  readonly takes: string
   /** The last failed attempts, oldest first. */
   readonly errors: readonly FailedAttempt[]
   /** When the event first failed or had to wait, in ms since 1970. */
@@ -161,6 +163,7 @@ const isAttempt = (value: unknown): boolean =>
 
 const DETAILS = Object.entries({
   event: isNames,
+  takes: isText,
   errors: (value) => Array.isArray(value) && value.every(isAttempt),
   since: Number.isFinite,
   waits: (value) => value === true,

@@ -197,7 +197,7 @@ export function createClaims(
     const set = {
       ...details,
       ...state,
-      ...given({ event: about?.event }),
+      ...given({ event: about?.event, takes: request.takes }),
       token,
       lease,
       changed: now,

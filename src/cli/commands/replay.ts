@@ -3,8 +3,10 @@ import type { ScanEstimate } from '../../ops/inspect/list-rows.ts'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../ops/replay/replay.ts'
 import { given } from '../../options.ts'
 import { addActOptions, systemCommand, whoActs } from '../command.ts'
-import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
+import { perSecondOf } from '../flags.ts'
+import { EXIT, type Io, printJson, showProgress } from '../io.ts'
 import { consentToScan, count, scanText, time, wrap } from '../render.ts'
+import { timeOption } from '../time-option.ts'
 
 type Options = {
   readonly source: string
@@ -12,6 +14,8 @@ type Options = {
   readonly into?: string
   readonly missing?: boolean
   readonly type?: string
+  readonly group?: string
+  readonly withEvents?: boolean
   readonly from?: string
   readonly to?: string
   readonly perSecond?: string
@@ -31,18 +35,26 @@ export function replayCommand(io: Io): Command {
       'replay --source shop --handler stats/count',
       'replay --source shop --handler stats/count --scan',
       'replay --source shop --from 2026-01-01 --handler a/b --yes',
+      'replay --source shop --group customer-7 --handler a/b --yes',
       'replay --source shop --missing --handler a/b --yes',
     ],
   }
   const command = systemCommand<Options>(about, io, async ({ system, options }) => {
     const { scan = false, yes = false } = options
+    const selection = selectionOf(io, options)
+    if (yes && exactTimes(selection) !== '') io.err(`If it is interrupted, continue${exactTimes(selection)}.\n`)
     const consent = consentToScan(io)
     let estimate: ScanEstimate | undefined
     const progress = showProgress(io, 'rows read')
     const summary = await replay(system, {
-      ...selectionOf(options),
+      ...selection,
       by: whoActs(options.by, io),
-      ...given({ reason: options.reason, again: options.again, missing: options.missing }),
+      ...given({
+        reason: options.reason,
+        again: options.again,
+        missing: options.missing,
+        withEvents: options.withEvents,
+      }),
       dryRun: !yes,
       onEstimate: (given) => {
         estimate = given
@@ -53,8 +65,9 @@ export function replayCommand(io: Io): Command {
     }).finally(progress.end)
     const plan = scan || yes ? undefined : estimate
     if (options.json) printJson(io, plan === undefined ? summary : { ...summary, estimate: plan })
-    else io.out(plan === undefined ? `${wrap(sentence(summary, yes), io.columns)}\n` : planText(plan, io.columns))
-    const isDone = summary.whole && summary.ended === undefined && !summary.tooOld
+    else
+      io.out(plan === undefined ? summaryText(summary, { ...selection, yes }, io.columns) : planText(plan, io.columns))
+    const isDone = summary.whole && summary.ended === undefined && !summary.tooOld && !summary.leftBecause?.refused
     return isDone || plan !== undefined ? EXIT.ok : EXIT.incomplete
   })
     .requiredOption('--source <source>', 'events of this source')
@@ -62,34 +75,31 @@ export function replayCommand(io: Io): Command {
     .option('--into <consumer>', 'the consumer whose queue gets them; default: the one in --handler')
     .option('--missing', 'only handlers that have not finished, after a queue was purged')
     .option('--type <type>', 'only events of this type')
-    .option('--from <time>', 'only events created since then, such as 2026-01-31T12:00Z')
+    .option('--group <group>', 'only events of this group; reads no other rows')
+    .option('--from <time>', 'only events created since then, such as 2026-01-31T12:00Z or 2h')
     .option('--to <time>', 'only events created before then; default: now')
     .option('--per-second <events>', 'at most this many events per second', '100')
+    .option('--with-events', 'handlers write their follow-up events again')
     .option('--again', 'repeat a replay that has ended')
     .option('--scan', 'read the table and count the events')
   return addActOptions(command)
 }
 
-function selectionOf({ source, handler, into, type, from, to, perSecond = '100' }: Options) {
-  const times: Pick<ReplayOptions, 'from' | 'to'> = {
-    ...(from === undefined ? {} : { from: timeOf('--from', from) }),
-    ...(to === undefined ? {} : { to: timeOf('--to', to) }),
+function selectionOf(io: Io, { source, handler, into, type, group, from, to, perSecond }: Options) {
+  const times = {
+    from: from === undefined ? undefined : timeOption(io, '--from', from),
+    to: to === undefined ? undefined : timeOption(io, '--to', to),
   }
-  const rate = Number(perSecond)
-  if (!Number.isSafeInteger(rate) || rate < 1 || rate > 1000)
-    throw usageError('--per-second must be a whole number from 1 to 1,000.')
-  return { source, handlers: handler, perSecond: rate, ...given({ type, consumer: into }), ...times }
-}
-
-function timeOf(option: string, text: string): number {
-  const at = Date.parse(text)
-  if (/^\d{4}-\d{2}-\d{2}/.test(text) && Number.isFinite(at)) return at
-  throw usageError(`${option} must be a date or a time such as 2026-01-31T12:00Z.`)
+  return {
+    source,
+    handlers: handler,
+    ...given({ type, group, consumer: into, perSecond: perSecondOf(perSecond), ...times }),
+  }
 }
 
 function planText(estimate: ScanEstimate, width: number): string {
   const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
-  const what = `A replay reads the whole table once: ${costs}. These figures can be six hours old.`
+  const what = `A replay reads the whole table, and then the selected events: ${costs}. That is the price if all rows are selected. These figures can be six hours old.`
   return `${wrap(what, width)}
 Nothing was read yet, and nothing changed. Next, add:
   --scan   to read the table and count the events
@@ -104,13 +114,33 @@ function priceOf({ readUnits }: ScanEstimate): string {
   return dollars < 0.01 ? 'less than $0.01' : `$${dollars.toFixed(2)}`
 }
 
-function sentence({ replayed, left, tooOld = 0, whole, ended }: ReplaySummary, yes: boolean): string {
-  if (ended !== undefined) return `The same replay ended at ${time(ended)}. Add --again to repeat it.`
+type Asked = Pick<ReplayOptions, 'from' | 'to'> & { readonly yes: boolean }
+
+function summaryText(summary: ReplaySummary, asked: Asked, width: number): string {
+  const { replayed, left, leftBecause = {}, tooOld = 0, otherTypes, mayRepeatEvents, whole, ended } = summary
+  if (ended !== undefined)
+    return `${wrap(`The same replay ended at ${time(ended)}. Add --again to repeat it.`, width)}\n`
+  const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${reason}`)
   const parts = [
-    `${count(replayed, 'event')} ${yes ? 'replayed' : 'would be replayed'}`,
-    ...(left > 0 ? [`${left} left out: dead, pending or forgotten`] : []),
+    `${count(replayed, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
+    ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),
     ...(tooOld > 0 ? [`${tooOld} left out: too old for the ledger`] : []),
   ]
-  const rest = whole ? '' : ' The table was not read to its end. Run the command again to continue.'
-  return `${parts.join('; ')}.${yes ? '' : ' Add --yes to do it.'}${rest}`
+  const lines = [
+    `${parts.join('; ')}.${asked.yes ? '' : ' Add --yes to do it.'}`,
+    leftBecause.dead && 'Send dead letters with `redrive`.',
+    leftBecause.pending && 'Pending events are not delivered yet. `status` shows why.',
+    otherTypes &&
+      `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
+    mayRepeatEvents &&
+      `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again. Leave them out with --from.`,
+    !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
+  ]
+  return lines.flatMap((line) => (line ? `${wrap(line, width)}\n` : [])).join('')
+}
+
+/** A time such as `2h` would be another one in the next run, and start another replay. */
+function exactTimes({ from, to }: Omit<Asked, 'yes'>): string {
+  const flags = Object.entries(given({ from, to })).map(([name, at]) => `--${name} ${new Date(at).toISOString()}`)
+  return flags.length === 0 ? '' : ` with ${flags.join(' ')}`
 }

@@ -1,7 +1,7 @@
-import type { RowKey } from '../../table/row.ts'
 import { type Attributes, type ItemUpdate, numberValue, updateItem } from '../dynamo-update.ts'
 import type { HistoryEntry } from '../inspect/row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
+import type { Position } from './walk-table.ts'
 
 /** Partition key of the records of replays. No event has it, and the index never contains it. */
 const REPLAY_PK = 'H#replay'
@@ -13,9 +13,9 @@ export type ReplayRecord = {
   readonly name: string
   /** When the replay began, in ms. This is also the round of the replayed events. */
   readonly round: number
-  /** The last row that was read. */
-  readonly after?: RowKey
-  /** When the replay reached the end of the table, in ms. */
+  /** Undefined at the beginning. */
+  readonly position?: Position | undefined
+  /** When the replay had sent its last event, in ms. */
   readonly ended?: number
 }
 
@@ -40,21 +40,26 @@ export async function beginReplay(
     by: { S: by },
     reason: { S: reason },
   }
-  const condition = again ? 'attribute_not_exists(#round) OR attribute_exists(#ended)' : 'attribute_not_exists(#round)'
-  const found = await update(system, name, { set, remove: ['afterPk', 'afterSk', 'ended'], condition })
+  const condition = `attribute_not_exists(#round) OR #expires <= :now${again ? ' OR attribute_exists(#ended)' : ''}`
+  const remove = ['afterPk', 'afterSk', 'position', 'ended']
+  const found = await update(system, name, {
+    set,
+    remove,
+    condition,
+    values: { ':now': numberValue(Math.floor(now / 1000)) },
+  })
   return found === undefined ? { name, round: now } : recordOf(name, found)
 }
 
-/** Stores the last row that was read. Returns false if this replay has ended, or was started again. */
+/** Stores how far the replay has come. If it has ended or was started again meanwhile, nothing changes. */
 export async function noteProgress(
   system: CheckedSystem,
   { name, round }: ReplayRecord,
-  after: RowKey,
-): Promise<boolean> {
-  const set = { afterPk: { S: after.pk }, afterSk: { S: after.sk } }
-  const values = { ':mine': numberValue(round) }
+  position: Position,
+): Promise<void> {
+  const set = { position: { S: JSON.stringify({ ...position, round }) } }
   const condition = '#round = :mine AND attribute_not_exists(#ended)'
-  return (await update(system, name, { set, condition, values })) === undefined
+  await update(system, name, { set, condition, values: { ':mine': numberValue(round) } })
 }
 
 /** The record stays, so that the same command replays nothing if somebody runs it again. */
@@ -67,11 +72,20 @@ function update({ dynamo, outboxTable }: CheckedSystem, name: string, change: Om
   return updateItem(dynamo, { ...change, tableName: outboxTable, key: { pk: REPLAY_PK, sk: name } })
 }
 
-function recordOf(name: string, { round, afterPk, afterSk, ended }: Attributes): ReplayRecord {
+function recordOf(name: string, item: Attributes): ReplayRecord {
+  const { round, ended } = item
   return {
     name,
     round: Number(round?.N),
-    ...(afterPk?.S === undefined || afterSk?.S === undefined ? {} : { after: { pk: afterPk.S, sk: afterSk.S } }),
+    position: positionOf(item),
     ...(ended?.N === undefined ? {} : { ended: Number(ended.N) }),
   }
+}
+
+/** Older versions store `afterPk` and `afterSk`. If one of them starts a replay again, it leaves an old `position`. */
+function positionOf({ round, position, afterPk, afterSk }: Attributes): Position | undefined {
+  const stored: (Position & { readonly round: number }) | null = JSON.parse(position?.S ?? 'null')
+  if (stored?.round === Number(round?.N)) return stored
+  if (afterPk?.S === undefined || afterSk?.S === undefined) return undefined
+  return { after: { pk: afterPk.S, sk: afterSk.S }, open: [] }
 }

@@ -185,7 +185,7 @@ describe('commands that change something', () => {
   it('replay estimates its cost, counts with --scan, and replays with --yes, once', async () => {
     const first = await run(...REPLAY)
     expect(first).toMatchObject({ code: EXIT.ok, err: '' })
-    const estimate = /reads the whole table once: about \d+ rows?, \d+ KB, .* read\s+units?, [^$]*\$0\.01/s
+    const estimate = /reads the whole table, .*: about\s\d+\srows?,\s\d+\sKB,\s.*\sread\s+units?, [^$]*\$0\.01/s
     expect(first.out).toMatch(estimate)
     expect(first.out).toMatch(/Nothing was read yet.*--scan .*--yes /s)
     const plan = { replayed: 0, whole: false, estimate: { readUnits: expect.any(Number) } }

@@ -50,7 +50,7 @@ const sequencesOf = (group: string) =>
 
 describe('a replay', () => {
   it('sends relayed events once more to the queue of one consumer, for the given handlers, and changes no row', async () => {
-    const row = keyed('a', { redrives: 1 })
+    const row = keyed('a', { redrives: 1, created: systemClock.now() })
     await put(row)
     const before = await world.row({ source, key: 'a' })
     const { round, ...summary } = await start()
@@ -149,10 +149,8 @@ describe('a replay', () => {
   it('stops between two events when it is aborted, and goes on when it is run again', async () => {
     await put(...numbers(10).map((n) => step('g', n)))
     const stop = new AbortController()
-    const sleep: typeof systemClock.sleep = async (ms, signal) =>
-      signal === undefined ? stop.abort() : systemClock.sleep(ms, signal)
-    const clock = { ...systemClock, sleep }
-    expect(await start({ signal: stop.signal }, { clock })).toMatchObject({ replayed: 1, whole: false })
+    world.aws.queue(world.queue.url).onChange(() => stop.abort())
+    expect(await start({ signal: stop.signal })).toMatchObject({ replayed: 1, whole: false })
     expect((await start()).whole).toBe(true)
     expect(sequencesOf('g')).toEqual(numbers(10))
   })

@@ -1,0 +1,126 @@
+import { type Event, sha256 } from '../../event/event.ts'
+import { checkName } from '../../event/validate.ts'
+import { checkOptions, HANDLER, inRange, invalidSetting } from '../../options.ts'
+import type { ProgressOptions } from '../dead-letters/list-dead-letters.ts'
+import type { ScanConsent } from '../inspect/list-rows.ts'
+import { PER_SECOND } from '../pace.ts'
+import type { CheckedSystem, ConsumerResources } from '../system.ts'
+
+export type ReplayOptions = ProgressOptions &
+  ScanConsent & {
+    /** Only events from this source. */
+    readonly source: string
+    /** Only events of this type. Default: all types. */
+    readonly type?: string
+    /** Only events of this group. Then only this group is read, and `onEstimate` is not called. Default: all events. */
+    readonly group?: string
+    /** Only events created at this time or later, in ms since 1970. Default: all events that still have a row. */
+    readonly from?: number
+    /**
+     * Only events created before this time, in ms since 1970. Default: all, including those written during the replay.
+     */
+    readonly to?: number
+    /** The handlers that run again, as `consumer/handler`. All must belong to one consumer. */
+    readonly handlers?: readonly string[]
+    /**
+     * Use this instead of `handlers` to get the events in this process, those of a group in order. It is for the
+     * handlers of workers, which have no queue, and for filling a new data store. If it throws, the replay stops. Run
+     * it again to continue with that event.
+     */
+    readonly handle?: (event: Event) => unknown
+    /**
+     * The consumer whose queue gets the events: a `name` in the system's `consumers`. Default: the consumer in
+     * `handlers`.
+     */
+    readonly consumer?: string
+    /**
+     * Runs only handlers that have not finished the event. Use it after a queue was purged. Events that the ledger may
+     * have forgotten are left out. Default: every handler runs again.
+     */
+    readonly missing?: boolean
+    /**
+     * Handlers that have finished an event before write its follow-up events and cancels again. Default: their
+     * `ctx.commit` writes only its items.
+     */
+    readonly withEvents?: boolean
+    /** Who runs the replay. Recorded. 1–64 printable ASCII characters. */
+    readonly by: string
+    /** Why. Recorded. 1–128 bytes. */
+    readonly reason?: string
+    /** Counts the events and sends nothing. It still reads the whole table. */
+    readonly dryRun?: boolean
+    /** Runs a replay again that has ended. Default: a replay with the same options does nothing and returns `ended`. */
+    readonly again?: boolean
+    /** Most events per second, 1–1000. Default: 100, so that the consumer can also handle new events. */
+    readonly perSecond?: number
+  }
+
+const OPTIONS = {
+  source: true,
+  type: true,
+  group: true,
+  from: true,
+  to: true,
+  handlers: true,
+  handle: true,
+  consumer: true,
+  missing: true,
+  withEvents: true,
+  by: true,
+  reason: true,
+  dryRun: true,
+  again: true,
+  perSecond: true,
+  onEstimate: true,
+  signal: true,
+  onProgress: true,
+} satisfies Record<keyof ReplayOptions, true>
+const MAX_HANDLERS = 20
+
+/** Replays with the same selection have the same name. The name is stored, so an option that is not set adds nothing. */
+export function nameOf({ source, type, from, to, handlers = [], consumer, group, withEvents }: ReplayOptions): string {
+  const more = group === undefined && !withEvents ? [] : [group ?? '', withEvents === true]
+  return sha256(JSON.stringify([source, type ?? '', from ?? 0, to ?? 0, handlers.toSorted(), consumer ?? '', ...more]))
+}
+
+/** Returns the consumer whose queue gets the events. Undefined if `handle` gets them. */
+export function checkReplay(
+  { consumers, outboxTable }: CheckedSystem,
+  options: ReplayOptions,
+): ConsumerResources | undefined {
+  checkOptions('replay', options, OPTIONS)
+  if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
+  const { source, type, group, from, to, handle } = options
+  checkName('source', source, 'source')
+  if (type !== undefined) checkName('type', type, 'type')
+  if (group !== undefined) checkName('group', group)
+  inRange('perSecond', options.perSecond, PER_SECOND)
+  for (const [path, time] of Object.entries({ from, to })) {
+    if (time !== undefined && !(Number.isSafeInteger(time) && time >= 0))
+      throw invalidSetting(path, 'must be a whole number of milliseconds since 1970')
+  }
+  if (from !== undefined && to !== undefined && from > to) throw invalidSetting('from', 'must not be later than `to`')
+  if (handle !== undefined) {
+    const { handlers, consumer, missing, withEvents } = options
+    if (typeof handle === 'function' && [handlers, consumer, missing, withEvents].every((other) => other === undefined))
+      return undefined
+    throw invalidSetting(
+      'handle',
+      'must be a function, and cannot be combined with handlers, consumer, missing or withEvents',
+    )
+  }
+  const { handlers = [] } = options
+  const named = Array.isArray(handlers) && handlers.every((name) => typeof name === 'string' && HANDLER.test(name))
+  if (!named || handlers.length === 0 || handlers.length > MAX_HANDLERS)
+    throw invalidSetting('handlers', `must name 1–${MAX_HANDLERS} handlers, each as "consumer/handler"`)
+  const names = new Set(handlers.map((name) => name.split('/', 1)[0]))
+  if (names.size > 1)
+    throw invalidSetting('handlers', 'must all belong to one consumer, because its queue gets the events')
+  const { consumer = [...names][0] } = options
+  const [found, ...others] = consumers.filter(({ name }) => name === consumer)
+  if (others.some(({ queueUrl }) => queueUrl !== found?.queueUrl))
+    throw invalidSetting('consumer', `must name one consumer, but several are called ${consumer}`)
+  if (found !== undefined) return found
+  const known = consumers.map(({ name }) => name).join(', ') || 'none'
+  throw invalidSetting('consumer', `must be one of the system's consumers: ${known}`)
+}

@@ -1,0 +1,100 @@
+import fc from 'fast-check'
+import { it } from 'vitest'
+import { on } from '../../src/consumer/handler.ts'
+import type { Event } from '../../src/event/event.ts'
+import { replay } from '../../src/ops/index.ts'
+import { rowKey } from '../../src/table/row.ts'
+import { bodyFor } from '../support/identity.ts'
+import { row } from '../support/outbox-rows.ts'
+import { holds } from './stage/holds.ts'
+import { DAY, nameOf, openSite } from './stage/site.ts'
+
+const discard = { M: { at: { N: '1' }, action: { S: 'discard' }, by: { S: 'me' } } }
+/** Each state of a row, as the attributes that differ from a pending one. */
+const STATES = {
+  relayed: { shard: undefined },
+  pending: {},
+  'accepted by one': { accepted: { SS: ['q.fifo'] } },
+  'refused by another': { shard: { S: 'd#0' }, accepted: { SS: ['q.fifo'] } },
+  dead: { shard: { S: 'd#0' } },
+  'for workers': { shard: { S: 'w#shop#0' }, accepted: { SS: ['c/h'] } },
+  'dead in workers': { shard: { S: 'd#0' }, origin: { S: 'w#shop#0' }, accepted: { SS: ['c/h'] } },
+  waiting: { shard: { S: 't#0' } },
+  canceled: { shard: undefined, canceled: { S: 'call' } },
+  discarded: { shard: undefined, history: { L: [discard] } },
+  forgotten: { shard: undefined, body: undefined, forgotten: { N: '1' } },
+  foreign: { shard: undefined, v: undefined, id: undefined, type: undefined, created: undefined },
+}
+type State = keyof typeof STATES
+const DELIVERED: readonly State[] = ['relayed', 'accepted by one', 'refused by another', 'foreign']
+const PENDING: readonly State[] = ['pending', 'for workers']
+
+const plans = fc.record({
+  seed: fc.nat(),
+  rows: fc.array(
+    fc.record({
+      source: fc.constantFrom('shop', 'shop', 'other'),
+      group: fc.constantFrom('g', 'h', undefined),
+      state: fc.oneof(fc.constant<State>('relayed'), fc.constantFrom(...(Object.keys(STATES) as State[]))),
+      days: fc.constantFrom(0, 3, 40),
+    }),
+    { maxLength: 14, size: 'max' },
+  ),
+  /** The calls in which the function throws. */
+  throwsAt: fc.array(fc.integer({ min: 1, max: 8 }), { maxLength: 2 }),
+})
+
+it('a replay ends in bounded time, and its result says what happened to rows in every state', () =>
+  holds(plans, 200, async ({ seed, rows, throwsAt }) => {
+    const site = openSite({ seed, runner: 'Lambda consumer', handlers: () => [on('t', 'h', () => {})] })
+    const { breach } = site
+    const stored = rows.flatMap(({ source, group, state, days }, n) => {
+      const isOrdered = group !== undefined && !['foreign', 'waiting', 'canceled'].includes(state)
+      const names = isOrdered ? { source, group, sequence: n + 10 } : { source, key: `k${n}` }
+      const key = state === 'foreign' ? { pk: `order-${n}`, sk: 'placed' } : rowKey(names)
+      const image = row(key, { body: bodyFor(names), created: site.scheduler.now() - days * DAY, extra: STATES[state] })
+      site.outbox.put(image as never)
+      return source === 'shop' ? [{ name: nameOf(names), state, image }] : []
+    })
+    const handled: string[] = []
+    let calls = 0
+    let hasThrown = false
+    const handle = (event: Event): void => {
+      if (hasThrown) breach('called after it has thrown')
+      hasThrown = throwsAt.includes(++calls)
+      if (hasThrown) throw new Error('mine')
+      handled.push(nameOf(event))
+    }
+    const run = async (dryRun = false): ReturnType<typeof replay> => {
+      hasThrown = false
+      const options = { source: 'shop', type: 'order.placed', by: 'me', onEstimate: () => true, handle, dryRun }
+      return site
+        .operate((system) => replay(system, options))
+        .catch((error) => {
+          if (error.message === 'mine') return run()
+          throw error
+        })
+    }
+    const pending = stored.filter(({ state }) => PENDING.includes(state))
+    const planned = await run(true)
+    const { replayed, left, whole } = await run()
+    if (planned.replayed !== handled.length) breach(`untrue: planned ${planned.replayed}, sent ${handled.length}`)
+    if (calls === handled.length && (replayed !== calls || replayed + left !== stored.length))
+      breach(`untrue: replayed ${replayed}, left ${left} of ${stored.length}`)
+    if (whole !== (pending.length === 0)) breach(`untrue: whole is ${whole} with ${pending.length} pending`)
+
+    for (const { image } of pending) {
+      const { shard: _, ...relayed } = image
+      site.outbox.put(relayed as never)
+    }
+    if (!(await run()).whole) breach('stuck: not whole, although nothing is pending')
+    for (const { name, state } of stored) {
+      const times = handled.filter((one) => one === name).length
+      if (times !== Number([...DELIVERED, ...PENDING].includes(state))) breach(`${state}: sent ${times} times`)
+    }
+    for (const group of ['g', 'h']) {
+      const order = handled.filter((name) => name.startsWith(group))
+      if (order.join() !== order.toSorted().join()) breach(`reordered: ${order}`)
+    }
+    return site
+  }))

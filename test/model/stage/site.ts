@@ -1,0 +1,146 @@
+import { createConsumer } from '../../../src/consumer/consumer.ts'
+import type { Handler, HandlerContext } from '../../../src/consumer/handler.ts'
+import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
+import type { Event } from '../../../src/event/event.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import type { OutboxSystem } from '../../../src/ops/system.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { rowKey, workerShard } from '../../../src/table/row.ts'
+import { runWorker } from '../../../src/worker/worker.ts'
+import { bodyFor, eventId } from '../../support/identity.ts'
+import { relayedRow, row } from '../../support/outbox-rows.ts'
+import { consume } from './consume.ts'
+import type { Process } from './process.ts'
+import { openStage, REGION, type StageOptions } from './stage.ts'
+
+export const RUNNERS = ['Lambda consumer', 'worker'] as const
+export type Runner = (typeof RUNNERS)[number]
+
+export const MINUTE = 60_000
+export const DAY = 86_400_000
+const RESTART_MS = 3000
+
+type SiteOptions = Partial<StageOptions> & {
+  readonly runner: Runner
+  readonly handlers: (process: Process) => readonly Handler[]
+  readonly workers?: number
+  readonly concurrency?: number
+  readonly batch?: number
+}
+
+export type Site = ReturnType<typeof openSite>
+
+/** The consumer `c` of the source `shop` on a stage: as a Lambda function behind a queue, or as workers. */
+export function openSite({ runner, handlers, workers = 1, concurrency = 10, batch = 10, ...troubles }: SiteOptions) {
+  const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
+  const { scheduler, dynamo, sqs, spawn } = stage
+  const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: '1209600' }
+  const queue = sqs.create('q.fifo', attributes)
+  const deadLetters = sqs.create('q-dead.fifo', attributes)
+  const urls = { queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
+  const logs: string[] = []
+  const log = (...line: readonly unknown[]) => void logs.push(JSON.stringify(line))
+  const optionsOf = (process: Process) => {
+    const table = { client: dynamo.clientFor(process), clock: process.clock }
+    return {
+      name: 'c',
+      clock: process.clock,
+      handlers: handlers(process),
+      logger: { info: log, warn: log, error: log },
+      ledger: createLedger({ ...table, tableName: 'ledger' }),
+      outbox: createOutbox({ ...table, tableName: 'outbox', region: REGION }),
+    }
+  }
+
+  const employed = new Set<Process>()
+  let restartMs = RESTART_MS
+  const employ = (): void => {
+    const process = spawn('consumer')
+    employed.add(process)
+    process.onEnd(() => void scheduler.in(restartMs, employ))
+    const table = { client: dynamo.clientFor(process), tableName: 'outbox', source: 'shop', region: REGION }
+    runWorker({ ...optionsOf(process), ...table, concurrency, leaseSeconds: 30 }).catch((error) =>
+      stage.breach(`${process.name} threw ${String(error)}`),
+    )
+  }
+  const consumerOf = (process: Process) =>
+    createConsumer({ ...optionsOf(process), queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }) })
+  if (runner === 'worker') for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
+  else consume(stage, { queue, consumerOf, batch: () => batch })
+
+  /** Lets time pass until `holds`, for at most `ms`. Returns whether it holds. */
+  const until = async (holds: () => boolean, ms: number): Promise<boolean> => {
+    await scheduler.run(() => holds() || stage.breaches.length > 0, scheduler.now() + ms)
+    return holds()
+  }
+  const pass = (ms: number) => until(() => false, ms)
+  const systemOf = (process: Process): OutboxSystem => ({
+    dynamo: dynamo.clientFor(process),
+    sqs: sqs.clientFor(process),
+    clock: process.clock,
+    outboxTable: 'outbox',
+    consumers: [{ name: 'c', ledgerTable: 'ledger', ...urls }],
+    workerSources: ['shop'],
+  })
+  /** The effects that `count` has committed, in order, as `handler event`. */
+  const effects: string[] = []
+  stage.data.onChange(({ after }) => void effects.push(after?.pk?.S ?? ''))
+  const sequences = new Map<string | undefined, number>()
+
+  return {
+    ...stage,
+    queue,
+    deadLetters,
+    logs,
+    effects,
+    until,
+    pass,
+    systemOf,
+    /** Writes the next event of a group, such as `g1`, or one without a group, such as `k1`. */
+    write: (group?: string, { type = 't', data = null as unknown } = {}) => {
+      const sequence = (sequences.get(group) ?? 0) + 1
+      sequences.set(group, sequence)
+      const names = group === undefined ? { source: 'shop', key: `k${sequence}` } : { source: 'shop', group, sequence }
+      const [id, key, body, created] = [eventId(names), rowKey(names), bodyFor(names, { type, data }), scheduler.now()]
+      const image = row(key, { body, type, shard: workerShard(key), created, due: created, region: REGION })
+      stage.outbox.put((runner === 'worker' ? image : relayedRow(image)) as never)
+      const MessageGroupId = group === undefined ? id : `shop/${group}`
+      if (runner !== 'worker')
+        void sqs.put(queue.name, { Id: '0', MessageBody: body, MessageGroupId, MessageDeduplicationId: id })
+      return { id, key, names, group, sequence, name: nameOf(names) }
+    },
+    /** Runs one command of an operator to its end. */
+    operate: async <Result>(command: (system: OutboxSystem) => Promise<Result>): Promise<Result> => {
+      const result = Promise.withResolvers<Result>()
+      let isOver = false
+      void Promise.allSettled([result.promise]).then(() => (isOver = true))
+      scheduler.in(0, () => result.resolve(command(systemOf(spawn('operator')))))
+      if (await until(() => isOver, 30 * MINUTE)) return result.promise
+      throw new Error(`the command did not end: ${stage.breaches.join('; ')}`)
+    },
+    /** Restarts the workers after this time. Meanwhile DynamoDB deletes expired ledger rows. */
+    restart: async (ms = RESTART_MS): Promise<void> => {
+      restartMs = ms
+      for (const process of employed) process.kill('for a restart')
+      restartMs = RESTART_MS
+      await pass(ms)
+      for (const { pk, sk, expires } of stage.ledger.items())
+        if (Number(expires?.N) * 1000 <= scheduler.now()) stage.ledger.delete(pk?.S ?? '', sk?.S)
+    },
+  }
+}
+
+export function nameOf({ key, group, sequence }: Pick<Event, 'key' | 'group' | 'sequence'>): string {
+  return key ?? `${group}${sequence}`
+}
+
+/** Commits one effect of this handler and event. */
+export function count(handler: string, event: Event, { commit }: HandlerContext, more = {}): Promise<unknown> {
+  const Update = {
+    TableName: 'data',
+    Key: { pk: { S: `${handler} ${nameOf(event)}` }, sk: { S: '-' } },
+    UpdateExpression: 'ADD n :one',
+    ExpressionAttributeValues: { ':one': { N: '1' } },
+  }
+  return commit([{ Update }], more)
+}
