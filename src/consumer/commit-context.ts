@@ -1,11 +1,14 @@
 import { type ErrorDetails, errorName, memberOf, OutboxError } from '../errors.ts'
 import { causedBy } from '../event/cause.ts'
 import type { Event } from '../event/event.ts'
+import { checkCancel } from '../event/validate.ts'
 import type { Claim, Ledger } from '../ledger/ledger.ts'
 import { checkOptions, given } from '../options.ts'
-import type { CommitOutcome, CommitRequest, CommitResult, Committer, EnqueuedEvent } from '../outbox/commit.ts'
+import type { CommitOutcome, CommitRequest, CommitResult, Committer } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
+import { snapshot, snapshotEvent } from '../outbox/snapshot.ts'
 import type { Logger } from '../telemetry.ts'
+import { warnDropped } from './dropped-times.ts'
 import type { Commit } from './handler.ts'
 import type { Reporter } from './local-report.ts'
 
@@ -96,10 +99,11 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
   const committed = (items: readonly ClientWrite[], options: CommitOptions, outcome: CommitOutcome): CommitResult => {
     const { events = [], cancels = [] } = skipsEvents ? {} : options
     context.report?.({ handler: claim.name, committed: { items, events, cancels } })
-    if (skipsEvents) return { events: skipped(context, options), tooLate: [] }
+    if (skipsEvents) return skipped(context, options)
     // If the answer was lost, the ledger shows that the commit was written, but not which events were new.
     if (!('events' in outcome)) return { events: [], tooLate: [] }
     const { status: _, ...result } = outcome
+    warnDropped(logger, events, result)
     return result
   }
 
@@ -180,8 +184,9 @@ function planRequest(
     const message = 'commit needs an outbox for events and cancels. Give the consumer one: `outbox: createOutbox()`.'
     throw new OutboxError('INVALID_USE', message)
   }
+  // The request is sent a moment later, and the handler may go on changing its objects.
   const request = {
-    writes,
+    writes: snapshot(writes),
     guards: [ledger.completion(claim)],
     events,
     cancels,
@@ -192,19 +197,19 @@ function planRequest(
   const handled = { id: claim.id, headers: event?.headers ?? {} }
   return {
     ...request,
-    events: events.map((one) => causedBy(handled, one)),
+    events: events.map((one) => causedBy(handled, snapshotEvent(one))),
+    ...(event?.timer === undefined ? {} : { handled: event }),
     guardsFor: (written) => [ledger.completion(claim, written)],
   }
 }
 
 /** Returns the result for the events that a replay has left out. */
-function skipped(
-  { logger }: CommitContextOptions,
-  { events = [], cancels = [] }: CommitOptions,
-): readonly EnqueuedEvent[] {
+function skipped({ logger }: CommitContextOptions, { events = [], cancels = [] }: CommitOptions): CommitResult {
   const message = 'the handler has finished this event before, so its events and cancels are not written again'
   if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
-  return events.map(() => ({ inserted: false }))
+  const result = { events: events.map(() => ({ inserted: false, state: 'skipped' }) as const), tooLate: [] }
+  if (cancels.length === 0) return result
+  return { ...result, cancels: cancels.map((one, n) => ({ ...checkCancel(one, `cancels[${n}]`), status: 'skipped' })) }
 }
 
 /**

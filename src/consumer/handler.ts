@@ -1,7 +1,7 @@
 import type { Backoff } from '../backoff.ts'
 import { permanentError } from '../errors.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
-import type { Event, EventKey, NewEvent } from '../event/event.ts'
+import type { Cancel, Event, NewEvent } from '../event/event.ts'
 import { checkName } from '../event/validate.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, RANGES } from '../options.ts'
@@ -133,7 +133,7 @@ export type HandlerContext = {
 
 export type Commit = (
   items: readonly ClientWrite[],
-  options?: { readonly events?: readonly NewEvent[]; readonly cancels?: readonly EventKey[] },
+  options?: { readonly events?: readonly NewEvent[]; readonly cancels?: readonly Cancel[] },
 ) => Promise<CommitResult>
 
 /** The handlers of a consumer or worker. The options of both fit. */

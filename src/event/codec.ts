@@ -3,7 +3,7 @@ import { readBase64Data } from './base64-data.ts'
 import { type Event, formatSequence } from './event.ts'
 import { withLife } from './hashed-id.ts'
 import { type LargeNumbers, type ReadJson, readJson } from './read-json.ts'
-import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES } from './validate.ts'
+import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
 
 /** The parts of a body. They are checked already, so nothing can fail here. */
 type BodyParts = Omit<Event, 'data'> & {
@@ -15,7 +15,8 @@ type BodyParts = Omit<Event, 'data'> & {
  * Builds the body of an event: one CloudEvents 1.0 JSON text, which is then stored and sent without changes. Lone
  * surrogates are escaped, and so are U+FFFE and U+FFFF, which SQS refuses.
  */
-export function encodeBody({ id, source, type, key, group, sequence, time, headers, dataText }: BodyParts): string {
+export function encodeBody(parts: BodyParts): string {
+  const { id, source, type, key, group, sequence, timer, time, headers, dataText } = parts
   const attributes = {
     specversion: '1.0',
     id,
@@ -27,6 +28,7 @@ export function encodeBody({ id, source, type, key, group, sequence, time, heade
     ...(group === undefined || sequence === undefined
       ? {}
       : { partitionkey: group, sequence: formatSequence(sequence) }),
+    ...(timer === undefined ? {} : { [TIMER_EXTENSION]: timer }),
     ...headers,
   }
   return escapeNoncharacters(`${JSON.stringify(attributes).slice(0, -1)},"data":${dataText}}`)
@@ -63,7 +65,7 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumbers): Decod
     return { ok: false, reason: 'the body is not a JSON object' }
   const body = parsed as Readonly<Record<string, unknown>>
   if (body.specversion !== '1.0') return { ok: false, reason: 'the body is not a CloudEvents 1.0 event' }
-  const { id, source, type, subject, time, partitionkey, sequence } = body
+  const { id, source, type, subject, time, partitionkey, sequence, [TIMER_EXTENSION]: timer } = body
   if (!isText(id) || !isText(source) || !isText(type))
     return { ok: false, reason: 'the event has no id, source or type' }
   const data = dataOf(body, largeNumbers)
@@ -73,6 +75,7 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumbers): Decod
   const headers = Object.entries(body).filter(
     ([name, value]) =>
       !STANDARD_ATTRIBUTES.has(name) &&
+      name !== TIMER_EXTENSION &&
       !(isOrdered && OWN_EXTENSIONS.has(name)) &&
       ['string', 'number', 'bigint', 'boolean'].includes(typeof value),
   )
@@ -82,6 +85,7 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumbers): Decod
     type,
     ...(isText(subject) ? { key: subject } : {}),
     ...(isOrdered ? { group: partitionkey, sequence: Number(sequence) } : {}),
+    ...(isText(timer) ? { timer } : {}),
     time: isText(time) ? time : '',
     data: data.value,
     headers: Object.fromEntries(headers.map(([name, value]) => [name, String(value)])),

@@ -1,3 +1,5 @@
+import { PutItemCommand } from '@aws-sdk/client-dynamodb'
+import { marshalItem } from '../aws/marshal.ts'
 import { createConsumer } from '../consumer/consumer.ts'
 import type { Handler } from '../consumer/handler.ts'
 import { type Committed, REPORT, type Report } from '../consumer/local-report.ts'
@@ -12,6 +14,7 @@ import { readRows } from '../ledger/dynamo-reads.ts'
 import { given, invalidSetting } from '../options.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
 import { nativeClient } from '../outbox/dynamo-session.ts'
+import { timerRowKey } from '../table/timer-row.ts'
 import type { LocalAwsConnection } from './lambda/connection.ts'
 import { sqsRecord } from './lambda/lambda-events.ts'
 
@@ -31,7 +34,14 @@ export async function runOneHandler(aws: LocalAwsConnection, handler: Handler, e
   if (typeof handler?.run !== 'function') throw invalidSetting('handler', 'must be made by on')
   const { dynamo, clock, outboxTable, ledgerTable } = aws
   const id = clock.id()
-  const body = bodyOf(id, { source: 'test', type: handler.types[0], ...event }, handler, clock.now())
+  const { source = 'test', timer } = { ...event }
+  const fired = timer === undefined ? {} : { deliverAt: clock.now() }
+  const body = bodyOf(id, { type: handler.types[0], ...fired, ...event, source }, handler, clock.now())
+  if (timer !== undefined) {
+    // The timer points to this event, as if it had just fired. So the handler can set it again.
+    const Item = marshalItem({ ...timerRowKey({ source, timer }), call: id, eventKey: id, eventId: id })
+    await dynamo.send(new PutItemCommand({ TableName: outboxTable, Item }))
+  }
 
   const thrown: unknown[] = []
   const documentClient = nativeClient(dynamo)

@@ -17,6 +17,7 @@ import type { RelayOptions } from '../relay/run.ts'
 import { createSqsPublisher } from '../relay/sqs-publisher.ts'
 import { createSweeper } from '../relay/sweeper.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'
+import { sendDueRows } from './due-rows.ts'
 import { askConsumer } from './lambda/ask-consumer.ts'
 import { type Connections, type FunctionCode, runnerOf } from './lambda/connect-sources.ts'
 import type { LocalAwsConnection } from './lambda/connection.ts'
@@ -154,7 +155,9 @@ export function createStarters(
         await runner.stop()
         starters.startConsumer({ queue, consumer })
       }
-      await starters.startRelay({ routes: router.routes() })
+      const routes = router.routes()
+      await starters.startRelay({ routes })
+      keep(sendDueRows({ client: dynamo, tableName: outboxTable, routes, clock }))
     },
     unhandled: () =>
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),

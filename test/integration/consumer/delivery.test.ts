@@ -287,7 +287,7 @@ describe('one queue', () => {
     const bodies = [
       { kind: 'paid', number: 7 },
       { id: 'e-1', source: 'aws.s3', 'detail-type': 'Object Created', detail: { key: 'a.jpg' } },
-      { Type: 'Notification', MessageId: 'n-1', TopicArn, Message: 'text' },
+      { Type: 'Notification', MessageId: 'n-1', TopicArn, Message: '{"paid":7}' },
       { nobody: 'knows this' },
     ].map((body) => JSON.stringify(body))
     const handled: string[] = []

@@ -1,0 +1,37 @@
+import { type DynamoDBClient, paginateScan } from '@aws-sdk/client-dynamodb'
+import type { Clock } from '../clock.ts'
+import { createRelay } from '../relay/relay.ts'
+import type { RelayOptions } from '../relay/run.ts'
+import { OUTBOX_TABLE } from '../table/definition.ts'
+import type { Source } from './wait.ts'
+
+/**
+ * While a test waits in `idle`, this sends the rows that the sweeper would send within a minute. The stream does not give
+ * the relay a row that was redriven, or an event that replaced a cancel.
+ */
+export function sendDueRows(
+  options: RelayOptions & { readonly client: DynamoDBClient; readonly clock: Clock },
+): Source {
+  const { client, tableName, clock } = options
+  const relay = createRelay(options)
+  const remaining = async (): Promise<string[]> => {
+    const scan = {
+      TableName: tableName,
+      IndexName: OUTBOX_TABLE.index?.name,
+      FilterExpression: 'begins_with(#shard, :pending) AND #due <= :now',
+      ExpressionAttributeNames: { '#shard': 'shard', '#due': 'due' },
+      ExpressionAttributeValues: { ':pending': { S: 'p#' }, ':now': { N: String(clock.now()) } },
+    }
+    for await (const { Items = [] } of paginateScan({ client }, scan)) {
+      if (Items.length === 0) continue
+      const Records = Items.map((Keys, n) => ({
+        eventName: 'INSERT' as const,
+        dynamodb: { Keys, SequenceNumber: String(n + 1) },
+      }))
+      await relay({ Records })
+      return [`${Items.length} rows that are due`]
+    }
+    return []
+  }
+  return { pending: () => [], catchUp: async () => {}, remaining, stop: async () => {} }
+}
