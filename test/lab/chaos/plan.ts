@@ -82,3 +82,6 @@ export const SIDE_MAX_BYTES = 1600
 /** Timeout of the functions, ms of the clock. */
 export const FUNCTION_MS = 60_000
 export const EFFECTS_TABLE = 'effects'
+
+/** Timers that are set this far ahead never fire in a run. So one that was not canceled is still there at the end. */
+export const FAR_MS = 30 * 86_400_000

@@ -1,8 +1,9 @@
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
-import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS } from '../../../src/table/row.ts'
+import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../../src/table/row.ts'
 import { audit, type Breach } from './audit/audit.ts'
 import { type Books, readBooks } from './audit/books.ts'
 import { STORMY } from './faults/decide-fault.ts'
+import { FAR_MS } from './plan.ts'
 import { openRig, type Rig, type RigOptions } from './rig.ts'
 
 /** ms of the clock. */
@@ -70,7 +71,7 @@ async function drain({ aws, left, pending, redrive }: Rig): Promise<void> {
     const letters = Object.entries(left()).reduce((sum, [name, count]) => sum + (name.endsWith('-dead') ? count : 0), 0)
     const dead = letters + (await countRows(aws, ALL_DEAD_SHARDS))
     if (dead > 0) await redrive(1)
-    const todo = [...pending(), dead, await countRows(aws, ALL_PENDING_SHARDS)].join()
+    const todo = [...pending(), dead, await countRows(aws, [...ALL_WAITING_SHARDS, ...ALL_PENDING_SHARDS])].join()
     quiet = todo === '0,0' ? quiet + 1 : 0
     if (todo !== last) moved = clock.now()
     last = todo
@@ -78,16 +79,19 @@ async function drain({ aws, left, pending, redrive }: Rig): Promise<void> {
   }
 }
 
-async function countRows({ dynamo, outboxTable }: Rig['aws'], shards: readonly string[]): Promise<number> {
+async function countRows({ dynamo, outboxTable, clock }: Rig['aws'], shards: readonly string[]): Promise<number> {
   const counts = await Promise.all(
     shards.map(async (shard) => {
       const { Count = 0 } = await dynamo.send(
         new QueryCommand({
           TableName: outboxTable,
           IndexName: 'pending',
-          KeyConditionExpression: '#shard = :shard',
+          KeyConditionExpression: '#shard = :shard AND due < :far',
           ExpressionAttributeNames: { '#shard': 'shard' },
-          ExpressionAttributeValues: { ':shard': { S: shard } },
+          ExpressionAttributeValues: {
+            ':shard': { S: shard },
+            ':far': { N: String(Math.round(clock.now() + FAR_MS / 2)) },
+          },
           Select: 'COUNT',
         }),
       )

@@ -1,4 +1,4 @@
-import { COMMITTING, MAX_ATTEMPTS, TYPES } from '../plan.ts'
+import { COMMITTING, FAR_MS, MAX_ATTEMPTS, TYPES } from '../plan.ts'
 import type { Books, StoredEntry, StoredRow } from './books.ts'
 
 /** Something that went wrong. */
@@ -22,6 +22,7 @@ export function audit(books: Books): readonly Breach[] {
     auditTransactions,
     auditKeys,
     auditAggregates,
+    auditTimers,
     auditEffects,
     auditFollowUps,
     auditOrder,
@@ -113,6 +114,17 @@ function auditAggregates({ rows, aggregates }: Index, report: Report): void {
     const missing = version - (stored.length - beyond)
     if (missing > 0) report('lost', `${missing} numbers of ${name} have no event`)
     if (beyond > 0) report('doubled', `${beyond} events of ${name} are beyond its version`)
+  }
+}
+
+/** Only the last event of a timer waits, only earlier ones are canceled, and neither kind reaches a handler. */
+function auditTimers({ rows, entries }: Index, report: Report): void {
+  const reached = new Set(entries.map(({ id }) => id))
+  for (const { id, state, isCurrent } of rows.filter(({ timer }) => timer !== undefined)) {
+    if (state === 'waiting' && !isCurrent) report('doubled', 'it waits, although its timer was moved', { id })
+    if (state === 'canceled' && isCurrent) report('lost', 'it is canceled, although its timer is set', { id })
+    if ((state === 'waiting' || state === 'canceled') && reached.has(id))
+      report('doubled', `it is ${state}, and has reached a handler`, { id })
   }
 }
 
@@ -225,8 +237,9 @@ function auditEnds({ rows, rowOf, entries, entryOf, left }: Index, report: Repor
     if (messages > 0) report('stuck', `${messages} messages are left in ${queue}`)
 }
 
-function wrongEnd({ state, expires }: StoredRow): string | undefined {
-  if (state !== 'relayed') return `its row is ${state}`
+function wrongEnd({ state, expires, timer, created, due = 0 }: StoredRow): string | undefined {
+  if (state === 'waiting' && due > created + FAR_MS / 2) return undefined
+  if (state !== 'relayed' && !(state === 'canceled' && timer !== undefined)) return `its row is ${state}`
   if (expires === undefined) return 'its row never expires'
   return expires < LATEST_SECONDS ? undefined : 'its row expires in the wrong unit'
 }

@@ -40,6 +40,10 @@ export type StoredRow = {
   readonly key?: string | undefined
   readonly group?: string | undefined
   readonly sequence?: number | undefined
+  readonly timer?: string | undefined
+  /** Whether the pointer of a timer names it. */
+  readonly isCurrent?: boolean
+  readonly due?: number | undefined
   readonly data: EventData
   readonly created: number
   readonly state: RowState
@@ -86,12 +90,14 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
       items.push(...Items)
     return items
   }
-  const rows = (await scan(aws.outboxTable)).flatMap((item): StoredRow[] => {
+  const items = await scan(aws.outboxTable)
+  const current = new Set(items.map(({ eventId }) => eventId))
+  const rows = items.flatMap((item): StoredRow[] => {
     const { body } = item
     const decoded = decodeBody(body instanceof Uint8Array ? (unpackBody(body) ?? '') : String(body))
     // The row of the heartbeat has no event, and neither has the row of a key.
     if (!decoded.ok) return []
-    const { created, redrives = 0, failure, expires, shard } = item as StoredRow & { readonly shard?: string }
+    const { created, redrives = 0, failure, expires, due, shard } = item as StoredRow & { readonly shard?: string }
     const place = `${item['pk']} ${item['sk']}`
     return [
       {
@@ -102,7 +108,9 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
         redrives,
         failure,
         expires,
-        state: rowState(shard),
+        due,
+        state: rowState(shard, item['canceled']),
+        isCurrent: current.has(decoded.event.id),
       },
     ]
   })

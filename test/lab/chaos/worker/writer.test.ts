@@ -12,7 +12,7 @@ const plans = (seed: number) => {
 it('Writers write the same for a seed: every kind of transaction, type and trouble, and only valid events', async () => {
   const all = plans(1)
   expect(all).toEqual(plans(1))
-  expect(new Set(all.map(({ kind }) => kind)).size).toBe(5)
+  expect(new Set(all.map(({ kind }) => kind)).size).toBe(6)
   const events = all.flatMap((plan) => plan.events)
   expect(new Set(events.map(({ type }) => type)).size).toBe(7)
   const troubles = events.flatMap(({ type, data }) => (data.trouble ? [{ type, ...data.trouble }] : []))

@@ -1,7 +1,7 @@
 import { GetCommand } from '@aws-sdk/lib-dynamodb'
 import { type DocumentWrite, isOutboxError, type NewEvent } from '../../../../src/index.ts'
 import { between, type Random } from '../faults/decide-fault.ts'
-import { EFFECTS_TABLE, type EventData, SIDE_MAX_BYTES, TROUBLES, type Trouble, TYPES } from '../plan.ts'
+import { EFFECTS_TABLE, type EventData, FAR_MS, SIDE_MAX_BYTES, TROUBLES, type Trouble, TYPES } from '../plan.ts'
 import type { Station } from './station.ts'
 
 /** One transaction. It also writes a record of itself. */
@@ -10,20 +10,22 @@ export type Plan = {
    * `plain`: events with 'auto' numbers, and events without a group. `collected`: the same with `collect`, and events
    * of an inner one that throws. `refused`: the writer's own condition fails. `numbered`: events with their own
    * numbers, and an aggregate with a version. `keyed`: the first event may be stored already, with the same content or
-   * another one.
+   * another one. `timed`: its event sets a timer that others set too. Without an event, it clears the timer.
    */
   readonly kind: keyof typeof KINDS
   readonly events: readonly NewEvent<EventData>[]
   readonly aggregate?: string
+  readonly timer?: { readonly name: string; readonly aheadMs: number }
   /** The key that others may use too. `cancel` makes it the idempotency key of the transaction. */
   readonly shared?: { readonly key: string; readonly variant: number; readonly mode: 'cancel' | 'commit' }
 }
 
 /** The weights of the kinds of transactions, and of the events in them. */
-const KINDS = { plain: 56, numbered: 22, keyed: 12, collected: 6, refused: 4 }
+const KINDS = { plain: 56, numbered: 22, keyed: 12, collected: 6, refused: 4, timed: 25 }
 const ORDERED = { step: 42, pair: 8, ping: 30, both: 10, aside: 10 }
 const UNORDERED = { bell: 8, note: 2, both: 1 }
 const GROUPS = 120
+const TIMERS = 6
 const AGGREGATES = 16
 
 /** Returns one of the names. Names with a higher weight are more likely. */
@@ -50,6 +52,10 @@ export function planTransaction(random: Random, tx: string, count: number): Plan
       return { source: 'depot', type, group: aggregate, sequence: n + 1, data: dataOf(random, type, tx) }
     })
     return { kind, aggregate, events }
+  }
+  if (kind === 'timed') {
+    const timer = { name: `t${whole(random, 1, TIMERS)}`, aheadMs: random() < 0.4 ? FAR_MS : whole(random, 1, 30_000) }
+    return { kind, timer, events: random() < 0.2 ? [] : [{ source: 'shop', type: 'bell', data: { tx } }] }
   }
   if (kind !== 'keyed') return { kind, events: mixedEvents(random, tx) }
   // A key that other writers use too, usually with the same content.
@@ -115,7 +121,8 @@ export async function writeOne(station: Station): Promise<void> {
   }
 }
 
-async function send({ documentClient, outbox }: Station, tx: string, { kind, events, aggregate, shared }: Plan) {
+async function send({ documentClient, outbox, clock }: Station, tx: string, plan: Plan) {
+  const { kind, events, aggregate, shared, timer } = plan
   const own = shared === undefined ? events.length : events.length - 1
   const record: DocumentWrite = {
     Put: {
@@ -123,6 +130,11 @@ async function send({ documentClient, outbox }: Station, tx: string, { kind, eve
       Item: { pk: `TX#${tx}`, events: own, shared },
       ConditionExpression: 'attribute_not_exists(pk)',
     },
+  }
+  if (timer !== undefined) {
+    const timed = events.map((event) => ({ ...event, timer: timer.name, deliverAt: clock.now() + timer.aheadMs }))
+    const cancels = timed.length === 0 ? [{ source: 'shop', timer: timer.name }] : []
+    return outbox.transact({ writes: [record], events: timed, cancels })
   }
   if (kind === 'collected')
     return outbox.collect(async (work) => {

@@ -1,0 +1,65 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { runs } from '../../model/runs.ts'
+import { event } from '../../support/any-event.ts'
+import { load, type Untyped } from '../../support/released.ts'
+
+const FILES = ['src/index.ts', 'src/relay/index.ts']
+const [released, main] = [await load('a141603', ...FILES), await load('main', ...FILES)]
+const where = { tableName: 'outbox', region: 'us-east-1' }
+
+it('every name that a141603 accepts is stored exactly as it stores it', async () => {
+  const rowsOf = async ({ createOutbox }: Untyped, given: object, delivery: string) => {
+    const dynamo = createFakeDynamo()
+    const clock = { ...createManualClock(1_800_000_000_000), id: () => 'the-id' }
+    await createOutbox({ client: dynamo.client, ...where, clock, delivery }).transact({ events: [given] })
+    return dynamo.table('outbox').items()
+  }
+  await fc.assert(
+    fc.asyncProperty(event, fc.constantFrom('relay', 'worker'), async (given, delivery) => {
+      expect(await rowsOf(main, given, delivery)).toEqual(await rowsOf(released, given, delivery))
+    }),
+    runs(1000),
+  )
+})
+
+it('the relay and sweeper of a141603 leave rows with new names pending, and the new sweeper sends them', async () => {
+  const dynamo = createFakeDynamo()
+  const names = [{ key: 'zoë' }, { key: 'a b' }, { group: 'g'.repeat(129) }, { source: '/billing' }, { source: 'A B' }]
+  const events = [{ key: 'zoë 2', group: 'plain' }, ...names].map((more, data) => ({
+    source: 's',
+    type: 't',
+    data,
+    ...more,
+  }))
+  const clock = { ...main.systemClock, now: () => Date.now() - 2 * 3_600_000 }
+  await main.createOutbox({ client: dynamo.client, ...where, clock }).transact({ events })
+
+  const sent: Untyped[] = []
+  const send = async ({ body }: Untyped) => {
+    // A released consumer reads the new names.
+    sent.push(released.decodeBody(body).event)
+    return { status: 'accepted' }
+  }
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const options = {
+    client: dynamo.client,
+    ...where,
+    logger,
+    routes: [{ to: released.createPublisher({ name: 'q', send }) }],
+  }
+  const context = { getRemainingTimeInMillis: () => 75_000 }
+  const Records = dynamo
+    .table('outbox')
+    .items()
+    .map((NewImage, n) => ({ eventName: 'INSERT', dynamodb: { NewImage, SequenceNumber: String(n + 1) } }))
+  await released.createRelay(options)({ Records }, context)
+  await released.createSweeper(options)(undefined, context)
+  expect(sent).toMatchObject(events.slice(0, 1))
+
+  const later = { ...main.systemClock, now: () => Date.now() + 600_000 }
+  await main.createSweeper({ ...options, clock: later })(undefined, context)
+  expect(sent.toSorted((a, b) => a.data - b.data)).toMatchObject(events)
+})

@@ -1,0 +1,158 @@
+import { ScanCommand, TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
+import { beforeEach, expect, it } from 'vitest'
+import { createOutbox, type Outbox } from '../../../src/outbox/create-outbox.ts'
+import type { TransactionInput } from '../../../src/outbox/item-forms.ts'
+import { rowKey, rowState } from '../../../src/table/row.ts'
+import { timerRowKey } from '../../../src/table/timer-row.ts'
+import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
+import { testClock } from '../../support/clock.ts'
+import { networkError } from '../../support/faults.ts'
+
+const START = Date.UTC(2026, 0, 31, 12)
+const HOUR = 3_600_000
+const source = '/shop'
+const timer = { source, timer: 'unpaid/zoë 17' }
+const timeAt = (hours: number) => new Date(START + hours * HOUR).toISOString()
+const keyed = (hours: number, key?: string) => ({ source, type: 'unpaid', key, data: 1, deliverAt: timeAt(hours) })
+const timed = (hours: number, key?: string) => ({ ...keyed(hours, key), ...timer })
+
+describeOnBoth('timers and results', 'outboxTable', (open) => {
+  let table: OpenTable
+  let outbox: Outbox
+  const connect = (): Outbox =>
+    createOutbox({ client: table.client, tableName: table.tableName, region: 'us-east-1', clock: testClock(START) })
+  beforeEach(async () => {
+    table = await open()
+    outbox = connect()
+  })
+
+  const set = async (hours: number, key?: string) =>
+    (await connect().transact({ events: [timed(hours, key)] })).events[0]
+  const cancel = async (key?: string) =>
+    (await connect().transact({ cancels: [key ? { source, key } : timer] })).cancels?.[0]?.status
+  /** The hours at which events wait. */
+  const waiting = async () => {
+    const { Items = [] } = await table.client.send(
+      new ScanCommand({ TableName: table.tableName, ConsistentRead: true }),
+    )
+    const rows = Items.filter(({ shard }) => rowState(shard?.S) === 'waiting')
+    return rows.map(({ due }) => (Number(due?.N) - START) / HOUR).sort()
+  }
+  const relay = async (key: string) => {
+    const { shard: _, ...relayed } = (await table.get(rowKey({ source, key }))) ?? {}
+    await table.put(relayed)
+  }
+  const apply = (input: TransactionInput) =>
+    table.client.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
+  /** Runs `meanwhile` between the reads of a call and its first request. */
+  const sendAfter = (meanwhile: () => Promise<unknown>) => {
+    let done: Promise<unknown> | undefined
+    return async (input: TransactionInput) => {
+      done ??= meanwhile()
+      await done
+      return apply(input)
+    }
+  }
+
+  it('a timer moves later and earlier, together with the data', async () => {
+    expect(await set(2)).toMatchObject({ inserted: true, state: 'waiting', deliverAt: timeAt(2), previous: 'unknown' })
+    const { events } = await outbox.collect((tx) => {
+      tx.write({ Put: { TableName: table.tableName, Item: { pk: { S: 'order' }, sk: { S: '-' } } } })
+      tx.enqueue(timed(5))
+    })
+    expect(events).toMatchObject([{ state: 'waiting', deliverAt: timeAt(5), previous: 'canceled' }])
+    expect(await table.get({ pk: 'order', sk: '-' })).toBeDefined()
+    await set(1)
+    expect(await waiting()).toEqual([1])
+    expect(await table.get(timerRowKey(timer))).toMatchObject({ expires: { N: String(START / 1000 + 721 * 3600) } })
+    expect(await set(-1)).toMatchObject({ state: 'pending', previous: 'canceled' })
+    expect(await waiting()).toEqual([])
+  })
+
+  it('a timer can be cleared in case there is one, and a repeated clear gets the same answer', async () => {
+    expect(await cancel()).toBe('unknown')
+    await set(1)
+    expect(await waiting()).toEqual([1])
+    expect([await cancel(), await cancel()]).toEqual(['canceled', 'canceled'])
+    expect(await waiting()).toEqual([])
+  })
+
+  it('after its row has expired, a timer is too late, and does not cancel a new event with the same key', async () => {
+    await set(1, 'a')
+    await table.remove(rowKey({ source, key: 'a' }))
+    await outbox.transact({ events: [keyed(3, 'a')] })
+    expect((await outbox.transact({ cancels: [timer] })).tooLate).toEqual([{ ...timer, key: 'a' }])
+    expect(await cancel()).toBe('too-late')
+    expect(await waiting()).toEqual([3])
+  })
+
+  it.each(['cancel', 'commit'] as const)('a stored key does not move the timer, with %s', async (onExisting) => {
+    const states = []
+    for (const [n, key] of ['a', 'b', 'a', 'b'].entries())
+      states.push((await outbox.transact({ events: [timed(n + 1, key)], onExisting })).events[0]?.state)
+    expect(states).toEqual(['waiting', 'waiting', 'canceled', 'waiting'])
+    expect(await waiting()).toEqual([2])
+  })
+
+  it('a call reads the timer again if it was moved, or has fired, in between', async () => {
+    await outbox.transact({ events: [timed(3, 'a')], send: sendAfter(() => set(2)) })
+    expect(await waiting()).toEqual([3])
+    const { cancels } = await outbox.transact({ cancels: [timer], send: sendAfter(() => relay('a')) })
+    expect(cancels).toEqual([{ ...timer, status: 'too-late' }])
+  })
+
+  it('a call whose answer was lost does not undo a later one, and never says that it wrote nothing', async () => {
+    const losing = (hours: number) => {
+      let done: Promise<unknown> | undefined
+      return async (input: TransactionInput) => {
+        done ??= apply(input).then(() => set(hours))
+        await done
+        throw networkError()
+      }
+    }
+    await expect(outbox.transact({ cancels: [timer], send: losing(1) })).rejects.toMatchObject({
+      code: 'OUTCOME_UNKNOWN',
+    })
+    expect((await outbox.transact({ events: [timed(2)], send: losing(3) })).events).toMatchObject([{ inserted: true }])
+    expect(await waiting()).toEqual([3])
+  })
+
+  it('a duplicate says which time is stored, and that its cancel was not applied', async () => {
+    await outbox.transact({ events: [keyed(1, 'a'), keyed(2, 'b'), timed(3)] })
+    expect(await outbox.transact({ events: [keyed(9, 'a')], cancels: [{ source, key: 'b' }, timer] })).toMatchObject({
+      duplicate: true,
+      events: [{ inserted: false, state: 'waiting', deliverAt: timeAt(1) }],
+      cancels: [{ status: 'skipped' }, { status: 'skipped' }],
+    })
+    expect(await waiting()).toEqual([1, 2, 3])
+  })
+
+  it('the cancel of a key is in time, too late or unknown', async () => {
+    await outbox.transact({ events: [keyed(1, 'a'), keyed(1, 'b')] })
+    await relay('b')
+    expect([await cancel('a'), await cancel('a'), await cancel('b')]).toEqual(['canceled', 'canceled', 'too-late'])
+    await table.remove(rowKey({ source, key: 'b' }))
+    expect([await cancel('b'), await cancel('b')]).toEqual(['unknown', 'unknown'])
+  })
+
+  it('a key that was canceled before it was written stops only an event with deliverAt, and says so', async () => {
+    await set(1)
+    for (const key of ['a', 'b']) await cancel(key)
+    const { events } = await outbox.transact({ events: [timed(2, 'a'), { ...keyed(0, 'b'), deliverAt: undefined }] })
+    expect(events.map(({ state }) => state)).toEqual(['canceled', 'pending'])
+    expect(await waiting()).toEqual([1])
+  })
+
+  it('a timer needs a time, is named once in a call, and takes three actions', async () => {
+    const many = (length: number) => Array.from({ length }, (_, n) => ({ ...timed(1), timer: `t${n}` }))
+    await expect(outbox.transact({ events: [{ ...timed(1), deliverAt: undefined }] })).rejects.toThrow(
+      'needs deliverAt',
+    )
+    await expect(outbox.transact({ events: [timed(1), timed(2)] })).rejects.toThrow('Name each timer once')
+    await expect(outbox.transact({ events: [timed(1)], cancels: [timer] })).rejects.toThrow('Name each timer once')
+    for (const length of [34, 101])
+      await expect(outbox.transact({ events: many(length) })).rejects.toThrow('Split the work')
+    for (const _ of ['set', 'move']) await outbox.transact({ events: many(33) })
+    expect(await waiting()).toHaveLength(33)
+  })
+})

@@ -1,0 +1,141 @@
+import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
+import { CloudEvent } from 'cloudevents'
+import { describe, expect, it, vi } from 'vitest'
+import { checkReading, type ReadingOptions, readMessage } from '../../../src/consumer/message.ts'
+import { createEventBridgePublisher } from '../../../src/relay/event-bridge-publisher.ts'
+import { createFakeEventBridge } from '../../../src/testing/fake-event-bridge.ts'
+import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+
+const BOM = '\uFEFF'
+const cloudEvent = (data: string) => `{"specversion": "1.0", "id": "1", "source": "/s", "type": "t", "data": ${data}}`
+const binary = (data: Buffer, datacontenttype?: string) =>
+  JSON.stringify(new CloudEvent({ source: '/s', type: 't', data, ...(datacontenttype && { datacontenttype }) }))
+const fromBus = (detail: string, source = 'crm') =>
+  `{"id":"b","source":"${source}","detail-type":"t","account":"42","resources":["arn:x"],"detail":${detail}}`
+const attributes = { Subject: 'Hello', MessageAttributes: { tenant: { Type: 'String', Value: 'a' } } }
+const fromTopic = (Message: string) =>
+  JSON.stringify({ Type: 'Notification', MessageId: 'n', TopicArn: 'arn:aws:sns:r:1:news', Message, ...attributes })
+const fromPipe = (body: string) => JSON.stringify({ messageId: 'p', eventSource: 'aws:sqs', body })
+
+/** All ways in which JSON text can come as the data of an event. */
+const waysOf = (data: string) => [
+  cloudEvent(data),
+  BOM + cloudEvent(data),
+  fromBus(data),
+  fromBus(cloudEvent(data)),
+  fromTopic(data),
+  fromTopic(BOM + data),
+  fromTopic(BOM + cloudEvent(data)),
+  fromPipe(fromTopic(fromBus(data))),
+  binary(Buffer.from(BOM + data), 'application/vnd.shop+json; charset=utf-8'),
+]
+
+const read = (body: string, options?: ReadingOptions) => readMessage(sqsRecord({ body }), options)
+function dataOf(body: string, options?: ReadingOptions) {
+  const { content } = read(body, options)
+  return content.ok ? content.event.data : `dead: ${content.reason}`
+}
+
+describe('data of another program', () => {
+  it.each([
+    ['9007199254740993', '9007199254740993', 9007199254740993n],
+    ['-1700000000000000000', '-1700000000000000000', -1700000000000000000n],
+    ['0.123456789012345678901', '0.123456789012345678901', '0.123456789012345678901'],
+    ['1E400', '1E400', '1E400'],
+    ['9007199254740991', 9007199254740991, 9007199254740991],
+    ['0.10000000000000001', 0.1, 0.1],
+    ['19.990000000000000000', 19.99, 19.99],
+    ['1.5e+300', 1.5e300, 1.5e300],
+  ])('with the number %s loses no digit', (text, standard, asBigint) => {
+    for (const body of waysOf(`{"ids": [${text}]}`)) {
+      expect(dataOf(body)).toEqual({ ids: [standard] })
+      expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
+      expect(dataOf(body, { largeNumbers: 'round' })).toEqual({ ids: [Number(text)] })
+    }
+  })
+
+  it('is read up to a depth that a handler can still copy', () => {
+    const nested = (levels: number) => `${'{"a":'.repeat(levels)}9007199254740993${'}'.repeat(levels)}`
+    for (const body of waysOf(nested(998))) expect(structuredClone(read(body).content).ok).toBe(true)
+    for (const body of waysOf(nested(1001))) expect(dataOf(body)).toMatch(/^dead: .* 1000 levels/)
+  })
+
+  it.each([
+    ['text/plain', Buffer.from('Zoë'), 'Zoë'],
+    ['application/xml; charset="ISO-8859-1"', Buffer.from('<ë/>', 'latin1'), '<ë/>'],
+    ['application/protobuf', Buffer.from([0, 255]), new Uint8Array([0, 255])],
+    [undefined, Buffer.from([1]), new Uint8Array([1])],
+    ['application/json', Buffer.from('{'), 'dead: data_base64 is not JSON'],
+    ['text/plain', Buffer.from([255]), 'dead: data_base64 is not text in the charset of its datacontenttype'],
+  ])('in data_base64 is read as %s', (type, bytes, data) => {
+    const body = binary(bytes, type)
+    for (const way of [body, fromBus(body), fromTopic(body)]) expect(dataOf(way)).toEqual(data)
+  })
+
+  it('is a dead letter if data_base64 is damaged', () => {
+    expect(dataOf(cloudEvent('null, "data_base64": "not base64!"'))).toBe('dead: data_base64 is not base64 text')
+  })
+
+  it('keeps its text on the way to an event bus, and only data that is too deep is refused', async () => {
+    const bridge = createFakeEventBridge({ buses: ['b'] })
+    const publisher = createEventBridgePublisher({
+      client: new EventBridgeClient(bridge.config),
+      busName: 'b',
+      detail: 'data',
+    })
+    const data = '{"id": 9007199254740993, "2": 1.50, "1": "\\"},"}'
+    const deep = `{"a":${'['.repeat(20_000)}${']'.repeat(20_000)}}`
+    const bodies = [BOM + cloudEvent(data), binary(Buffer.from(data), 'application/json'), cloudEvent(deep)]
+    const outcomes = await publisher.publish(
+      bodies.map((body) => ({ body, source: 's', type: 't', groupId: 'g', deduplicationId: 'd' })),
+    )
+    expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'accepted', 'refused'])
+    expect(bridge.requests.at(-1)?.entries.slice(0, 2)).toMatchObject([{ Detail: data }, { Detail: data }])
+  })
+})
+
+describe('a message', () => {
+  it('keeps every wrapper in its envelope', () => {
+    const body = fromTopic(fromBus(cloudEvent('1, "dataschema": "urn:x"')))
+    const eventBridge = { account: '42', resources: ['arn:x'] }
+    expect(read(body).envelope).toMatchObject({
+      sqs: { body },
+      sns: attributes,
+      eventBridge,
+      cloudEvent: { dataschema: 'urn:x' },
+    })
+  })
+
+  it('of Scheduler has an object as data', () => {
+    expect(dataOf(fromBus('"{}"', 'aws.scheduler'))).toEqual({})
+  })
+
+  it('of S3 has the decoded key, and one id for each change of the object', () => {
+    const upload = (sequencer: string) => {
+      const s3 = { bucket: { name: 'b' }, object: { key: 'scans/Zo%C3%AB+1%2B1.pdf', sequencer } }
+      return read(JSON.stringify({ Records: [{ eventSource: 'aws:s3', eventName: 'ObjectCreated:Put', s3 }] }))
+    }
+    expect(upload('A').content).toMatchObject({ event: { type: 'ObjectCreated:Put', key: 'scans/Zoë 1+1.pdf' } })
+    expect(new Set(['A', 'A', 'B'].map((sequencer) => upload(sequencer).id)).size).toBe(2)
+    expect(read('{"Event":"s3:TestEvent","RequestId":"r"}').content).toMatchObject({ event: { type: 's3:TestEvent' } })
+  })
+})
+
+describe('decode', () => {
+  it('that throws for an SNS message gives a dead letter with its error', () => {
+    expect(dataOf(fromTopic('<xml/>'), { decode: (text) => JSON.parse(text) })).toMatch(
+      /^dead: decode failed: SyntaxError/,
+    )
+  })
+
+  it('is asked once about known formats with decodeFirst, and may leave them to the consumer', () => {
+    for (const body of [cloudEvent('1'), fromBus('1'), fromTopic(cloudEvent('1'))]) {
+      const decode = vi.fn(() => ({ id: '1', source: 's', type: 't', data: 'mine' }))
+      expect([dataOf(body, { decode }), dataOf(body, { decode, decodeFirst: true })]).toEqual([1, 'mine'])
+      expect(decode).toHaveBeenCalledOnce()
+      expect(dataOf(body, { decode: () => undefined, decodeFirst: true })).toBe(1)
+    }
+    expect(() => checkReading({ decodeFirst: true })).toThrow('needs a decode function')
+    expect(() => checkReading({ largeNumbers: 'number' as never })).toThrow('largeNumbers must be')
+  })
+})

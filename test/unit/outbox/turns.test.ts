@@ -1,0 +1,66 @@
+import { describe, expect, it } from 'vitest'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createTurns } from '../../../src/outbox/turns.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { testClock } from '../../support/clock.ts'
+import { networkError, transactionCanceled } from '../../support/faults.ts'
+
+const event = { source: 'shop', type: 't', group: 'hot', data: 1 }
+const where = { tableName: 'outbox', region: 'us-east-1' }
+
+/** When each call starts, in ms. */
+async function starts(...calls: readonly [names: string[], takesMs: number, deadline?: number][]) {
+  const clock = createManualClock(0)
+  const turns = createTurns(clock)
+  const times: number[] = []
+  for (const [n, [names, ms, deadline]] of calls.entries())
+    void turns(names, deadline, async () => {
+      times[n] = clock.now()
+      await clock.sleep(ms)
+      throw new Error('a failure ends the turn too')
+    }).catch(() => {})
+  for (let step = 0; step < 40; step++) {
+    await new Promise(setImmediate)
+    await clock.advance(100)
+  }
+  return times
+}
+
+describe('calls for one group', () => {
+  it('need one transaction each, and keep the order in which they were made', async () => {
+    // This clock stands still, so a call that had to wait for a retry would never end.
+    const outbox = createOutbox({ client: createFakeDynamo().client, ...where, clock: createManualClock() })
+    const results = await Promise.all(Array.from({ length: 100 }, () => outbox.transact({ events: [event] })))
+    expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
+  })
+
+  it('do not hold up other groups, or block each other over two groups', async () => {
+    expect(await starts([['a', 'b'], 200], [['c'], 200], [['b', 'a'], 200], [['a'], 200])).toEqual([0, 0, 200, 400])
+  })
+
+  it('wait one second for a call that hangs, three if all hang, and never past their deadline', async () => {
+    const hangs: [string[], number] = [['a'], 60_000]
+    expect(await starts(hangs, [['a'], 100], [['a'], 100])).toEqual([0, 1000, 1100])
+    expect(await starts(...Array(6).fill(hangs))).toEqual([0, 1000, 2000, 3000, 3000, 3000])
+    expect(await starts(hangs, [['a'], 100, 300])).toEqual([0, 300])
+  })
+
+  it.each([
+    ['read the number again after a conflict', [], [1, 2]],
+    ['keep their number if the request may have been applied', [networkError()], [1, 1, 1]],
+  ])('%s', async (_, before, expected) => {
+    const options = { client: createFakeDynamo().client, ...where, clock: testClock() }
+    const errors = [...before, transactionCanceled('TransactionConflict')]
+    const numbers: number[] = []
+    await createOutbox(options).transact({
+      events: [event],
+      send: async ({ TransactItems }) => {
+        numbers.push(Number(Object(TransactItems[0]?.Put?.Item).sk.S) % 1e9)
+        if (numbers.length === 1) await createOutbox(options).transact({ events: [event] })
+        if (errors.length > 0) throw errors.shift()
+      },
+    })
+    expect(numbers).toEqual(expected)
+  })
+})
