@@ -103,7 +103,9 @@ async function runBeforeRetention(
 ): Promise<RunOutcome> {
   const { clock, retentionSeconds } = dependencies
   const outcome = await runHandler(dependencies, run)
-  if (outcome.status !== 'retry' || sentAt === 0 || outcome.due <= clock.now()) return outcome
+  // No queue delivers a message after its retention. So the time or the setting is wrong, as in a made-up record.
+  const isTooOld = clock.now() > sentAt + retentionSeconds * 1000
+  if (outcome.status !== 'retry' || isTooOld || outcome.due <= clock.now()) return outcome
   const last = sentAt + retentionSeconds * 1000 * WAITING_PART
   if (clock.now() < last) return { ...outcome, due: Math.min(outcome.due, last) }
   const { run: refuse } = refusing(run.job.name, 'the event waited so long that SQS was about to delete it')
