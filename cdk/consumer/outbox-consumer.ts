@@ -7,7 +7,7 @@ import { EventSourceMapping, type IFunction, MetricType } from 'aws-cdk-lib/aws-
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { Construct } from 'constructs'
 import { checkOptions, given } from '../../src/options.ts'
-import { consumerEnvironment } from '../../src/settings.ts'
+import { consumerEnvironment, VARIABLES } from '../../src/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
 import { isElsewhere, known } from '../destinations/routes.ts'
@@ -147,12 +147,14 @@ export class OutboxConsumer extends Construct {
       props.ledgerTable ??
       createTable(this, 'Ledger', LEDGER_TABLE, { removalPolicy, encryptionKey, tableName: undefined })
     const ledgerKeepDays = props.ledgerRetention?.toDays()
-    this.environment = consumerEnvironment({
+    const variables = consumerEnvironment({
       ledgerTable: this.ledgerTable.tableName,
       queueUrl: queue.queueUrl,
       deadLetterQueueUrl: deadLetterQueue.queueUrl,
       ...given({ ledgerKeepDays, outboxTable: outbox?.table.tableName }),
     })
+    const retention = props.retentionPeriod?.toSeconds().toString()
+    this.environment = { ...variables, ...given({ [VARIABLES.queueRetentionSeconds]: retention }) }
     setEnvironment(this, handler, this.environment)
     this.mapping = this.connect(props)
     outbox?.grantEnqueue(handler)

@@ -1,3 +1,4 @@
+import { VARIABLES } from '../../settings.ts'
 import { type ConsumerFacts, type Finding, missing, type QueueFacts } from './deployment.ts'
 
 /** The highest values that SQS allows. */
@@ -23,6 +24,7 @@ export function checkQueues(consumer: ConsumerFacts): readonly Finding[] {
     ...[queue, deadLetterQueue].flatMap(checkThroughput),
     ...checkVisibility(consumer, queue),
     ...checkRetention(queue, deadLetterQueue),
+    ...checkAssumedRetention(consumer, queue),
     ...checkRedrivePolicy(queue, deadLetterQueue),
     ...checkMemory(consumer, queue, deadLetterQueue),
   ]
@@ -84,6 +86,23 @@ function checkRetention(queue: QueueFacts, dead: QueueFacts): readonly Finding[]
       property: 'retentionPeriod of the dead-letter queue',
       attributes: { MessageRetentionPeriod: String(MAX_RETENTION_SECONDS) },
     }),
+  ]
+}
+
+/** The consumer stores a waiting event as a dead letter before SQS deletes it. So it must know when that is. */
+function checkAssumedRetention({ handler }: ConsumerFacts, queue: QueueFacts): readonly Finding[] {
+  const variable = VARIABLES.queueRetentionSeconds
+  if (handler === undefined || handler.environmentError !== undefined) return []
+  if (Number(handler.environment[variable] ?? MAX_RETENTION_SECONDS) <= queue.retentionSeconds) return []
+  return [
+    {
+      severity: 'warning',
+      resource: `queue ${nameOf(queue.url)}`,
+      wrong: `keeps messages for ${days(queue)} days, less than its function assumes`,
+      effect: 'SQS can delete an event that waits for a pause or a retry, before it becomes a dead letter.',
+      property: 'OutboxConsumer.retentionPeriod',
+      command: `keep messages for 14 days, or set ${variable}=${queue.retentionSeconds} for ${handler.name}`,
+    },
   ]
 }
 

@@ -20,8 +20,11 @@ export async function followPagesForOperators(shop: string): Promise<void> {
   const [table, ledger, relay] = [await output('OutboxTable'), await output('OrdersLedger'), await output('Relay')]
   const names = { '<relay>': relay, '<outbox table>': table, '<ledger table>': ledger, '<table>': 'outbox' }
   // These create the tables `outbox` and `ledger`. The runbook deletes the first one.
-  for (const page of ['own-resources', 'workers', 'several-stacks'])
-    await follow(`docs/${page}.md`, `${shop}/${page}`, { 'eu-central-1': process.env['AWS_REGION'] ?? '' })
+  await follow('docs/own-resources.md', `${shop}/own-resources`)
+  await follow('docs/workers.md', `${shop}/workers`)
+  await follow('docs/several-stacks.md', `${shop}/several-stacks`, { 'eu-central-1': process.env['AWS_REGION'] ?? '' })
+  await follow('docs/restore.md', shop, names)
+  await type('aws dynamodb delete-table --table-name restored')
   await follow('docs/runbook.md', shop, names)
   await type('aws dynamodb delete-table --table-name ledger')
 

@@ -8,8 +8,14 @@ const KILLER = join(import.meta.dirname, 'kill-at-request.ts')
 const KILLS = 5
 
 /** Runs `dynamodb-outbox … --json`. It finds the deployed sample by its SSM parameters. */
-export async function outbox<Json>(...argv: readonly string[]): Promise<{ code: number | null; json: Json }> {
-  const { code, out, err } = await run(process.execPath, [BIN, ...argv, '--json'])
+export const outbox = <Json>(...argv: readonly string[]) => outboxAs<Json>(process.env, ...argv)
+
+/** The same, with the credentials in `env`. */
+export async function outboxAs<Json>(
+  env: NodeJS.ProcessEnv,
+  ...argv: readonly string[]
+): Promise<{ code: number | null; json: Json }> {
+  const { code, out, err } = await run(process.execPath, [BIN, ...argv, '--json'], { env })
   assert(code === 0 || code === 1, `dynamodb-outbox ${argv.join(' ')} ended with ${code}: ${err}`)
   return { code, json: JSON.parse(out) as Json }
 }

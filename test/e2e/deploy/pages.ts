@@ -68,11 +68,16 @@ const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/install.md']
 
 /** Every command of README and docs must have been typed. `npm run test:examples` types those of the examples. */
 export async function findNoOthers(): Promise<string> {
-  const known = new Set(Array.from(typed, (command) => command.replace(/^\S+ /, '')))
+  const commands = Array.from(typed, (command) => command.replace(/^\S+ /, ''))
+  assert.deepEqual(await commandsBeside(commands), [])
+  return `${new Set(commands).size} commands`
+}
+
+/** The commands of README and docs that are not among these, and that CI does not type elsewhere. */
+export async function commandsBeside(commands: readonly string[]): Promise<readonly string[]> {
+  const known = new Set(commands)
   const others = (await Promise.all(OTHERS.map((file) => readFile(join(ROOT, file), 'utf8')))).join()
   const pages = [...(await readPages()).keys()].filter((page) => page !== 'CONTRIBUTING.md')
   const lines = (await Promise.all(pages.map(readCommands))).flat()
-  const left = lines.filter((line) => !known.has(line) && !line.split(' && ').every((part) => others.includes(part)))
-  assert.deepEqual(left, [])
-  return `${lines.length} commands`
+  return lines.filter((line) => !known.has(line) && !line.split(' && ').every((part) => others.includes(part)))
 }

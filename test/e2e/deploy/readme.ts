@@ -1,12 +1,24 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { readBlocks } from '../../support/pages.ts'
 import { packTarball } from '../../support/tarball.ts'
 import { follow } from './pages.ts'
 import { eventually, type } from './shell.ts'
 
 const START = `import { handler } from './place-order'
 handler({ orderId: 'dev', customerId: 'dev', item: 'tea' })`
+
+/** Only writes the files of docs/get-started.md and installs its packages, for parts that run without the first pages. */
+export async function installShop(shop: string): Promise<void> {
+  if (existsSync(join(shop, 'package.json'))) return
+  process.env['OUTBOX_PACKAGE'] = await packTarball(join(shop, '..'))
+  await mkdir(shop, { recursive: true })
+  for (const block of await readBlocks('docs/get-started.md')) {
+    if (block.kind === 'file') await writeFile(join(shop, block.name), block.text)
+    else for (const line of block.lines.filter((one) => one.startsWith('npm '))) await type(line, shop)
+  }
+}
 
 /** Follows the first pages as a reader does, in the empty folder `shop`. Later pages need what is installed there. */
 export async function followFirstPages(shop: string): Promise<void> {

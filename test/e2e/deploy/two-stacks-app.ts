@@ -1,22 +1,35 @@
 import { App, CfnOutput, NestedStack, RemovalPolicy, Stack } from 'aws-cdk-lib'
+import { AccountRootPrincipal, Role } from 'aws-cdk-lib/aws-iam'
 import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { createFunction } from '../../../examples/shop/create-function.ts'
 
-/** One app, deployed twice: an outbox in a nested stack, and its consumer in a stack of another team. */
+/**
+ * Two teams, each with its consumer in another stack. Blue deploys the consumer first, and has its outbox in a nested
+ * stack. Green deploys the outbox first, and its handlers may write events.
+ */
 const removalPolicy = RemovalPolicy.DESTROY
 const app = new App()
-for (const name of ['Blue', 'Green']) {
-  const shipping = new Stack(app, `${name}Shipping`)
+
+function createTeam(name: string) {
+  const [shop, shipping] = [new Stack(app, `${name}Shop`), new Stack(app, `${name}Shipping`)]
   const handler = createFunction(shipping, 'Ship', {
     file: `${import.meta.dirname}/two-stacks-function.ts`,
     description: 'Ships only what is sent again',
     environment: {},
   })
-  const consumer = new OutboxConsumer(shipping, 'Shipping', { handler, consumerName: 'shipping', removalPolicy })
-  const shop = new Stack(app, `${name}Shop`)
-  const outbox = new TransactionalOutbox(new NestedStack(shop, 'Events'), 'Outbox', {
-    routes: [{ to: new SqsDestination(consumer.queue, { name: 'shipping' }) }],
+  const outbox = new TransactionalOutbox(name === 'Blue' ? new NestedStack(shop, 'Events') : shop, 'Outbox', {
     removalPolicy,
   })
   new CfnOutput(shop, 'OutboxTable', { value: outbox.table.tableName })
+  return { shipping, outbox, props: { handler, consumerName: 'shipping', removalPolicy } }
 }
+
+const blue = createTeam('Blue')
+const { queue } = new OutboxConsumer(blue.shipping, 'Shipping', blue.props)
+blue.outbox.addRoute({ to: new SqsDestination(queue, { name: 'shipping' }) })
+
+const green = createTeam('Green')
+const operator = new Role(green.shipping, 'OnCall', { assumedBy: new AccountRootPrincipal() })
+green.outbox.addConsumer('Shipping', { ...green.props, emitsEvents: true }).grantOperate(operator)
+green.outbox.grantOperate(operator)
+new CfnOutput(green.shipping, 'Operator', { value: operator.roleArn })

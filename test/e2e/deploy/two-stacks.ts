@@ -2,33 +2,54 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createOutbox } from '../../../src/index.ts'
-import type { EventView } from '../../../src/ops/index.ts'
-import { outbox } from './outbox-command.ts'
+import type { EventView, Finding } from '../../../src/ops/index.ts'
+import { outboxAs } from './outbox-command.ts'
 import { dynamo } from './sample.ts'
 import { eventually, type } from './shell.ts'
 
 const APP = '--app "node test/e2e/deploy/two-stacks-app.ts"'
 
-/** The same app under two names, each with its outbox in a nested stack and the consumer in another one. */
+async function assumeRole(arn: string): Promise<NodeJS.ProcessEnv> {
+  const { Credentials } = JSON.parse(
+    await type(`aws sts assume-role --role-arn ${arn} --role-session-name ann --output json`),
+  )
+  return {
+    ...process.env,
+    AWS_ACCESS_KEY_ID: Credentials.AccessKeyId,
+    AWS_SECRET_ACCESS_KEY: Credentials.SecretAccessKey,
+    AWS_SESSION_TOKEN: Credentials.SessionToken,
+  }
+}
+
+/** Each team redrives its own dead letter. The operator of one has only the permissions of `grantOperate`. */
 export async function deployTwoStacksTwice(parent: string): Promise<void> {
   const outputs = join(parent, 'two-stacks.json')
   const out = `--output ${join(parent, 'two-stacks.out')}`
   await type(`npx cdk deploy ${APP} ${out} --all --require-approval never --outputs-file ${outputs}`)
-  const values = JSON.parse(await readFile(outputs, 'utf8')) as Record<string, { readonly OutboxTable?: string }>
+  const values = JSON.parse(await readFile(outputs, 'utf8')) as Record<
+    string,
+    { readonly OutboxTable?: string; readonly Operator?: string }
+  >
   for (const name of ['Blue', 'Green']) {
     const tableName = values[`${name}Shop`]?.OutboxTable ?? ''
     const event = { source: 'shop', type: 'order.placed', key: 'poisoned', data: {} }
     await createOutbox({ documentClient: dynamo, tableName }).transact({ events: [event] })
   }
-  for (const name of ['Blue', 'Green']) {
-    const system = ['--system', `${name}Shop/Events.Outbox`]
+  const operators = {
+    'BlueShop/Events.Outbox': process.env,
+    GreenShop: await assumeRole(values['GreenShipping']?.Operator ?? ''),
+  }
+  for (const [name, env] of Object.entries(operators)) {
+    const outbox = <Json>(...argv: readonly string[]) => outboxAs<Json>(env, ...argv, '--system', name)
+    const { findings } = (await outbox<{ readonly findings: readonly Finding[] }>('doctor')).json
+    assert(findings.some(({ wrong }) => wrong.includes('notify no one')))
     await eventually('the dead letter', async () => {
-      const { json } = await outbox<{ readonly total: number }>('dead-letters', ...system)
+      const { json } = await outbox<{ readonly total: number }>('dead-letters')
       assert.equal(json.total, 1)
     })
-    await outbox('redrive', '--handler', 'shipping/ship', '--yes', ...system)
+    await outbox('redrive', '--handler', 'shipping/ship', '--yes')
     await eventually('the event to be handled', async () => {
-      const { json } = await outbox<EventView>('show', 'shop', 'poisoned', ...system)
+      const { json } = await outbox<EventView>('show', 'shop', 'poisoned')
       assert.deepEqual(
         json.handlers.map(({ status }) => status),
         ['done'],

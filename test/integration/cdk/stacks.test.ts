@@ -1,4 +1,4 @@
-import { Stack } from 'aws-cdk-lib'
+import { Duration, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { User } from 'aws-cdk-lib/aws-iam'
 import { Key } from 'aws-cdk-lib/aws-kms'
@@ -18,7 +18,13 @@ function createStacks() {
 it('a consumer in another stack can write events, have its own key, and be shown and operated', () => {
   const { shop, shipping, outbox } = createStacks()
   const [handler, encryptionKey] = [someFunction(shipping, 'Parcels'), new Key(shipping, 'Key')]
-  const consumer = outbox.addConsumer('Parcels', { handler, encryptionKey, emitsEvents: true })
+  const consumer = outbox.addConsumer('Parcels', {
+    handler,
+    encryptionKey,
+    emitsEvents: true,
+    retentionPeriod: Duration.days(4),
+  })
+  expect(consumer.environment['QUEUE_RETENTION_SECONDS']).toBe('345600')
   outbox.dashboard?.addConsumer(consumer)
   consumer.grantOperate(new User(shipping, 'Operator'))
   consumer.grantOperate(handler)

@@ -152,6 +152,7 @@ describe('checkDeployment', () => {
     ['an index that lacks attributes', withIndexes({ ...OPEN, includes: ['status'] }), /has a wrong index `open`/],
     ['an index that is not ready', withIndexes({ ...OPEN, status: 'CREATING' }), /still building its index/],
     ['hidden variables', { relay: { ...fn('relay'), environmentError: 'AccessDenied' } }, /could not be checked/],
+    ['a short retention', withQueue({ retentionSeconds: 345_600 }), /4 days, less than its function assumes/],
     ['a missing alarm', { alarms: sound.alarms.slice(0, 3) }, /MessagesVisible of shop-dead.fifo does not exist/],
   ])('finds %s', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
