@@ -1,11 +1,13 @@
 import {
   BatchExecuteStatementCommand,
+  type BatchExecuteStatementCommandInput,
   type BatchStatementResponse,
   type DynamoDBClient,
   GetItemCommand,
   QueryCommand,
   TransactGetItemsCommand,
   UpdateItemCommand,
+  type UpdateItemCommandInput,
 } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../aws/batch-read.ts'
 import type { Clock } from '../clock.ts'
@@ -14,9 +16,10 @@ import { type Change, type ExpectedRow, guardedUpdate } from '../table/guard.ts'
 import { heartbeatKey, heartbeatUpdate, readHeartbeat } from '../table/heartbeat.ts'
 import { countQuery, groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
+import { restoreUpdate } from '../table/replaced-row.ts'
 import { itemKey } from '../table/row.ts'
 import type { MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
-import { fireUpdate, markStatements, toAccept, toDeadLetter, toSchedule } from '../table/transitions.ts'
+import { fireStatements, markStatements, toDeadLetter, toProgress, toSchedule } from '../table/transitions.ts'
 
 type DynamoRowStoreOptions = {
   readonly client: DynamoDBClient
@@ -24,21 +27,29 @@ type DynamoRowStoreOptions = {
   readonly clock: Clock
 }
 
+const READ_MODES = { bare: STATE_ONLY, consistent: { ConsistentRead: true } }
+
 /** Stores rows in DynamoDB. The client retries after throttling and lost connections, until the signal aborts. */
 export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStoreOptions): RowStore {
-  const update = async (guard: ExpectedRow, change: Change, signal: AbortSignal): Promise<WriteResult> => {
+  const write = async (input: UpdateItemCommandInput, signal: AbortSignal): Promise<WriteResult> => {
     try {
-      await client.send(new UpdateItemCommand(guardedUpdate(tableName, guard, change)), { abortSignal: signal })
+      await client.send(new UpdateItemCommand(input), { abortSignal: signal })
       return 'written'
     } catch (error) {
       if (errorName(error) === 'ConditionalCheckFailedException') return 'stale'
       throw error
     }
   }
+  const update = (guard: ExpectedRow, change: Change, signal: AbortSignal): Promise<WriteResult> =>
+    write(guardedUpdate(tableName, guard, change), signal)
+  const execute = async (input: BatchExecuteStatementCommandInput, signal: AbortSignal): Promise<MarkAnswer[]> => {
+    const { Responses } = await client.send(new BatchExecuteStatementCommand(input), { abortSignal: signal })
+    return (input.Statements ?? []).map((_, n) => markAnswer(Responses?.[n]))
+  }
 
   return {
-    readRows: (keys, signal, bare) =>
-      batchRead({ client, tableName, clock, signal }, keys.map(itemKey), bare ? STATE_ONLY : {}),
+    readRows: (keys, signal, mode) =>
+      batchRead({ client, tableName, clock, signal }, keys.map(itemKey), mode && READ_MODES[mode]),
     readGroup: async (range, signal) => {
       const { Items, LastEvaluatedKey } = await client.send(new QueryCommand(groupQuery(tableName, range)), {
         abortSignal: signal,
@@ -55,23 +66,12 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
         throw error
       }
     },
-    markRelayed: async (marks, signal) => {
-      const command = new BatchExecuteStatementCommand(markStatements(tableName, marks))
-      const { Responses } = await client.send(command, { abortSignal: signal })
-      return marks.map((_, n) => markAnswer(Responses?.[n]))
-    },
-    addAccepted: (guard, destinations, signal) => update(guard, toAccept(destinations), signal),
+    markRelayed: (marks, signal) => execute(markStatements(tableName, marks), signal),
+    addProgress: (guard, progress, signal) => update(guard, toProgress(progress), signal),
     deadLetter: (guard, change, signal) => update(guard, toDeadLetter(guard, change), signal),
     schedule: (guard, due, signal) => update(guard, toSchedule(due), signal),
-    fire: async (guard, firing, signal) => {
-      try {
-        const command = new UpdateItemCommand(fireUpdate(tableName, guard, firing))
-        return (await client.send(command, { abortSignal: signal })).Attributes
-      } catch (error) {
-        if (errorName(error) === 'ConditionalCheckFailedException') return undefined
-        throw error
-      }
-    },
+    fire: (rows, at, signal) => execute(fireStatements(tableName, rows, at), signal),
+    restore: (row, at, signal) => write(restoreUpdate(tableName, row, at), signal),
     readIndex: async (range, signal) => {
       const { Items, LastEvaluatedKey } = await client.send(new QueryCommand(indexQuery(tableName, range)), {
         abortSignal: signal,

@@ -7,6 +7,8 @@ export {
   type PublishOutcome,
   type Route,
 } from './destinations.ts'
+export type { HintQueues } from './hints/hint.ts'
+export { createSqsHints, type SqsHintsOptions } from './hints/sqs-hints.ts'
 export { createRelay, type Relay } from './relay.ts'
 export type { RelayOptions } from './run.ts'
 export { createSqsPublisher, type SqsPublisherOptions } from './sqs-publisher.ts'

@@ -1,19 +1,16 @@
-import { jitter } from '../backoff.ts'
 import type { Clock } from '../clock.ts'
 import { errorName } from '../errors.ts'
 import { createPool } from '../pool.ts'
+import { expectedOf } from '../table/guard.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
 import type { RowStore } from '../table/row-store.ts'
 import type { Mark } from '../table/transitions.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
 import type { TimeBudget } from './time-budget.ts'
+import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
-/** The most statements in one `BatchExecuteStatement`. */
-const MARKS_PER_REQUEST = 25
 const CONCURRENT_REQUESTS = 8
-/** How often a mark is tried. After that, the sweeper handles the row. */
-const MARK_TRIES = 3
 
 /** Marks rows as relayed, 25 in a request. */
 export type Marker = {
@@ -46,29 +43,23 @@ export function createMarker({ store, clock, budget, telemetry, logger, keepSeco
   const failed = new Set<string>()
 
   const send = async (marks: Map<string, Mark>): Promise<void> => {
-    for (let tries = 1; marks.size > 0; tries += 1) {
-      const answers = await budget
-        .call((signal) => store.markRelayed([...marks.values()], signal))
-        .catch((error: unknown) => {
-          logger.warn('rows could not be marked as relayed', { marks: marks.size, reason: errorName(error) })
-          // The error may be temporary, so try again. The condition makes this safe, even if only the answer was lost.
-          return Array(marks.size).fill('busy')
-        })
-      let written = 0
-      for (const [n, name] of [...marks.keys()].entries()) {
-        const answer = answers[n]
-        if (answer === 'busy' && tries < MARK_TRIES) continue
-        marks.delete(name)
-        if (answer === 'written') written += 1
-        if (answer === 'written' || answer === 'stale') failed.delete(name)
-        else {
-          telemetry.count('markFailed')
-          failed.add(name)
-        }
+    const answers = await writeBatch(
+      clock,
+      [...marks.values()],
+      (open) => budget.call((signal) => store.markRelayed(open, signal)),
+      (error, count) => logger.warn('rows could not be marked as relayed', { marks: count, reason: errorName(error) }),
+    )
+    let written = 0
+    for (const [name, mark] of marks) {
+      const answer = answers.get(mark)
+      if (answer === 'written') written += 1
+      if (answer === 'written' || answer === 'stale') failed.delete(name)
+      else {
+        telemetry.count('markFailed')
+        failed.add(name)
       }
-      if (written > 0) telemetry.count('relayed', written)
-      if (marks.size > 0) await clock.sleep(jitter(tries, clock.random))
     }
+    if (written > 0) telemetry.count('relayed', written)
   }
   const flush = async (): Promise<void> => {
     if (gathered.size > 0) {
@@ -81,10 +72,10 @@ export function createMarker({ store, clock, budget, telemetry, logger, keepSeco
     await Promise.all(requests)
   }
   return {
-    mark: ({ pk, sk, shard, storedId, redrives, redrivesStored }) => {
+    mark: (row) => {
       const expires = Math.floor(clock.now() / 1000) + keepSeconds
-      gathered.set(keyText({ pk, sk }), { pk, sk, shard, storedId, redrives, redrivesStored, expires })
-      if (gathered.size >= MARKS_PER_REQUEST) void flush()
+      gathered.set(keyText(row), { ...expectedOf(row), expires })
+      if (gathered.size >= ROWS_PER_WRITE) void flush()
     },
     flush,
     failed: (key) => failed.has(keyText(key)),

@@ -1,6 +1,9 @@
 import { errorName, failureReason } from '../errors.ts'
+import { expectedOf } from '../table/guard.ts'
 import type { PendingRow, RowReading } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
+import type { Progress } from '../table/transitions.ts'
+import type { OrderedReading } from './read-group.ts'
 import type { Answer, Destination, RelayRun } from './run.ts'
 
 /**
@@ -33,7 +36,7 @@ const ROUTE_WAIT_MS = 3_600_000
 
 /** A row that is not settled. Without `destinations` it cannot be sent yet. With a `flaw` it can never be sent. */
 type OpenRow = {
-  readonly reading: Exclude<RowReading, { kind: 'unreadable' }>
+  readonly reading: Exclude<RowReading, { kind: 'unreadable' }> & Pick<OrderedReading, 'ahead'>
   readonly row?: PendingRow
   readonly destinations?: readonly string[]
   readonly flaw?: string
@@ -53,17 +56,54 @@ export async function relayRows(
   { readings, readAt }: { readonly readings: readonly RowReading[]; readonly readAt: number },
 ): Promise<boolean> {
   let open = readings.flatMap((reading) => openRow(run, lane, reading))
-  while (open.length > 0) {
-    const obstacle = open.findIndex(({ destinations }) => destinations === undefined)
-    const rows = obstacle === -1 ? open : open.slice(0, obstacle)
-    const notAfter = readAt + READ_AGE_MS
-    await Promise.all([...run.destinations].map(([name, { send }]) => sendInTurn(lane, name, { send, rows, notAfter })))
+  const notAfter = readAt + READ_AGE_MS
+  while (open.length > 0 && !lane.blocked) {
+    await sendToAll(
+      run,
+      lane,
+      upTo(open, ({ destinations }) => destinations === undefined),
+      notAfter,
+    )
     const done = await settleInTurn(run, lane, open)
     if (done === undefined) return false
     open = open.slice(done)
   }
-  const names = [...run.destinations.keys()]
-  return !run.over() && (names.length === 0 || names.some((name) => !lane.heldBack.has(name)))
+  if (open.length > 0 && !(await sendAhead(run, lane, open, notAfter))) return false
+  return !run.over() && (run.destinations.size === 0 || reachable(run, lane).length > 0)
+}
+
+/** The destinations that can get the next row of a lane. */
+export function reachable(run: RelayRun, { heldBack }: Lane): readonly string[] {
+  return [...run.destinations.keys()].filter((name) => !heldBack.has(name))
+}
+
+function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): readonly OpenRow[] {
+  const end = rows.findIndex(isInTheWay)
+  return end === -1 ? rows : rows.slice(0, end)
+}
+
+/**
+ * Sends rows that must stay pending, because they or earlier ones wait for a destination. The other destinations do not
+ * wait for it. They also pass rows that will become dead in their turn. Returns false if a row is in the way.
+ */
+async function sendAhead(run: RelayRun, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
+  const rows = upTo(open, ({ destinations, flaw }) => destinations === undefined && flaw === undefined)
+  await sendToAll(run, lane, rows, notAfter)
+  for (const { row, answers } of rows) {
+    for (const [name, answer] of answers) {
+      if (answer.status !== 'refused') continue
+      // Stored first. Otherwise the destination might get this row again after later ones, and accept it then.
+      if (!(await record(run, row, { refused: { name, reason: failureReason(answer.reason) } }))) continue
+      lane.heldBack.delete(name)
+      await sendToAll(run, lane, rows, notAfter)
+    }
+  }
+  await recordAccepted(run, rows, reachable(run, lane))
+  return rows.length === open.length
+}
+
+async function sendToAll(run: RelayRun, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<void> {
+  await Promise.all([...run.destinations].map(([name, { send }]) => sendInTurn(lane, name, { send, rows, notAfter })))
 }
 
 /** Returns nothing for rows that are relayed, dead, or for a worker. */
@@ -108,7 +148,7 @@ async function sendInTurn(
 ): Promise<void> {
   for (const { row, destinations, answers } of rows) {
     if (heldBack.has(name)) return
-    if (row === undefined || !destinations?.includes(name) || row.accepted.has(name) || answers.has(name)) continue
+    if (row === undefined || !destinations?.includes(name) || storedAnswer(row, name) || answers.has(name)) continue
     const answer = await send(row, notAfter)
     answers.set(name, answer)
     if (answer.status !== 'accepted') heldBack.add(name)
@@ -117,25 +157,26 @@ async function sendInTurn(
 
 /**
  * Marks rows that every destination has accepted, up to the first one that has to wait. Stops after a row that becomes
- * dead, because the rows after it can now be sent. Returns how many rows are done. Undefined if a row is in the way.
+ * dead, because the rows after it can now be sent. Returns how many rows are done. Undefined if a row could not
+ * be marked as dead.
  */
 async function settleInTurn(run: RelayRun, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
     const { reading, row, answers } = openRow
-    const fate = lane.blocked ? 'pending' : decideFate(openRow)
+    const fate = decideFate(openRow)
     if (fate === 'relayed' && row !== undefined) {
       run.marker.mark(row)
       lane.marked.push(reading.key)
       lane.settled.add(keyText(reading.key))
-    } else if (typeof fate === 'object' && (await deadLetterInTurn(run, lane, { ...openRow, reason: fate.dead }))) {
+    } else if (typeof fate === 'object' && (await deadLetterInTurn(run, lane, openRow, fate))) {
       lane.settled.add(keyText(reading.key))
       for (const name of namesWith(answers, 'refused')) lane.heldBack.delete(name)
       return index + 1
     } else {
       lane.blocked = true
-      const rest = open.slice(index)
-      await Promise.all(rest.map((later) => recordAccepted(run, later)))
-      return rest.some(({ destinations }) => destinations === undefined) ? undefined : open.length
+      if (fate === 'pending') return index
+      await recordAccepted(run, open.slice(index), [])
+      return undefined
     }
   }
   return open.length
@@ -145,19 +186,25 @@ async function settleInTurn(run: RelayRun, lane: Lane, open: readonly OpenRow[])
  * Decides what happens to a row after all earlier rows are settled. It is relayed if every destination has accepted it.
  * It is dead if it can never be sent, or if some destinations refused it and all others have accepted it.
  */
-function decideFate({ row, destinations, flaw, answers }: OpenRow): 'relayed' | 'pending' | { readonly dead: string } {
-  if (flaw !== undefined) return { dead: flaw }
+function decideFate({ row, destinations, flaw, answers }: OpenRow): 'relayed' | 'pending' | Refusal {
+  if (flaw !== undefined) return { status: 'refused', reason: flaw }
   if (destinations === undefined) return 'pending'
-  let dead: string | undefined
+  let refusal: Refusal | undefined
   for (const name of destinations) {
-    const answer = row?.accepted.has(name) ? ACCEPTED : answers.get(name)
-    if (answer?.status === 'refused') dead ??= answer.reason
+    const answer = (row && storedAnswer(row, name)) ?? answers.get(name)
+    if (answer?.status === 'refused') refusal ??= answer
     else if (answer?.status !== 'accepted') return 'pending'
   }
-  return dead === undefined ? 'relayed' : { dead }
+  return refusal ?? 'relayed'
 }
 
-const ACCEPTED = { status: 'accepted' } as const
+type Refusal = Extract<Answer, { status: 'refused' }>
+
+/** What a destination has answered in an earlier run. */
+function storedAnswer({ accepted, refused, failure = 'refused' }: PendingRow, name: string): Answer | undefined {
+  if (accepted.has(name)) return { status: 'accepted' }
+  return refused?.has(name) ? { status: 'refused', reason: failure } : undefined
+}
 
 function namesWith(answers: ReadonlyMap<string, Answer>, wanted: Answer['status']): string[] {
   return [...answers].flatMap(([name, { status }]) => (status === wanted ? [name] : []))
@@ -171,7 +218,8 @@ function namesWith(answers: ReadonlyMap<string, Answer>, wanted: Answer['status'
 async function deadLetterInTurn(
   run: RelayRun,
   lane: Lane,
-  { reading, answers, reason: cause }: OpenRow & { readonly reason: string },
+  { reading, answers }: OpenRow,
+  { reason: cause, logged }: Refusal,
 ): Promise<boolean> {
   const row = reading.kind === 'pending' ? reading.row : reading.kind === 'malformed' ? reading : undefined
   if (row === undefined) return false
@@ -180,7 +228,10 @@ async function deadLetterInTurn(
   lane.marked = []
   if (!isMarked) return false
   const { pk, sk } = reading.key
-  const guard = { pk, sk, shard: row.shard, storedId: row.storedId, redrives: row.redrives }
+  const guard = {
+    ...expectedOf({ ...row, pk, sk }),
+    hasData: reading.kind === 'pending',
+  }
   const reason = failureReason(cause)
   const change = {
     shard: deadShard({ pk, sk }),
@@ -191,7 +242,10 @@ async function deadLetterInTurn(
   try {
     if ((await run.ask((store, signal) => store.deadLetter(guard, change, signal))) === 'written') {
       run.telemetry.count('deadRows')
-      run.logger.error('event became a dead letter', { ...('id' in row ? { id: row.id } : {}), reason })
+      run.logger.error('event became a dead letter', {
+        ...('id' in row ? { id: row.id } : {}),
+        reason: logged ?? reason,
+      })
     }
     return true
   } catch (error) {
@@ -200,14 +254,28 @@ async function deadLetterInTurn(
   }
 }
 
-/** Stores which destinations have accepted a row that stays pending. They do not get it again. */
-async function recordAccepted(run: RelayRun, { row, answers }: OpenRow): Promise<void> {
-  const names = namesWith(answers, 'accepted')
-  if (row === undefined || names.length === 0) return
+/**
+ * Stores which destinations have accepted rows that stay pending. They do not get them again. In a group, the last row
+ * also gets the destinations that are `ahead`, so that the next run can continue there.
+ */
+async function recordAccepted(run: RelayRun, rows: readonly OpenRow[], ahead: readonly string[]): Promise<void> {
+  const last = rows.findLast(({ row }) => row?.group !== undefined)
+  const write = async (open: OpenRow): Promise<void> => {
+    const accepted = namesWith(open.answers, 'accepted')
+    const news = open === last ? ahead.filter((name) => !open.reading.ahead?.has(name)) : []
+    if (accepted.length + news.length > 0) await record(run, open.row, { accepted, ahead: news })
+  }
+  await Promise.all(rows.map(write))
+}
+
+async function record(run: RelayRun, row: PendingRow | undefined, progress: Progress): Promise<boolean> {
+  if (row === undefined) return false
+  const guard = { ...expectedOf(row), hasData: progress.refused !== undefined }
   try {
-    await run.ask((store, signal) => store.addAccepted(row, names, signal))
+    return (await run.ask((store, signal) => store.addProgress(guard, progress, signal))) === 'written'
   } catch (error) {
     reportFailure(run, 'could not store which destinations accepted the event', error)
+    return false
   }
 }
 

@@ -1,17 +1,12 @@
-import { errorName } from '../errors.ts'
-import { formatSequence } from '../event/event.ts'
 import { checkRecords } from '../options.ts'
-import { pagesOf } from '../pages.ts'
-import { createPool } from '../pool.ts'
-import { keyOf, type RowImage, type RowReading, textOf } from '../table/read-row.ts'
-import { keyText, type RowKey, type RowState, rowState } from '../table/row.ts'
-import { type GroupRows, type OrderedReading, precedingSequence, relayGroup } from './relay-group.ts'
-import { openLane, relayRows } from './relay-rows.ts'
+import { receiveHints } from './hints/receive-hints.ts'
+import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
+import { relayInserts } from './relay-inserts.ts'
+import { restoreReplaced } from './restore-replaced.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from './run.ts'
 import {
-  type InsertedRow,
   type InvocationContext,
-  readRecord,
+  readTimer,
   type StreamEvent,
   type StreamRecord,
   type StreamResponse,
@@ -24,7 +19,7 @@ const LONGEST_RUN_MS = 120_000
 export type Relay = (event: StreamEvent, context?: InvocationContext) => Promise<StreamResponse>
 
 /**
- * Creates a Lambda handler for the stream of the outbox table. It sends new events.
+ * Creates a Lambda handler for the stream of the outbox table, and for the queues of `hints`. It sends new events.
  *
  * Events that it cannot send stay in the table, and the sweeper sends them. The timeout of the function is at most
  * 2 minutes; it starts nothing new in the last 5 s. Throws only for wrong options, at once.
@@ -37,210 +32,18 @@ export function createRelay(options: RelayOptions): Relay {
   }
 }
 
-/** How many groups are sent at once: enough for ten full requests of ten messages. */
-const CONCURRENT_GROUPS = 100
-/** How many old rows are read in one request. They have at most 10 MB. */
-const READ_BACK_ROWS = 25
-/** How many groups are checked in one request. It reads two rows of each. */
-const GROUPS_PER_LOOK = 50
-
-/**
- * A record whose row is still pending. `unread`: the table did not answer. `unsent`: a destination did not accept it.
- */
-type LeftRecord = { readonly insert: InsertedRow; readonly why: 'unread' | 'unsent' | 'other' }
-
-/**
- * Sends the rows that a batch of stream records names.
- *
- * The sweeper finds every row that stays pending. So Lambda only has to retry a record if its row could not be read, or
- * if no destination answered at all. The event source mapping limits these retries.
- */
+/** Does what a batch of stream records or of hints asks for. */
 export async function relayBatch(run: RelayRun, records: readonly StreamRecord[]): Promise<StreamResponse> {
-  const readAt = run.clock.now()
-  /** By key, because a batch can contain a record twice. */
-  const inserts = new Map<string, InsertedRow>()
-  let unreadable = 0
-  for (const record of records) {
-    const insert = readRecord(record, { regions: run.regions, now: readAt })
-    if (insert.kind === 'unreadable') unreadable += 1
-    else if (insert.kind !== 'skip') inserts.set(keyText(insert.key), insert)
-  }
-  if (unreadable > 0) {
-    run.telemetry.count('malformedRows', unreadable)
-    run.logger.error('stream records without a readable key', { records: unreadable })
-  }
-  const all = [...inserts.values()]
-  const groups = all.filter(({ kind }) => kind === 'group')
-  const old = all.filter(({ kind }) => kind === 'read-back')
-  const left = await Promise.all([
-    ...all.map((insert) =>
-      insert.kind === 'image' ? relaySingle(run, insert, { reading: insert.reading, readAt }) : [],
-    ),
-    ...pagesOf(old, READ_BACK_ROWS).map((page) => readBack(run, page)),
-    relayGroups(run, groups, readAt),
+  const hints = records.flatMap((record) => (typeof record?.body === 'string' ? record.body : []))
+  const timers = records.flatMap((record) => readTimer(record, run.regions) ?? [])
+  // The sweeper finds the later timers in time. Those that are older than a sweep, it has found already.
+  const near = timers.filter(({ due }) => Math.abs(due - run.clock.now()) <= NEAR_MS)
+  const [unsent, unrestored] = await Promise.all([
+    relayInserts(run, records),
+    restoreReplaced(run, records),
+    sendWakeUps(run, near),
+    receiveHints(run, hints),
   ])
   await run.marker.flush()
-  // These rows were sent but not marked, and they are in no index. So the sweeper would never find them.
-  const hidden = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
-  return report(run, [...left.flat(), ...hidden.map((insert) => ({ insert, why: 'other' as const }))])
-}
-
-async function relaySingle(
-  run: RelayRun,
-  insert: InsertedRow,
-  { reading, readAt }: { readonly reading: RowReading; readonly readAt: number },
-): Promise<LeftRecord[]> {
-  const lane = openLane()
-  await relayRows(run, lane, { readings: [reading], readAt })
-  return lane.settled.size > 0 ? [] : [{ insert, why: lane.heldBack.size > 0 ? 'unsent' : 'other' }]
-}
-
-/**
- * Reads the rows of old records before it sends them. A mapping that starts at the beginning of the stream brings the
- * records of a whole day. Most of these rows were relayed long ago.
- */
-async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<LeftRecord[]> {
-  if (run.over()) return page.map((insert) => ({ insert, why: 'other' }))
-  const readAt = run.clock.now()
-  try {
-    const keys = page.map(({ key }) => key)
-    const images = await readImages(run, keys)
-    const relay = async (insert: InsertedRow): Promise<LeftRecord[]> => {
-      const image = images.get(keyText(insert.key))
-      if (image === undefined) return [{ insert, why: 'other' }]
-      return relaySingle(run, insert, { reading: run.read(image), readAt })
-    }
-    return (await Promise.all(page.map(relay))).flat()
-  } catch (error) {
-    return unread(run, page, error)
-  }
-}
-
-async function readImages(
-  run: RelayRun,
-  keys: readonly RowKey[],
-  bare = false,
-): Promise<ReadonlyMap<string, RowImage>> {
-  const images = await run.ask((store, signal) => store.readRows(keys, signal, bare))
-  return new Map(
-    images.flatMap((image) => {
-      const key = keyOf(image)
-      return key === undefined ? [] : [[keyText(key), image] as const]
-    }),
-  )
-}
-
-async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readAt: number): Promise<LeftRecord[]> {
-  const groups = [...Map.groupBy(inserts, ({ key }) => key.pk)].map(([pk, records]) => planGroup(pk, records, readAt))
-  const starts = groups.flatMap(({ start }) => start ?? [])
-  const ready = await findReady(run, starts)
-  const pool = createPool(CONCURRENT_GROUPS)
-  const relay = async ({ pk, records, sequences, start }: GroupPlan): Promise<LeftRecord[]> => {
-    try {
-      const work = { pk, sequences, start: start && ready.has(start) ? start : undefined, bounded: true }
-      const { settled, unsent } = await relayGroup(run, work)
-      const left = records.filter(({ key }) => !settled.has(keyText(key)))
-      return left.map((insert) => ({ insert, why: unsent ? 'unsent' : 'other' }))
-    } catch (error) {
-      return unread(run, records, error)
-    }
-  }
-  return (await Promise.all(groups.map((group) => pool.run(() => relay(group))))).flat()
-}
-
-/** Rows of stream records that follow each other. They can be sent if `first` is pending and `before` is settled. */
-type KnownRows = GroupRows & {
-  readonly first: RowKey
-  /** The row right before them. Undefined if there was none. */
-  readonly before: RowKey | undefined
-}
-
-/** The records of one group in a batch, in order. */
-type GroupPlan = {
-  readonly pk: string
-  readonly records: readonly InsertedRow[]
-  readonly sequences: readonly number[]
-  /** The records from the lowest up to the first gap. Undefined if the lowest one must be read again. */
-  readonly start?: KnownRows
-}
-
-function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number): GroupPlan {
-  const records = inserts.toSorted((a, b) => (a.key.sk < b.key.sk ? -1 : 1))
-  const sequences = records.map(({ key }) => Number(key.sk))
-  const readings: OrderedReading[] = []
-  for (const [n, { reading }] of records.entries()) {
-    if (reading?.kind !== 'pending') break
-    const row = { ...reading, sequence: sequences[n] ?? 0 }
-    if (n > 0 && precedingSequence(row) !== sequences[n - 1]) break
-    readings.push(row)
-  }
-  const [first] = readings
-  if (first === undefined) return { pk, records, sequences }
-  const below = precedingSequence(first)
-  const before = below === 0 ? undefined : { pk, sk: formatSequence(below) }
-  const next = `${readings.at(-1)?.key.sk} `
-  return { pk, records, sequences, start: { readings, next, readAt, below, first: first.key, before } }
-}
-
-/**
- * Returns the rows that can be sent without reading their group. These checks cost one read unit for each group, however
- * long it is.
- */
-async function findReady(run: RelayRun, starts: readonly KnownRows[]): Promise<ReadonlySet<KnownRows>> {
-  const ready = new Set<KnownRows>()
-  const pages = pagesOf(starts, GROUPS_PER_LOOK).map(async (page) => {
-    const keys = page.flatMap(({ before, first }) => (before === undefined ? [first] : [before, first]))
-    const images = await readImages(run, keys, true)
-    const stateOf = (key: RowKey): RowState | undefined => {
-      const image = images.get(keyText(key))
-      return image && rowState(textOf(image['shard']))
-    }
-    for (const rows of page) {
-      const before = rows.before === undefined ? 'relayed' : stateOf(rows.before)
-      const isNext = before === 'relayed' || before === 'dead'
-      if (isNext && stateOf(rows.first) === 'pending') ready.add(rows)
-    }
-  })
-  // If some groups could not be read here, each of them is read again on its own.
-  await Promise.allSettled(pages)
-  return ready
-}
-
-function unread(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): LeftRecord[] {
-  run.logger.warn('table could not be read', { records: inserts.length, reason: errorName(error) })
-  return inserts.map((insert) => ({ insert, why: 'unread' }))
-}
-
-async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<StreamResponse> {
-  if (left.length === 0) return { batchItemFailures: [] }
-  const tried = run.senders.filter((sender) => sender.tried())
-  const nobodyAnswered = tried.length > 0 && !tried.some((sender) => sender.answered())
-  const again = left.filter(({ why }) => why === 'unread' || (why === 'unsent' && nobodyAnswered))
-  const notListed = await listRows(
-    run,
-    left.filter((record) => !again.includes(record)),
-  )
-  const failures = [...again, ...notListed]
-  if (left.length > failures.length) run.telemetry.count('leftToSweeper', left.length - failures.length)
-  return { batchItemFailures: failures.map(({ insert }) => ({ itemIdentifier: insert.number })) }
-}
-
-/**
- * Puts foreign rows without `due` into the index. Otherwise the sweeper would never find them. Returns the records for
- * which this failed.
- */
-async function listRows(run: RelayRun, left: readonly LeftRecord[]): Promise<LeftRecord[]> {
-  const failed = await Promise.all(
-    left.map(async (record) => {
-      const { key, notInIndex } = record.insert
-      if (notInIndex === undefined) return []
-      try {
-        await run.ask((store, signal) => store.schedule({ ...key, ...notInIndex }, run.clock.now(), signal))
-        return []
-      } catch {
-        return [record]
-      }
-    }),
-  )
-  return failed.flat()
+  return { batchItemFailures: [...unsent, ...unrestored].map((itemIdentifier) => ({ itemIdentifier })) }
 }

@@ -8,9 +8,10 @@ import type { RowStore } from '../table/row-store.ts'
 import { type Logger, type MetricKey, type Telemetry, unfailing } from '../telemetry.ts'
 import { compileRoutes, outgoingMessage, type Route, type Routing } from './destinations.ts'
 import { createDynamoRowStore } from './dynamo-row-store.ts'
+import { type HintQueues, type Hints, openHints } from './hints/hint.ts'
 import { createMarker, type Marker } from './marker.ts'
 import { createPause, createSender, type Pause, type Sender } from './sender.ts'
-import { createTimeBudget } from './time-budget.ts'
+import { createTimeBudget, type TimeBudget } from './time-budget.ts'
 
 /** Options of the relay and the sweeper. Give both the same routes. */
 export type RelayOptions = {
@@ -20,6 +21,11 @@ export type RelayOptions = {
   readonly tableName: string
   /** Which events go where. */
   readonly routes: readonly Route[]
+  /**
+   * The relay's own queues, from `createSqsHints`. With them, a busy group delays no other event, and timers fire within
+   * about a second. Default: no queues.
+   */
+  readonly hints?: HintQueues
   /** Only events that were written in this Region are sent. Default: the client's Region. */
   readonly region?: string
   /**
@@ -46,6 +52,7 @@ const OPTIONS = {
   client: true,
   tableName: true,
   routes: true,
+  hints: true,
   region: true,
   takeOverRegions: true,
   keepRelayedSeconds: true,
@@ -77,6 +84,7 @@ export function wireRelay(
     routing: compileRoutes(routes),
     keepSeconds: inRange('keepRelayedSeconds', options.keepRelayedSeconds, KEEP),
     pauses: new Map(),
+    hints: openHints(options.hints),
     clock,
     ...unfailing(options),
   }
@@ -93,6 +101,7 @@ const CONCURRENT_READS = 16
 export type RelayDeps = {
   /** By name of the destination. They are kept between invocations, until the process ends. */
   readonly pauses: Map<string, Pause>
+  readonly hints?: Hints
   readonly store: RowStore
   readonly routing: Routing
   /** The Regions whose rows are sent. */
@@ -115,7 +124,8 @@ export type Destination = {
 /** What a destination did with a row. */
 export type Answer =
   | { readonly status: 'accepted' }
-  | { readonly status: 'refused'; readonly reason: string }
+  /** `logged`: what the log gets instead of a `reason` that may contain data. */
+  | { readonly status: 'refused'; readonly reason: string; readonly logged?: string }
   | { readonly status: 'failed' | 'unsent' }
 
 /** What one invocation works with: its time, its destinations and its marks. */
@@ -132,6 +142,10 @@ export type RelayRun = {
   /** The names of a row's destinations. Undefined if no route matches the row. */
   readonly destinationsOf: (row: Pick<PendingRow, 'source' | 'type'>) => readonly string[] | undefined
   readonly marker: Marker
+  /** How long a relayed row is kept, in seconds. */
+  readonly keepSeconds: number
+  readonly hints: Hints
+  readonly call: TimeBudget['call']
   /** Sends one request to the table. Throws if it does not answer in time. */
   readonly ask: <T>(request: (store: RowStore, signal: AbortSignal) => Promise<T>) => Promise<T>
   /** True when no new work may start: the time is up, or no destination answers. */
@@ -179,6 +193,9 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     ),
     destinationsOf: routing.destinationsOf,
     marker: createMarker({ ...shared, store, keepSeconds }),
+    keepSeconds,
+    hints: deps.hints ?? openHints(),
+    call: budget.call,
     ask: (request) => reads.run(() => budget.call((signal) => request(store, signal))),
     over: () => budget.over() || isSilent(),
     timeIsUp: budget.over,

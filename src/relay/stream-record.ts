@@ -1,4 +1,5 @@
 import type { ExpectedRow } from '../table/guard.ts'
+import type { IndexEntry } from '../table/queries.ts'
 import {
   type Attribute,
   keyOf,
@@ -9,12 +10,14 @@ import {
   storedIdOf,
   textOf,
 } from '../table/read-row.ts'
-import { GRACE_MS, isOrderedKey, type RowKey } from '../table/row.ts'
+import { GRACE_MS, isOrderedKey, type RowKey, rowState } from '../table/row.ts'
 
 /** A batch of a DynamoDB stream, as Lambda passes it on. The type `DynamoDBStreamEvent` of other packages fits too. */
 export type StreamEvent = { readonly Records: readonly StreamRecord[] }
 
 export type StreamRecord = {
+  /** Only in a message of the relay's own queues, which has nothing else. So `SQSEvent` fits too. */
+  readonly body?: string | undefined
   readonly eventName?: string | undefined
   readonly dynamodb?:
     | {
@@ -22,6 +25,7 @@ export type StreamRecord = {
         readonly ApproximateCreationDateTime?: number | undefined
         readonly Keys?: Readonly<Record<string, Attribute>> | undefined
         readonly NewImage?: RowImage | undefined
+        readonly OldImage?: RowImage | undefined
         readonly SequenceNumber?: string | undefined
       }
     | undefined
@@ -87,4 +91,14 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
   const isFresh = at.now - Math.min(created, recorded) <= GRACE_MS
   if (isOrderedKey(key)) return { ...taken, kind: 'group', ...(isFresh ? { reading } : {}) }
   return isFresh ? { ...taken, kind: 'image', reading } : { ...taken, kind: 'read-back' }
+}
+
+/** The timer that a record inserts, if it belongs to one of these Regions. Never throws. */
+export function readTimer(record: StreamRecord, regions: ReadonlySet<string>): IndexEntry | undefined {
+  const image = record?.eventName === 'INSERT' ? record.dynamodb?.NewImage : undefined
+  if (rowState(textOf(image?.['shard'])) !== 'waiting' || !regions.has(textOf(image?.['region']) ?? ''))
+    return undefined
+  const key = keyOf(image)
+  const due = numberOf(image?.['due'])
+  return key === undefined || due === undefined ? undefined : { ...key, due }
 }

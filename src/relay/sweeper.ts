@@ -1,11 +1,12 @@
 import { errorName, OutboxError } from '../errors.ts'
 import { given } from '../options.ts'
-import { pagesOf } from '../pages.ts'
 import { createPool } from '../pool.ts'
 import type { IndexEntry } from '../table/queries.ts'
-import { ALL_DEAD_SHARDS, type RowKey } from '../table/row.ts'
-import { relayGroup } from './relay-group.ts'
+import type { RowImage } from '../table/read-row.ts'
+import { ALL_DEAD_SHARDS, isOrderedKey, type RowKey } from '../table/row.ts'
+import { ACTIVE_MS, relayGroup } from './relay-group.ts'
 import { openLane, relayRows } from './relay-rows.ts'
+import { createRowPages } from './row-pages.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from './run.ts'
 import type { InvocationContext } from './stream-record.ts'
 import {
@@ -18,7 +19,7 @@ import {
   type ShardCursor,
   type SweepWork,
 } from './sweep-index.ts'
-import { sendWaiting } from './waiting.ts'
+import { sweepTimers } from './sweep-timers.ts'
 
 /**
  * How long a run outside Lambda lasts, in ms. It is a little more than a minute, so that the next run has started when
@@ -48,11 +49,12 @@ export function createSweeper(options: RelayOptions): Sweeper {
 /** How many groups are sent at once: enough for ten full requests of ten messages. */
 const CONCURRENT_GROUPS = 100
 /**
- * How many rows without a group are read and sent at a time, and how many such reads run at once. Together they have at
- * most 40 MB.
+ * With hand-overs, a sweep leaves a group alone while another process sends it. So it stops its own groups after this
+ * time, in ms. Otherwise the next sweep would give way to one that is about to end.
  */
-const PAGE_ROWS = 50
-const CONCURRENT_PAGES = 2
+const GROUPS_MS = 58_000 - ACTIVE_MS
+/** A timer that is less late than this may be about to get its wake-up. ms */
+const OVERDUE_MS = 10_000
 /**
  * Dead rows are counted every 15 minutes, because they change rarely. In ms, and half a minute less, because runs do
  * not start exactly on time.
@@ -71,6 +73,8 @@ export type SweepReport = {
   readonly dead: number
   /** All dead rows, if this run counted them. */
   readonly deadTotal?: number
+  /** How late the most overdue event with `deliverAt` was, in ms. Only if that is more than 10 seconds. */
+  readonly overdueTimerMs?: number
   /** True if the time was up before everything was sent. The next run continues. */
   readonly timeIsUp: boolean
   /** Destinations that did not answer. */
@@ -84,7 +88,8 @@ export type SweepReport = {
  * and ages, because they might be too low.
  */
 export async function sweep(run: RelayRun, region: string): Promise<SweepReport> {
-  const waiting = sendWaiting(run)
+  const groupsEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + GROUPS_MS
+  const sweptTimers = sweepTimers(run)
   const first = await lookAtShards(run, rotated(run.clock.now()))
   const now = run.clock.now()
   const gauges = { pending: first.entries.length, oldestPendingMs: oldestAge(first.entries, now) }
@@ -92,7 +97,11 @@ export async function sweep(run: RelayRun, region: string): Promise<SweepReport>
     run.telemetry.count('pendingRows', gauges.pending)
     run.telemetry.count('oldestPendingMs', gauges.oldestPendingMs)
   }
-  const unread = first.unread + (await drain(run, first)) + (await waiting)
+  const drained = await drain(run, first, groupsEnd)
+  const timers = await sweptTimers
+  const overdueTimerMs = timers.overdueMs > OVERDUE_MS ? timers.overdueMs : undefined
+  if (overdueTimerMs !== undefined) run.telemetry.count('overdueTimerMs', overdueTimerMs)
+  const unread = first.unread + drained.failed + timers.unread
   const dead = unread === 0 ? await beat(run, region, gauges) : undefined
   run.telemetry.count('swept', run.counted('relayed'))
   if (unread > 0) {
@@ -105,8 +114,8 @@ export async function sweep(run: RelayRun, region: string): Promise<SweepReport>
     ...gauges,
     relayed: run.counted('relayed'),
     dead: run.counted('deadRows'),
-    ...given({ deadTotal: dead }),
-    timeIsUp: run.timeIsUp(),
+    ...given({ deadTotal: dead, overdueTimerMs }),
+    timeIsUp: run.timeIsUp() || drained.stopped,
     paused: run.senders.filter((sender) => sender.paused()).map(({ name }) => name),
   }
 }
@@ -119,54 +128,67 @@ function rotated(now: number): readonly ShardCursor[] {
 
 /**
  * Sends the entries, and looks for more at the same time. So a long group or a slow destination delays neither the
- * other events nor the search. Returns how many reads failed.
+ * other events nor the search. Returns how many reads failed, and whether a group was stopped at `groupsEnd` (ms).
  */
-async function drain(run: RelayRun, first: Look): Promise<number> {
-  const pages = createPool(CONCURRENT_PAGES)
+async function drain(run: RelayRun, first: Look, groupsEnd: number): Promise<{ failed: number; stopped: boolean }> {
+  const result = { failed: 0, stopped: false }
+  const pages = createRowPages(async (keys) => {
+    const images = await sweepPage(run, keys)
+    if (images === undefined) result.failed += 1
+    return images ?? []
+  })
   const lanes = createPool(CONCURRENT_GROUPS)
-  const seen = new Set<string>()
-  let failed = 0
-  const startPages = async (entries: readonly IndexEntry[]): Promise<void> => {
-    for (const page of pagesOf(entries, PAGE_ROWS)) {
-      if (run.over()) return
-      const keys = page.filter((entry) => !isHeldUp(run, entry))
-      if (keys.length === 0) continue
-      await pages.start(async () => {
-        if (!(await sweepPage(run, keys))) failed += 1
-      })
-    }
+  const over = (): boolean => {
+    result.stopped ||= run.clock.now() >= groupsEnd
+    return result.stopped || run.over()
   }
+  // A group counts as seen only once it has begun. If its first rows are held up, a later look may show one that is not.
+  const begun = new Set<string>()
   const startGroups = async (groups: SweepWork['groups']): Promise<void> => {
     for (const [pk, entries] of groups) {
-      if (run.over()) return
-      if (entries.every((entry) => isHeldUp(run, entry))) continue
+      if (begun.has(pk) || entries.every((entry) => isHeldUp(run, entry))) continue
+      if (over()) return
+      begun.add(pk)
       await lanes.start(async () => {
-        if (!(await sweepGroup(run, pk, entries))) failed += 1
+        if (!(await sweepGroup({ ...run, over }, pk, entries))) result.failed += 1
       })
     }
   }
+  const seen = new Set<string>()
   for (let look = first; ; look = await lookAtShards(run, look.next)) {
-    if (look !== first) failed += look.unread
-    const { unordered, groups } = planSweep(look.entries, run.clock.now(), seen)
-    await Promise.all([startPages(unordered), startGroups(groups)])
+    if (look !== first) result.failed += look.unread
+    const { ordered = [], single = [] } = Object.groupBy(look.entries, (entry) =>
+      isOrderedKey(entry) ? 'ordered' : 'single',
+    )
+    const { unordered } = planSweep(single, run.clock.now(), seen)
+    const { groups } = planSweep(ordered, run.clock.now(), new Set())
+    await Promise.all([pages.add(sendable(run, unordered)), startGroups(groups)])
     if (look.next.length === 0 || run.over()) break
   }
   await Promise.all([pages.idle(), lanes.idle()])
   await run.marker.flush()
-  return failed
+  return result
 }
 
-/** Returns true if the table answered. */
-async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<boolean> {
+/** Leaves out the entries that are held up. It decides as late as possible, because a pause may begin at any time. */
+function* sendable(run: RelayRun, entries: readonly IndexEntry[]): Generator<IndexEntry> {
+  for (const entry of entries) {
+    if (run.over()) return
+    if (!isHeldUp(run, entry)) yield entry
+  }
+}
+
+/** Returns the rows. Undefined if the table did not answer. */
+async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
   const readAt = run.clock.now()
   try {
     const images = await run.ask((store, signal) => store.readRows(keys, signal))
     const readings = images.map((image) => run.read(image))
     await Promise.all(readings.map((reading) => relayRows(run, openLane(), { readings: [reading], readAt })))
-    return true
+    return images
   } catch (error) {
     run.logger.warn('rows could not be read', { rows: keys.length, reason: errorName(error) })
-    return false
+    return undefined
   }
 }
 
@@ -205,7 +227,7 @@ async function countDead(run: RelayRun): Promise<number> {
 async function sweepGroup(run: RelayRun, pk: string, entries: readonly IndexEntry[]): Promise<boolean> {
   const sequences = entries.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)
   try {
-    await relayGroup(run, { pk, sequences, bounded: false })
+    await relayGroup(run, { pk, sequences, bounded: false, givesWay: run.hints.handOver !== undefined })
     return true
   } catch (error) {
     run.logger.warn('group could not be read', { reason: errorName(error) })

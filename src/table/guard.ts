@@ -10,10 +10,19 @@ export type ExpectedRow = RowKey & {
   readonly shard?: string | undefined
   /** The attribute `id`. Null: the row has none. Undefined: it is not text, and is not compared. */
   readonly storedId?: string | null | undefined
+  /** Tells rows apart that have no id. Undefined: it is not compared. */
+  readonly region?: string | undefined
   /** Undefined: it is not a number, and is not compared. */
   readonly redrives?: number | undefined
   /** Whether the row has the attribute `redrives`. If not, it counts as 0. Undefined: not known. */
   readonly redrivesStored?: boolean | undefined
+  /** True: the event must not be forgotten, because the change stores a text about its data. */
+  readonly hasData?: boolean
+}
+
+/** Leaves out the body, which may be large. */
+export function expectedOf({ pk, sk, shard, storedId, region, redrives, redrivesStored }: ExpectedRow): ExpectedRow {
+  return { pk, sk, shard, storedId, region, redrives, redrivesStored }
 }
 
 type Attributes = Readonly<Record<string, AttributeValue>>
@@ -30,9 +39,18 @@ export type Change = {
 /** An attribute, and the values that it may have. Null: it may be missing. */
 type Requirement = readonly [name: string, allowed: readonly (AttributeValue | null)[]]
 
-function requirements({ shard, storedId, redrives, redrivesStored }: ExpectedRow): readonly Requirement[] {
+function requirements({
+  shard,
+  storedId,
+  region,
+  redrives,
+  redrivesStored,
+  hasData,
+}: ExpectedRow): readonly Requirement[] {
   const required: Requirement[] = [['shard', [shard === undefined ? null : { S: shard }]]]
   if (storedId !== undefined) required.push(['id', [storedId === null ? null : { S: storedId }]])
+  if (!storedId && region !== undefined) required.push(['region', [{ S: region }]])
+  if (hasData) required.push(['forgotten', [null]])
   if (redrives === undefined) return required
   const round = { N: String(redrives) }
   if (redrives !== 0 || redrivesStored) return [...required, ['redrives', [round]]]

@@ -43,8 +43,8 @@ export type IndexEntry = RowKey & {
 
 /** Reads only the key and the state of a row. */
 export const STATE_ONLY = {
-  ProjectionExpression: '#pk, #sk, #shard',
-  ExpressionAttributeNames: { '#pk': 'pk', '#sk': 'sk', '#shard': 'shard' },
+  ProjectionExpression: '#pk, #sk, #shard, #ahead, #expires',
+  ExpressionAttributeNames: { '#pk': 'pk', '#sk': 'sk', '#shard': 'shard', '#ahead': 'ahead', '#expires': 'expires' },
 }
 
 const FIRST = '0'.repeat(16)

@@ -32,6 +32,7 @@ export type PendingRow = RowKey & {
   /** True if the row has no id, so that one was derived from its key. Only rows of other programs have none. */
   readonly derivedId: boolean
   readonly storedId?: ExpectedRow['storedId']
+  readonly region?: string | undefined
   /** The event as JSON text, also if it is stored as gzip. */
   readonly body: string
   /** Only with a group: the sequence of the row before it, as far as its writer knew it. 0: there was none. */
@@ -43,6 +44,9 @@ export type PendingRow = RowKey & {
    */
   readonly redrivesStored: boolean
   readonly accepted: ReadonlySet<string>
+  /** Destinations that have refused the event in this round, and why. */
+  readonly refused?: ReadonlySet<string> | undefined
+  readonly failure?: string | undefined
   readonly source?: string | undefined
   readonly type?: string | undefined
   /** `source/group`, only on ordered rows. */
@@ -104,7 +108,7 @@ export function readRow(
   if (region !== undefined && !regions.has(region)) return { kind: 'elsewhere', key }
   const version = wholeNumber(image['v'])
   if (version !== undefined && version > rowVersion(key)) return { kind: 'newer', key }
-  const { body: stored, accepted } = image
+  const { body: stored, accepted, refused } = image
   const body = bodyOf(stored) ?? ''
   const forgotten = stored === undefined && image['forgotten'] !== undefined
   const names = rowNames(key)
@@ -119,11 +123,14 @@ export function readRow(
     ...key,
     ...identify(image, key, names),
     storedId,
+    region,
     body,
     shard,
     redrives,
     redrivesStored: image['redrives'] !== undefined,
-    accepted: accepted === undefined ? NOBODY : new Set(accepted.SS),
+    accepted: textsOf(accepted),
+    refused: refused && textsOf(refused),
+    failure: textOf(image['failure']),
     type: textOf(image['type']),
     created: numberOf(image['created']),
     due: numberOf(image['due']),
@@ -160,6 +167,11 @@ export function keyOf(image: RowImage | undefined): RowKey | undefined {
 export function textOf(attribute: Attribute | undefined): string | undefined {
   const text: unknown = attribute?.S
   return typeof text === 'string' ? text : undefined
+}
+
+/** The members of a set of text. Any other attribute has none. */
+export function textsOf(attribute: Attribute | undefined): ReadonlySet<string> {
+  return attribute !== undefined && isTextSet(attribute) ? new Set(attribute.SS) : NOBODY
 }
 
 /** What a change of this row requires of its attribute `id`. */

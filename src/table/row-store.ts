@@ -2,8 +2,9 @@ import type { ExpectedRow } from './guard.ts'
 import type { Heartbeat } from './heartbeat.ts'
 import type { GroupRange, IndexEntry, IndexRange, PairKeys } from './queries.ts'
 import type { RowImage } from './read-row.ts'
+import type { ReplacedRow } from './replaced-row.ts'
 import type { RowKey } from './row.ts'
-import type { DeadLetterChange, Firing, Mark } from './transitions.ts'
+import type { DeadLetterChange, Mark, Progress } from './transitions.ts'
 
 /**
  * All requests of relay, sweeper and workers to the outbox table. Each method makes one request, and more only to
@@ -13,9 +14,13 @@ export type RowStore = {
   /**
    * Reads up to 100 rows. Rows that do not exist are left out. The read is eventually consistent, which costs half as
    * much. If the state is a second old, the event may be sent again: the destination drops the duplicate, and the
-   * condition refuses the mark. `bare`: only keys and state.
+   * condition refuses the mark. `bare`: only keys and state. `consistent`: sees all writes that ended before the call.
    */
-  readonly readRows: (keys: readonly RowKey[], signal: AbortSignal, bare?: boolean) => Promise<readonly RowImage[]>
+  readonly readRows: (
+    keys: readonly RowKey[],
+    signal: AbortSignal,
+    mode?: 'bare' | 'consistent',
+  ) => Promise<readonly RowImage[]>
   /**
    * Reads rows of a group in order. It sees all writes that ended before the call, but is not a snapshot of a
    * transaction.
@@ -28,21 +33,16 @@ export type RowStore = {
   readonly readBefore: (pair: PairKeys, signal: AbortSignal) => Promise<'absent' | 'present' | 'busy'>
   /** Pending → relayed. Returns one answer for each mark, in order. At most 25 marks, and only one for each row. */
   readonly markRelayed: (marks: readonly Mark[], signal: AbortSignal) => Promise<readonly MarkAnswer[]>
-  /** Adds destinations to `accepted` while the row is pending. */
-  readonly addAccepted: (
-    guard: ExpectedRow,
-    destinations: readonly string[],
-    signal: AbortSignal,
-  ) => Promise<WriteResult>
+  /** Stores what destinations have done, while the row is pending. */
+  readonly addProgress: (guard: ExpectedRow, progress: Progress, signal: AbortSignal) => Promise<WriteResult>
   /** Pending → dead. */
   readonly deadLetter: (guard: ExpectedRow, change: DeadLetterChange, signal: AbortSignal) => Promise<WriteResult>
   /** Sets when the sweeper, or a worker, may take a row. */
   readonly schedule: (guard: ExpectedRow, due: number, signal: AbortSignal) => Promise<WriteResult>
-  /**
-   * Waiting → pending. Returns the new row, or undefined if the row does not wait any more or belongs to another
-   * Region.
-   */
-  readonly fire: (guard: ExpectedRow, firing: Firing, signal: AbortSignal) => Promise<RowImage | undefined>
+  /** Waiting → pending, `at` this time in ms. It has the limits and answers of `markRelayed`. */
+  readonly fire: (rows: readonly ExpectedRow[], at: number, signal: AbortSignal) => Promise<readonly MarkAnswer[]>
+  /** Stores a row again that another Region has replaced. `stale`: that was done before. */
+  readonly restore: (row: ReplacedRow, at: number, signal: AbortSignal) => Promise<WriteResult>
   /** Reads entries of a shard by `due`, the earliest first unless the range says otherwise. Eventually consistent. */
   readonly readIndex: (range: IndexRange, signal: AbortSignal) => Promise<IndexPage>
   /** Counts the rows in a shard of the index, up to about 1 MB of them. */

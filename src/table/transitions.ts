@@ -1,9 +1,5 @@
-import type {
-  AttributeValue,
-  BatchExecuteStatementCommandInput,
-  UpdateItemCommandInput,
-} from '@aws-sdk/client-dynamodb'
-import { type Change, type ExpectedRow, guardedStatement, guardedUpdate } from './guard.ts'
+import type { AttributeValue, BatchExecuteStatementCommandInput } from '@aws-sdk/client-dynamodb'
+import { type Change, type ExpectedRow, guardedStatement } from './guard.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, pendingShard, type RowKey, rowState } from './row.ts'
 
 /* What relay, sweeper, workers and operators change in a row, as plain data. `guard.ts` has the condition of all. */
@@ -21,8 +17,15 @@ export type DeadLetterChange = {
   readonly accepted: readonly string[]
 }
 
-/** `at`: ms. */
-export type Firing = { readonly regions: ReadonlySet<string>; readonly at: number }
+/** What destinations have done with a row that stays pending. `OutboxRow` explains the attributes. */
+export type Progress = {
+  readonly accepted?: readonly string[]
+  readonly ahead?: readonly string[]
+  readonly refused?: { readonly name: string; readonly reason: string }
+}
+
+/** They are true only in the round in which they were written. */
+const OF_ONE_ROUND = ['refused', 'ahead']
 
 /**
  * Marks rows as relayed. The relay and the sweeper may both have sent a row, and somebody may have redriven it
@@ -42,9 +45,14 @@ export function markStatements(tableName: string, marks: readonly Mark[]): Batch
   }
 }
 
-/** Stores which destinations have accepted a row that stays pending. */
-export function toAccept(destinations: readonly string[]): Change {
-  return destinations.length === 0 ? {} : { add: { accepted: { SS: [...destinations] } } }
+export function toProgress({ accepted = [], ahead = [], refused }: Progress): Change {
+  const sets = Object.entries({ accepted, ahead, refused: refused === undefined ? [] : [refused.name] })
+  return {
+    add: Object.fromEntries(
+      sets.flatMap(([name, members]) => (members.length === 0 ? [] : [[name, { SS: [...members] }]])),
+    ),
+    set: refused === undefined ? {} : { failure: { S: refused.reason } },
+  }
 }
 
 /**
@@ -62,26 +70,25 @@ export function toDeadLetter(
 ): Change {
   const origin = rowState(from) === 'worker' ? { origin: { S: from } } : {}
   return {
-    ...toAccept(accepted),
+    ...toProgress({ accepted }),
     set: { shard: { S: shard }, failure: { S: reason }, ...origin },
     defaults: { due: number(at), created: number(at) },
-    remove: ['expires'],
+    remove: ['expires', ...OF_ONE_ROUND],
   }
 }
 
-/** If the event is canceled at the same time, only the first of the two writes succeeds. */
-export function fireUpdate(tableName: string, guard: ExpectedRow, { regions, at }: Firing): UpdateItemCommandInput {
-  const own = Object.fromEntries([...regions].map((region, n) => [`:region${n}`, { S: region }]))
-  const input = guardedUpdate(tableName, guard, {
-    set: { shard: { S: pendingShard(guard) }, due: number(at + GRACE_MS) },
-  })
-  return {
-    ...input,
-    ConditionExpression: `${input.ConditionExpression} AND #region IN (${Object.keys(own).join(', ')})`,
-    ExpressionAttributeNames: { ...input.ExpressionAttributeNames, '#region': 'region' },
-    ExpressionAttributeValues: { ...input.ExpressionAttributeValues, ...own },
-    ReturnValues: 'ALL_NEW',
-  }
+/** Makes waiting rows pending. If an event is canceled at the same time, only the first of the two writes succeeds. */
+export function fireStatements(
+  tableName: string,
+  rows: readonly ExpectedRow[],
+  at: number,
+): BatchExecuteStatementCommandInput {
+  return { Statements: rows.map((row) => guardedStatement(tableName, row, { set: pendingFrom(row, at) })) }
+}
+
+/** The keys in the index of a row that becomes pending at this time (ms). */
+export function pendingFrom(key: RowKey, at: number): { readonly shard: AttributeValue; readonly due: AttributeValue } {
+  return { shard: { S: pendingShard(key) }, due: number(at + GRACE_MS) }
 }
 
 /**
@@ -104,7 +111,10 @@ export function toRedrive(
   { at, history }: Act,
 ): Change {
   const shard = { S: row.origin ?? pendingShard(row) }
-  return { set: { shard, due: number(at), redrives: number(row.redrives + 1), history }, remove: ['expires'] }
+  return {
+    set: { shard, due: number(at), redrives: number(row.redrives + 1), history },
+    remove: ['expires', ...OF_ONE_ROUND],
+  }
 }
 
 /** Marks a dead row as relayed without sending it. It keeps its failure, and expires like any relayed row. */

@@ -4,7 +4,7 @@ import { type Clock, systemClock } from '../clock.ts'
 import { OutboxError } from '../errors.ts'
 import { checkOptions, invalidSetting } from '../options.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../relay/run.ts'
-import { sendWaiting } from '../relay/waiting.ts'
+import { sweepTimers } from '../relay/sweep-timers.ts'
 import { createTables } from '../table/dynamo-create-tables.ts'
 import { WAITING } from '../table/row.ts'
 import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from './clocks.ts'
@@ -164,7 +164,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     clock.skipTo(next)
     const isSent = async (): Promise<boolean> => {
       const run = { ...beginRun(deps, SENDING_MS * scale.speed), end: next }
-      return (await sendWaiting(run)) === 0 && (await nextDue()) > next
+      return (await sweepTimers(run)).unread === 0 && (await nextDue()) > next
     }
     await waitFor(isSent, { ...wait, describe: () => 'the next event to be sent' })
     await idle(wait)

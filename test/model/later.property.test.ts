@@ -5,17 +5,20 @@ import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
 import { isOutboxError } from '../../src/errors.ts'
 import { createLedger } from '../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../src/outbox/create-outbox.ts'
+import { createRelay } from '../../src/relay/relay.ts'
 import { createSqsPublisher } from '../../src/relay/sqs-publisher.ts'
 import { createSweeper } from '../../src/relay/sweeper.ts'
 import { runs } from './runs.ts'
 import { chance } from './stage/chance.ts'
 import { consume } from './stage/consume.ts'
 import type { Fault, FaultKind, Role } from './stage/faults.ts'
+import { HINT_PLANS, hintsOf, startHints } from './stage/hints.ts'
+import type { Process } from './stage/process.ts'
 import { openStage, REGION, silent } from './stage/stage.ts'
 
 const MINUTE = 60_000
-/** In ten hours if all are tried, else in a part of them. */
-const EVENTS = Math.max(100, runs(1000).numRuns)
+/** In four hours if all are tried, else in a part of them. */
+const EVENTS = Math.max(100, runs(400).numRuns)
 const CANCELED = 0.3 * EVENTS
 const SPAN_MS = 0.6 * EVENTS * MINUTE
 const FUNCTION_MS = 75_000
@@ -31,117 +34,137 @@ function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[
   })
 }
 
-it('each event with deliverAt is canceled, or handled once and never early, also if sweepers are killed', {
-  timeout: 300_000,
-}, async () => {
-  const { seed } = runs(1)
-  const stage = openStage({
-    seed,
-    outages: [],
-    faults: [
-      ...['UpdateItem', 'SendMessageBatch', 'BatchExecuteStatement'].flatMap((op) =>
-        spread(seed, 'sweeper', op, CRASHES),
-      ),
-      ...spread(seed, 'writer', 'TransactWriteItems', SILENCE),
-    ],
-  })
-  const { scheduler, dynamo, sqs, outbox, spawn, luck, breach } = stage
-  const queue = sqs.create('q.fifo', { VisibilityTimeout: '60' })
-  const begun = scheduler.now()
-
-  const writer = spawn('writer')
-  const outboxOf = createOutbox({
-    client: dynamo.clientFor(writer),
-    tableName: 'outbox',
-    region: REGION,
-    clock: writer.clock,
-  })
-  /** As a caller does that hears nothing: again. */
-  const transact = async (
-    transaction: Parameters<typeof outboxOf.transact>[0],
-  ): ReturnType<typeof outboxOf.transact> => {
-    try {
-      return await outboxOf.transact(transaction)
-    } catch (error) {
-      if (!isOutboxError(error) || !error.retryable) breach(`a writer got ${String(error)}`)
-      return transact(transaction)
-    }
-  }
-
-  const due = new Map<string, number>()
-  const handled = new Map<string, number[]>()
-  /** By key: whether the answer said that it was too late. */
-  const canceled = new Map<string, boolean>()
-  for (let n = 0; n < EVENTS; n++) {
-    const key = `k${n}`
-    const at = begun + MINUTE + Math.floor(luck('due', n) * SPAN_MS)
-    const written = Math.max(begun, at - Math.floor(luck('ahead', n) ** 4 * SPAN_MS))
-    const event = { source: 'shop', type: 'reminder', key, data: n, deliverAt: new Date(at) }
-    due.set(key, at)
-    scheduler.at(written, () => void transact({ events: [event] }))
-    if (n >= CANCELED) continue
-    // Every other one in the very second in which it is sent. A few before they are written.
-    const when = n % 2 === 0 ? at - 500 + luck('cancel', n) * 1000 : written - 100 + luck('cancel', n) * (at - written)
-    scheduler.at(when, async () => {
-      const { tooLate } = await transact({ cancels: [event] })
-      canceled.set(key, tooLate.length > 0)
-      // The call that wrote the event runs again.
-      if (n % 3 === 0) await transact({ events: [{ ...event, deliverAt: new Date(scheduler.now() + MINUTE) }] })
+it.each(HINT_PLANS)(
+  'each event with deliverAt is canceled, or handled once and never early, also if sweepers are killed (wake-ups: %s)',
+  {
+    timeout: 300_000,
+  },
+  async (hints) => {
+    const { seed } = runs(1)
+    const stage = openStage({
+      seed,
+      outages: [],
+      faults: [
+        ...['BatchGetItem', 'SendMessage', 'SendMessageBatch', 'BatchExecuteStatement'].flatMap((op) => [
+          ...spread(seed, 'sweeper', op, CRASHES),
+          ...spread(seed, 'relay', op, CRASHES),
+        ]),
+        ...spread(seed, 'writer', 'TransactWriteItems', SILENCE),
+      ],
     })
-  }
+    const { scheduler, dynamo, sqs, outbox, spawn, luck, breach } = stage
+    const queue = sqs.create('q.fifo', { VisibilityTimeout: '60' })
+    const begun = scheduler.now()
 
-  consume(stage, {
-    queue,
-    consumerOf: (process) => {
-      const { clock } = process
-      const handle = ({ key = '' }) => handled.set(key, [...(handled.get(key) ?? []), scheduler.now()])
-      return createConsumer({
-        name: 'shop',
-        clock,
-        logger: silent,
-        ledger: createLedger({ client: dynamo.clientFor(process), tableName: 'ledger', clock }),
-        queue: createSqsQueue({
-          client: sqs.clientFor(process),
-          queueUrl: queue.url,
-          deadLetterQueueUrl: 'http://x/x.fifo',
-        }),
-        handlers: [on('reminder', 'remind', handle)],
+    const writer = spawn('writer')
+    const outboxOf = createOutbox({
+      client: dynamo.clientFor(writer),
+      tableName: 'outbox',
+      region: REGION,
+      clock: writer.clock,
+    })
+    /** As a caller does that hears nothing: again. */
+    const transact = async (
+      transaction: Parameters<typeof outboxOf.transact>[0],
+    ): ReturnType<typeof outboxOf.transact> => {
+      try {
+        return await outboxOf.transact(transaction)
+      } catch (error) {
+        if (!isOutboxError(error) || !error.retryable) breach(`a writer got ${String(error)}`)
+        return transact(transaction)
+      }
+    }
+
+    const due = new Map<string, number>()
+    /** Without a wake-up from the relay, only a timer that a sweep has seen before its time can be punctual. */
+    const foreseen = new Set<string>()
+    const handled = new Map<string, number[]>()
+    /** By key: whether the answer said that it was too late. */
+    const canceled = new Map<string, boolean>()
+    for (let n = 0; n < EVENTS; n++) {
+      const key = `k${n}`
+      const at = begun + MINUTE + Math.floor(luck('due', n) * SPAN_MS)
+      const written = Math.max(begun, at - Math.floor(luck('ahead', n) ** 4 * SPAN_MS))
+      const event = { source: 'shop', type: 'reminder', key, data: n, deliverAt: new Date(at) }
+      due.set(key, at)
+      if (hints === 'working' || at - written > MINUTE) foreseen.add(key)
+      scheduler.at(written, () => void transact({ events: [event] }))
+      if (n >= CANCELED) continue
+      // Every other one in the very second in which it is sent. A few before they are written.
+      const when =
+        n % 2 === 0
+          ? at - 500 + luck('cancel', n) * (hints === 'lost' ? MINUTE : 2000)
+          : written - 100 + luck('cancel', n) * (at - written)
+      scheduler.at(when, async () => {
+        const { tooLate } = await transact({ cancels: [event] })
+        canceled.set(key, tooLate.length > 0)
+        // The call that wrote the event runs again.
+        if (n % 3 === 0) await transact({ events: [{ ...event, deliverAt: new Date(scheduler.now() + MINUTE) }] })
       })
-    },
-  })
+    }
 
-  let killed = 0
-  const sweep = (): void => {
-    const process = spawn('sweeper')
-    process.onEnd(() => void killed++)
-    const end = process.clock.now() + FUNCTION_MS
-    const sweeper = createSweeper({
+    consume(stage, {
+      queue,
+      consumerOf: (process) => {
+        const { clock } = process
+        const handle = ({ key = '' }) => handled.set(key, [...(handled.get(key) ?? []), scheduler.now()])
+        return createConsumer({
+          name: 'shop',
+          clock,
+          logger: silent,
+          ledger: createLedger({ client: dynamo.clientFor(process), tableName: 'ledger', clock }),
+          queue: createSqsQueue({
+            client: sqs.clientFor(process),
+            queueUrl: queue.url,
+            deadLetterQueueUrl: 'http://x/x.fifo',
+          }),
+          handlers: [on('reminder', 'remind', handle)],
+        })
+      },
+    })
+
+    let killed = 0
+    stage.onStop(() => void killed++)
+    const optionsOf = (process: Process) => ({
       client: dynamo.clientFor(process),
       tableName: 'outbox',
       region: REGION,
       clock: process.clock,
       logger: silent,
       routes: [{ to: createSqsPublisher({ client: sqs.clientFor(process), queueUrl: queue.url }) }],
+      hints: hintsOf(stage, hints, process),
     })
-    sweeper(undefined, { getRemainingTimeInMillis: () => end - process.clock.now() }).catch((error) =>
-      breach(`the sweeper threw ${String(error)}`),
-    )
-    scheduler.in(MINUTE, sweep)
-  }
-  sweep()
-  await scheduler.run(() => stage.breaches.length > 0, begun + SPAN_MS + 10 * MINUTE)
+    startHints(stage, hints, optionsOf)
+    outbox.onChange(({ before, after }) => {
+      const Records = [{ eventName: 'INSERT', dynamodb: { NewImage: after } }]
+      if (before === undefined) scheduler.in(250, () => void createRelay(optionsOf(spawn('relay')))({ Records }))
+    })
+    const sweep = (): void => {
+      const process = spawn('sweeper')
+      const end = process.clock.now() + FUNCTION_MS
+      const sweeper = createSweeper(optionsOf(process))
+      sweeper(undefined, { getRemainingTimeInMillis: () => end - process.clock.now() }).catch((error) =>
+        breach(`the sweeper threw ${String(error)}`),
+      )
+      scheduler.in(MINUTE, sweep)
+    }
+    sweep()
+    await scheduler.run(() => stage.breaches.length > 0, begun + SPAN_MS + 10 * MINUTE)
 
-  expect(stage.breaches).toEqual([])
-  expect(killed).toBeGreaterThan(EVENTS / 25)
-  expect(outbox.items().filter(({ shard }) => shard !== undefined)).toEqual([])
-  const inTime = [...canceled].filter(([, isTooLate]) => !isTooLate).map(([key]) => key)
-  expect(canceled.size).toBe(CANCELED)
-  expect(inTime.length).toBeGreaterThan(CANCELED / 2)
-  expect(inTime.length).toBeLessThan(CANCELED)
-  expect([...handled.keys()].toSorted()).toEqual([...due.keys()].filter((key) => !inTime.includes(key)).toSorted())
-  expect([...handled].filter(([, times]) => times.length !== 1)).toEqual([])
-  const delays = [...handled].map(([key, [at = 0]]) => at - (due.get(key) ?? 0))
-  expect(Math.min(...delays)).toBeGreaterThanOrEqual(0)
-  expect(Math.max(...delays)).toBeLessThan(5 * MINUTE)
-  expect(delays.filter((delay) => delay < 2000).length).toBeGreaterThan(delays.length / 2)
-})
+    expect(stage.breaches).toEqual([])
+    expect(killed).toBeGreaterThan(EVENTS / 25)
+    expect(outbox.items().filter(({ shard }) => shard !== undefined)).toEqual([])
+    const inTime = [...canceled].filter(([, isTooLate]) => !isTooLate).map(([key]) => key)
+    expect(canceled.size).toBe(CANCELED)
+    expect(inTime.length).toBeGreaterThan(CANCELED / 2)
+    expect(inTime.length).toBeLessThan(CANCELED)
+    expect([...handled.keys()].toSorted()).toEqual([...due.keys()].filter((key) => !inTime.includes(key)).toSorted())
+    expect([...handled].filter(([, times]) => times.length !== 1)).toEqual([])
+    const delays = [...handled].map(([key, [at = 0]]) => at - (due.get(key) ?? 0))
+    expect(Math.min(...delays)).toBeGreaterThanOrEqual(0)
+    expect(Math.max(...delays)).toBeLessThan(5 * MINUTE)
+    const usual = hints === 'lost' || hints === 'lossy' ? MINUTE : 2000
+    const punctual = [...handled.keys()].flatMap((key, n) => (foreseen.has(key) ? [(delays[n] ?? 0) < usual] : []))
+    expect(punctual.filter(Boolean).length).toBeGreaterThan(punctual.length * 0.6)
+  },
+)

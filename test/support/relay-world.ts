@@ -1,4 +1,5 @@
 import { compileRoutes, type Route } from '../../src/relay/destinations.ts'
+import { type HintQueues, openHints } from '../../src/relay/hints/hint.ts'
 import { relayBatch } from '../../src/relay/relay.ts'
 import { beginRun, type RelayDeps } from '../../src/relay/run.ts'
 import type { StreamRecord } from '../../src/relay/stream-record.ts'
@@ -32,7 +33,7 @@ export type RelayWorld = {
  * wait.
  */
 export function createRelayWorld(
-  options: { routes?: (queue: FakeQueue, clock: ManualClock) => Route[]; regions?: string[] } = {},
+  options: { routes?: (queue: FakeQueue, clock: ManualClock) => Route[]; regions?: string[]; hints?: HintQueues } = {},
 ): RelayWorld {
   const clock = createManualClock()
   const store = createRowTable(clock)
@@ -51,6 +52,7 @@ export function createRelayWorld(
     telemetry: { count: (metric, value = 1) => counts.set(metric, (counts.get(metric) ?? 0) + value) },
     keepSeconds: 604_800,
     pauses: new Map(),
+    hints: openHints(options.hints),
   }
   const relayRecords: RelayWorld['relayRecords'] = async (records, { remainingMs = 120_000 } = {}) => {
     const { batchItemFailures } = await driven(clock, relayBatch(beginRun(deps, remainingMs), records))

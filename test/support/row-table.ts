@@ -32,6 +32,7 @@ export function createRowTable(clock: ManualClock) {
     ...watchStore<RowStore>(store, meet),
     put: (image: RowImage) => rows.put(image as never),
     get: ({ pk, sk }: RowKey): RowImage | undefined => rows.get(pk, sk),
+    onChange: rows.onChange,
     all: (): readonly RowImage[] => rows.items(),
     /** Hides a row from reads of its group for `ms`, as if its transaction were still in progress. */
     tear: ({ pk, sk }: RowKey, ms: number) => {

@@ -36,7 +36,8 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   describe('every change', () => {
     const changes = {
       mark: async (image: RowImage) => (await store.markRelayed([markOf(image)], signal))[0],
-      accept: (image: RowImage) => store.addAccepted(guardOf(image, 0), ['one'], signal),
+      accept: (image: RowImage) => store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal),
+      fire: async (image: RowImage) => (await store.fire([guardOf(image)], 7, signal))[0],
       schedule: (image: RowImage) => store.schedule(guardOf(image, 0), 7, signal),
       deadLetter: (image: RowImage) =>
         store.deadLetter(guardOf(image, 0), { shard: 'd#3', reason: 'refused', at: 5, accepted: [] }, signal),
@@ -116,17 +117,17 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     it('are only added while the row is pending in the same round', async () => {
       const image = unorderedRow('a')
       await put(image)
-      expect(await store.addAccepted(guardOf(image, 0), ['one'], signal)).toBe('written')
-      expect(await store.addAccepted(guardOf(image, 0), ['two', 'one'], signal)).toBe('written')
+      expect(await store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal)).toBe('written')
+      expect(await store.addProgress(guardOf(image, 0), { accepted: ['two', 'one'] }, signal)).toBe('written')
       expect([...((await get(keyOfRow(image)))?.['accepted']?.SS ?? [])].sort()).toEqual(['one', 'two'])
-      expect(await store.addAccepted(guardOf(image, 1), ['three'], signal)).toBe('stale')
+      expect(await store.addProgress(guardOf(image, 1), { accepted: ['three'] }, signal)).toBe('stale')
       await store.markRelayed([markOf(image)], signal)
-      expect(await store.addAccepted(guardOf(image, 0), ['four'], signal)).toBe('stale')
+      expect(await store.addProgress(guardOf(image, 0), { accepted: ['four'] }, signal)).toBe('stale')
     })
 
     it('create no row', async () => {
       const image = unorderedRow('a')
-      expect(await store.addAccepted(guardOf(image, 0), ['one'], signal)).toBe('stale')
+      expect(await store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal)).toBe('stale')
       expect(await get(keyOfRow(image))).toBeUndefined()
     })
   })
@@ -170,10 +171,27 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect((await get(keyOfRow(redriven)))?.['failure']).toBeUndefined()
     })
 
+    it('stores no reason in a row that was forgotten meanwhile', async () => {
+      const image = unorderedRow('a', { extra: { body: undefined, forgotten: { N: '1' } } })
+      await put(image)
+      expect(await store.deadLetter({ ...guardOf(image), hasData: true }, burial, signal)).toBe('stale')
+    })
+
     it('needs no round for a row whose redrives cannot be read', async () => {
       const image = unorderedRow('a', { extra: { redrives: { S: 'x' } } })
       await put(image)
       expect(await store.deadLetter(guardOf(image), burial, signal)).toBe('written')
+    })
+  })
+
+  it('restores a replaced row once', async () => {
+    const replaced = { id: 'a', key: { pk: 'K#shop/a', sk: '-' }, image: orderedRow('g', 1, { accepted: ['q'] }) }
+    expect(await store.restore(replaced, 5, signal)).toBe('written')
+    expect(await store.restore(replaced, 6, signal)).toBe('stale')
+    expect(await get(replaced.key)).toMatchObject({
+      body: replaced.image['body'],
+      accepted: { SS: ['q'] },
+      due: { N: '120005' },
     })
   })
 

@@ -44,8 +44,7 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
   const fire = () => {
     const key = rowKey(ref)
     const store = createDynamoRowStore({ client: table.client, tableName: table.tableName, clock })
-    const firing = { regions: new Set(['elsewhere', REGION]), at: clock.now() }
-    return store.fire({ ...key, shard: waitingShard(key) }, firing, new AbortController().signal)
+    return store.fire([{ ...key, shard: waitingShard(key) }], clock.now(), new AbortController().signal)
   }
 
   it('wait in their own shard, unless their time has come already', async () => {
@@ -66,13 +65,13 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
       duplicate: true,
     })
     expect(await stateAt(ref)).toBe('canceled')
-    expect(await fire()).toBeUndefined()
+    expect(await fire()).toEqual(['stale'])
   })
 
   it('cannot be canceled once they are pending. Everything else is written, and the result names them', async () => {
     await outbox.transact({ events: [timeout()] })
-    expect(await fire()).toMatchObject({ shard: { S: expect.stringMatching(/^p#/) } })
-    expect(await fire()).toBeUndefined()
+    expect(await fire()).toEqual(['written'])
+    expect(await fire()).toEqual(['stale'])
     const payment = { events: [order], cancels: [ref, { source: 'shop', key: 'other' }] }
     expect(await write('payment', payment)).toMatchObject({ duplicate: false, isWritten: true, tooLate: [ref] })
     expect(await write('payment', payment)).toMatchObject({ duplicate: true, tooLate: [ref] })

@@ -1,16 +1,18 @@
 import fc from 'fast-check'
 import type { Fault, FaultKind, Outage, Role } from '../stage/faults.ts'
+import { HINT_PLANS } from '../stage/hints.ts'
 import type { Act, Chapter, EventType, Plan, Step, StreamPlan, Trait } from './plan.ts'
 
 /** Which part of the pipeline a property looks at: the steps and the troubles that come most often. */
 export type Focus = {
   readonly steps: fc.Arbitrary<Step>
-  readonly faults: fc.Arbitrary<Fault>
+  /** Default: none. */
+  readonly faults?: fc.Arbitrary<Fault>
   readonly acts: readonly Act[]
   readonly maxChapters: number
   /** Between chapters. Default: any. */
   readonly rests?: fc.Arbitrary<number>
-  /** What is down, every other time. Default: anything. */
+  /** What is down, every other time; without faults, always. Default: anything. */
   readonly trouble?: fc.Arbitrary<readonly Outage[]>
   readonly skews?: fc.Arbitrary<Plan['skews']>
   readonly stream?: fc.Arbitrary<StreamPlan>
@@ -71,6 +73,7 @@ export const STEPS = {
     count: fc.integer({ min: 4, max: 12 }),
   }),
   steady: step('auto', { ...between(0, 3), group: deep, count: fc.constant(40), type: one }),
+  long: step('auto', { group: fc.constant('g'), count: fc.constantFrom(30, 60), type }),
   flood: step('flood', { at: fc.constant(0), group: deep, sparse: fc.boolean() }),
   mixed: step('mixed', { ...between(0, 10), group: fc.constantFrom('deep', 'g') }),
   last: step('auto', { ...between(10, 60), group: deep, count: fc.constant(1), type: one }),
@@ -91,7 +94,7 @@ export type Place = { readonly role: Role; readonly op: string }
 const SENDING = 'SendMessageBatch BatchExecuteStatement Query UpdateItem TransactGetItems BatchGetItem any'.split(' ')
 const OPERATIONS: Readonly<Record<Role, readonly string[]>> = {
   writer: ['TransactWriteItems', 'TransactWriteItems', 'Query', 'GetItem'],
-  relay: SENDING,
+  relay: [...SENDING, 'SendMessage'],
   sweeper: SENDING,
   consumer: [
     'BatchExecuteStatement',
@@ -181,14 +184,14 @@ export function planOf(focus: Focus): fc.Arbitrary<Plan> {
   } = focus
   const chapter: fc.Arbitrary<Chapter> = fc.record({
     steps: fc.array(steps, { minLength: 1, maxLength: 5 }),
-    outages: fc.oneof(fc.constant([]), trouble),
+    outages: faults === undefined ? trouble : fc.oneof(fc.constant([]), trouble),
     rest: rests,
     keepsDead: fc.boolean(),
   })
   return fc.record({
     seed: fc.nat(),
     chapters: fc.array(chapter, { minLength: 1, maxLength: maxChapters }),
-    faults: fc.array(faults, { maxLength: 6 }),
+    faults: faults === undefined ? fc.constant([]) : fc.array(faults, { maxLength: 6 }),
     skews,
     stream,
     refusesFor: refuses,
@@ -196,5 +199,6 @@ export function planOf(focus: Focus): fc.Arbitrary<Plan> {
     scripts: fc.array(fc.array(fc.constantFrom(...acts), { maxLength: 4 }), { minLength: 1, maxLength: 4 }),
     concurrency: fc.integer({ min: 1, max: 3 }),
     batch: fc.constantFrom(1, 3, 10, 10),
+    hints: fc.constantFrom('working', ...HINT_PLANS),
   })
 }

@@ -108,6 +108,14 @@ export const FOCI = {
     maxChapters: 1,
     trouble: fc.array(outageOf('q2.fifo'), { minLength: 1, maxLength: 1 }),
   },
+  oneDown: {
+    steps: fc.oneof(STEPS.long, STEPS.long, STEPS.long, STEPS.auto, STEPS.grave, STEPS.refused),
+    acts: ['ok'],
+    maxChapters: 1,
+    trouble: outageOf('q1.fifo', 'q2.fifo').map((outage) => [{ ...outage, from: 0, seconds: 1000 }]),
+    skews: fc.constant({}),
+    stream: losing([0, 0, 0.6], 0),
+  },
   backlog: {
     steps: fc.oneof(STEPS.flood, STEPS.last),
     faults: faultsOf('relay', 'sweeper'),

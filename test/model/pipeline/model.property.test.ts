@@ -36,6 +36,8 @@ describe('the model of the whole', { timeout: 600_000 }, () => {
   it('a group for two queues is marked up to the first row that one of them does not have', () =>
     holds(planOf(FOCI.wide), 16, play))
 
+  it('a queue that is down delays no event of a healthy one', () => holds(planOf(FOCI.oneDown), 24, play))
+
   it('a group with many pending rows keeps its order', () => holds(planOf(FOCI.backlog), 6, play))
 
   it('a writer that is faster than the queue does not block an invocation', () => holds(planOf(FOCI.pace), 10, play))

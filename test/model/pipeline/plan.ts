@@ -1,4 +1,5 @@
 import type { Fault, Outage, Role } from '../stage/faults.ts'
+import type { HintPlan } from '../stage/hints.ts'
 
 /** Everything that a run depends on. Smaller parts make smaller plans: each list may lose any of its members. */
 export type Plan = {
@@ -9,6 +10,8 @@ export type Plan = {
   /** How far the clocks of a role's processes are off, seconds. */
   readonly skews: Readonly<Partial<Record<Role, number>>>
   readonly stream: StreamPlan
+  /** What becomes of hand-overs. Default: there is no queue for them. */
+  readonly hints?: HintPlan
   /** What a handler does in its first, second … run for one event; which script it is, the event's name decides. */
   readonly scripts: readonly (readonly Act[])[]
   /** How long the second queue refuses what it does not like, seconds from the start of a chapter. */

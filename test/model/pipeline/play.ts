@@ -1,9 +1,11 @@
 import { rowState } from '../../../src/table/row.ts'
+import { startHints } from '../stage/hints.ts'
 import type { Stage } from '../stage/stage.ts'
 import { startConsumers } from './consumers.ts'
 import { checkEnd, unfinished } from './end-rules.ts'
 import { redriveByHand, redriveLetters, redriveRows, sendAgain } from './operator.ts'
 import type { Chapter, Plan, Step } from './plan.ts'
+import { relayOptions } from './relay-options.ts'
 import { openStream, type Stream } from './stream.ts'
 import { startSweepers } from './sweepers.ts'
 import { createWorld, type World } from './world.ts'
@@ -22,6 +24,7 @@ export async function play(plan: Plan): Promise<Stage> {
   const world = createWorld(plan)
   const stream = openStream(world)
   startSweepers(world)
+  startHints(world, plan.hints ?? 'none', (process) => relayOptions(world, process))
   startConsumers(world)
   for (const [n, chapter] of plan.chapters.entries()) {
     if (world.books.breaches.length > 0) break

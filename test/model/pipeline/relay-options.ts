@@ -1,6 +1,7 @@
 import type { Publisher } from '../../../src/relay/destinations.ts'
 import type { RelayOptions } from '../../../src/relay/run.ts'
 import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
+import { hintsOf } from '../stage/hints.ts'
 import type { Process } from '../stage/process.ts'
 import { REGION, silent } from '../stage/stage.ts'
 import { CONSUMERS, ROUTES } from './plan.ts'
@@ -20,6 +21,7 @@ export function relayOptions(world: World, process: Process): RelayOptions {
     client: world.dynamo.clientFor(process),
     tableName: 'outbox',
     routes,
+    hints: hintsOf(world, world.plan.hints ?? 'none', process),
     region: REGION,
     clock: process.clock,
     logger: silent,

@@ -93,6 +93,11 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
     if (!sameSet(before.accepted?.SS, after.accepted?.SS)) wrong(row, 'redriven, and who took it was forgotten')
   }
   const noted = ({ row, before, after, destinations }: Move): void => {
+    for (const queue of after.refused?.SS ?? []) {
+      // It will be dead, so it has no place in the order any more.
+      books.displaced.add(row.id)
+      if (!broker.refuses(queue, row.body)) wrong(row, `${queue} has not refused it`)
+    }
     const taken = (after.accepted?.SS ?? []).filter((name) => !before.accepted?.SS?.includes(name))
     if ((before.accepted?.SS ?? []).some((name) => !after.accepted?.SS?.includes(name)))
       wrong(row, 'acceptance taken back')

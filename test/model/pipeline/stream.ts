@@ -9,7 +9,8 @@ import { relayOptions } from './relay-options.ts'
 import { MAX_SILENT_REQUESTS, type World } from './world.ts'
 
 const FUNCTION_MS = 120_000
-const BATCH_RECORDS = 10
+/** The larger one can have enough rows of a group for a hand-over. */
+const BATCH_RECORDS = { small: 10, large: 40 }
 /** Deliveries of one batch before it is given up. */
 const DELIVERIES = 4
 
@@ -51,7 +52,7 @@ export function openStream(world: World): Stream {
   const poll = (shard: Shard): void => {
     if (shard.isBusy || shard.records.length === 0) return
     shard.isBusy = true
-    const batch = shard.records.splice(0, BATCH_RECORDS)
+    const batch = shard.records.splice(0, BATCH_RECORDS[luck('batch', number) < 0.5 ? 'small' : 'large'])
     if (shuffled) batch.sort((a, b) => luck('order', numberOf(a)) - luck('order', numberOf(b)))
     deliver(shard, batch, 1)
   }

@@ -1,8 +1,10 @@
 import { isOutboxError } from '../../../src/errors.ts'
-import { createSweeper } from '../../../src/relay/sweeper.ts'
+import { createSweeper, type SweepReport } from '../../../src/relay/sweeper.ts'
 import { DUE_HORIZON_MS, rowState } from '../../../src/table/row.ts'
 import type { Item } from '../stage/dynamo.ts'
+import type { Process } from '../stage/process.ts'
 import { REGION } from '../stage/stage.ts'
+import { count } from './books.ts'
 import { relayOptions } from './relay-options.ts'
 import { MAX_SILENT_REQUESTS, type World } from './world.ts'
 
@@ -15,6 +17,18 @@ const SKEW_MS = 300_000
 /** Two sweepers, each once a minute. One that would find nothing to do is not even started. */
 export function startSweepers(world: World): void {
   const { scheduler, outbox, luck, books } = world
+  const settled = new Map<string, number>()
+  outbox.onChange(({ before, after, by }) => {
+    if (before?.shard?.S !== after?.shard?.S) count(settled, `${by?.name} ${rowState(after?.shard?.S)}`)
+  })
+  /** A report says what happened. Only a lost answer may make it say less. */
+  const checkReport = (process: Process, report: SweepReport): void => {
+    for (const state of ['relayed', 'dead'] as const) {
+      const rows = settled.get(`${process.name} ${state}`) ?? 0
+      if (report[state] > rows || (report[state] < rows && world.wire.met(process).length === 0))
+        books.breach(`${process.name} reports ${report[state]} rows as ${state}, but they are ${rows}`)
+    }
+  }
   const sweep = (): void => {
     const process = world.spawn('sweeper')
     const sweeper = createSweeper(relayOptions(world, process))
@@ -22,7 +36,8 @@ export function startSweepers(world: World): void {
     const cancel = scheduler.in(FUNCTION_MS, () => {
       if (!process.isFrozen()) process.kill('its time is over')
     })
-    const finish = (): void => {
+    const finish = (report: SweepReport): void => {
+      checkReport(process, report)
       cancel()
       world.ended(process)
       const { requests, answered } = world.wire.tried(process)

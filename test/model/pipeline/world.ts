@@ -3,11 +3,13 @@ import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import { createRedriveRules } from '../redrive/redrive-rules.ts'
 import type { Item } from '../stage/dynamo.ts'
 import type { Role } from '../stage/faults.ts'
+import { HINT_QUEUES } from '../stage/hints.ts'
 import type { Process } from '../stage/process.ts'
 import { openStage, type Stage } from '../stage/stage.ts'
 import { type Books, count, createBooks, roundKey } from './books.ts'
 import { watchLedger } from './ledger-rules.ts'
 import { CONSUMERS, type Plan } from './plan.ts'
+import { watchProgress } from './progress-rules.ts'
 import { faultOfCopy, watchHandling, watchQueues } from './queue-rules.ts'
 import { watchRequests } from './request-rules.ts'
 import { watchRows } from './row-rules.ts'
@@ -40,6 +42,7 @@ export function createWorld(plan: Plan): World {
   let chapterBegun = 0
   const skew = (role: Role): number => (plan.skews[role] ?? 0) * 1000
   const refuses = (queue: string, { MessageBody }: { readonly MessageBody: string }) => {
+    progress.offered(queue, MessageBody)
     const lasts = !stage.isCalm() && scheduler.now() < chapterBegun + plan.refusesFor * 1000
     return lasts && queue === 'q2.fifo' && MessageBody.includes(REFUSED)
       ? { code: 'InvalidMessageContents', message: 'not these characters', senderFault: true }
@@ -74,6 +77,7 @@ export function createWorld(plan: Plan): World {
     onTwice: (queue) => breach(`two entries of one group in one request to ${queue}`),
     onRefuse: (entry) => redrives.notTaken(entry),
     onAccept: (accepted) => {
+      if (HINT_QUEUES.includes(accepted.queue)) return
       rules.accepted(accepted)
       sends.accepted(accepted)
       redrives.accepted(accepted)
@@ -97,6 +101,7 @@ export function createWorld(plan: Plan): World {
     for (const name of [queue, queue.replace('.', '-dead.')])
       queues.set(name, sqs.create(name, { VisibilityTimeout: String(plan.visibility) }))
   const rules = watchQueues({ rows: outbox, ledger, books, nameOf })
+  const progress = watchProgress(stage, plan)
   const requests = watchRequests({ wire, breach })
   const redrives = createRedriveRules(stage, true)
   const sends = watchSends({ rows: outbox, plan, now, breach, nameOf })

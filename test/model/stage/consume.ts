@@ -11,6 +11,8 @@ const POLL_MS = 700
 
 export type Mapping = {
   readonly queue: LocalQueue
+  /** Default: consumer. */
+  readonly role?: Process['role']
   readonly consumerOf: (process: Process) => Consumer
   /** Invocations at once. Default 2. */
   readonly atOnce?: () => number
@@ -48,7 +50,7 @@ export function consume(stage: Stage, mapping: Mapping): void {
   }
   const invoke = (messages: readonly StoredMessage[]): void => {
     running += 1
-    const process = spawn('consumer')
+    const process = spawn(mapping.role ?? 'consumer')
     const end = process.clock.now() + FUNCTION_MS
     let ended = false
     const finish = (): void => {

@@ -103,7 +103,7 @@ describe('writes', () => {
   it('are stale if their condition fails, and throw any other error', async () => {
     const change = async (answer: unknown) => {
       const { store, signal } = scripted(answer)
-      return store.addAccepted(guard, ['q'], signal).catch(({ name }: Error) => name)
+      return store.addProgress(guard, { accepted: ['q'] }, signal).catch(({ name }: Error) => name)
     }
     expect(await change({})).toBe('written')
     expect(await change(awsError('ConditionalCheckFailedException'))).toBe('stale')
@@ -139,7 +139,7 @@ it('every request stops when its signal aborts', async () => {
   await store.readGroup({ pk: 'G#s/g', limit: 1 }, signal)
   await store.readBefore({ pk: 'G#s/g', before: '1', row: '2' } as never, signal)
   await store.markRelayed([mark], signal)
-  await store.addAccepted(guard, ['q'], signal)
+  await store.addProgress(guard, { accepted: ['q'] }, signal)
   await store.deadLetter(guard, { shard: 'd#0', reason: 'x', at: 1, accepted: [] }, signal)
   await store.schedule({ ...key, shard: 'p#00' }, 1, signal)
   await store.readIndex({ shard: 'p#00', limit: 1 }, signal)

@@ -120,7 +120,7 @@ describe('metrics and log of the relay tell', () => {
     const world = createRelayWorld({
       routes: (queue) => [{ to: queue }, { to: { ...queue, name: 'other', publish: refusing } }],
     })
-    world.store.fail('addAccepted')
+    world.store.fail('addProgress')
     await world.relay([unorderedRow('a')])
     expect(told(world)).toEqual({
       counts: { sent: 1, sendFailed: 1, markFailed: 1, leftToSweeper: 1 },

@@ -129,7 +129,7 @@ describe('the relay, when something fails,', () => {
     const rows = [unorderedRow('a'), unorderedRow('b'), orderedRow('g', 1)]
     expect((await world.relay(rows)).sort()).toEqual([1, 2, 3].map(numbered))
     expect(world.store.all().map(stateOf)).toEqual(['pending', 'pending', 'pending'])
-    expect(world.store.calls.get('addAccepted')).toBeUndefined()
+    expect(world.store.calls.get('addProgress')).toBeUndefined()
     expect(world.store.calls.get('deadLetter')).toBeUndefined()
   })
 

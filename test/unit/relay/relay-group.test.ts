@@ -410,7 +410,7 @@ describe('a group with several destinations', () => {
       orderedRow('g', 3, { type: 'to.one' }),
     ])
     expect(states(world, [1, 2, 3])).toEqual(['pending', 'pending', 'pending'])
-    expect(arrivals(world.queue, 'shop/g')).toEqual([])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([3])
     two.outage = undefined
     await world.clock.advance(600_000)
     await world.sweep()

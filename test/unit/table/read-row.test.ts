@@ -17,6 +17,7 @@ describe('readRow', () => {
         sk: '-',
         id: eventId({ source: 'shop', key: 'k' }),
         storedId: image['id']?.S,
+        region: REGION,
         derivedId: false,
         source: 'shop',
         type: 'order.placed',

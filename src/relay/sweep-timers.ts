@@ -1,0 +1,74 @@
+import { errorName } from '../errors.ts'
+import { createPool } from '../pool.ts'
+import type { IndexEntry } from '../table/queries.ts'
+import { ALL_WAITING_SHARDS } from '../table/row.ts'
+import { fireTimers, untilDue } from './fire-timers.ts'
+import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
+import type { RelayRun } from './run.ts'
+import type { ShardCursor } from './sweep-index.ts'
+
+/** More than one, so that a slow request does not delay the next timers. */
+const CONCURRENT_MOMENTS = 3
+const PAGE_ENTRIES = 500
+/** For how many timers a run waits at most. Their keys take about 50 MB. The next run finds the others. */
+const MOST_AWAITED = 200_000
+
+/** `unread`: shards that could not be read. `overdueMs`: how late the most overdue timer was. */
+type SweptTimers = { readonly unread: number; readonly overdueMs: number }
+
+/**
+ * Fires the timers that are due, and sends wake-ups for those that are due before the next run. Only if there is no queue
+ * for them, or it fails, does it wait for them itself.
+ */
+export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
+  const until = run.hints.wakeUp === undefined ? run.end : run.clock.now() + NEAR_MS
+  const reasons: string[] = []
+  const awaited: IndexEntry[] = []
+  let overdueMs = 0
+  for await (const entries of waitingEntries(run, until, reasons)) {
+    const now = run.clock.now()
+    const { due = [], later = [] } = Object.groupBy(entries, (entry) => (entry.due <= now ? 'due' : 'later'))
+    const [late, left] = await Promise.all([fireTimers(run, due), sendWakeUps(run, later)])
+    overdueMs = Math.max(overdueMs, late)
+    awaited.push(...left.filter((entry) => entry.due <= run.end))
+    if (run.timeIsUp() || awaited.length >= MOST_AWAITED) break
+  }
+  await fireWhenDue(run, awaited)
+  await run.marker.flush()
+  if (reasons.length > 0) {
+    const details = { shards: reasons.length, reasons: [...new Set(reasons)] }
+    run.logger.error('events that wait for their time could not be read', details)
+  }
+  return { unread: reasons.length, overdueMs }
+}
+
+/** Reads one page of each shard at a time. A shard that fails adds to `reasons`. */
+async function* waitingEntries(run: RelayRun, until: number, reasons: string[]): AsyncGenerator<readonly IndexEntry[]> {
+  const cursors: ShardCursor[] = ALL_WAITING_SHARDS.map((shard) => ({ shard }))
+  const read = async (cursor: ShardCursor): Promise<readonly IndexEntry[]> => {
+    try {
+      const range = { ...cursor, limit: PAGE_ENTRIES, until }
+      const { entries, more } = await run.ask((store, signal) => store.readIndex(range, signal))
+      const after = entries.at(-1)
+      if (more && after !== undefined) cursors.push({ ...cursor, after })
+      return entries
+    } catch (error) {
+      reasons.push(errorName(error))
+      return []
+    }
+  }
+  while (cursors.length > 0) yield (await Promise.all(cursors.splice(0).map(read))).flat()
+}
+
+async function fireWhenDue(run: RelayRun, timers: readonly IndexEntry[]): Promise<void> {
+  const left = timers.toSorted((a, b) => a.due - b.due)
+  const pool = createPool(CONCURRENT_MOMENTS)
+  while (left[0] !== undefined && !run.timeIsUp()) {
+    await untilDue(run, left[0].due)
+    const now = run.clock.now()
+    const end = left.findIndex(({ due }) => due > now)
+    const due = left.splice(0, end === -1 ? left.length : end)
+    await pool.start(() => fireTimers(run, due).then(run.marker.flush))
+  }
+  await pool.idle()
+}

@@ -1,0 +1,183 @@
+import { describe, expect, it } from 'vitest'
+import { createSqsHints } from '../../../src/relay/index.ts'
+import { arrivals } from '../../support/fake-queue.ts'
+import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld } from '../../support/relay-world.ts'
+
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
+const rows = (from: number, to: number, more = {}) => range(from, to).map((n) => orderedRow('g', n, more))
+
+function withHints(refuses = false) {
+  const sent: { body: string; delaySeconds?: number; groupId?: string }[] = []
+  const send = async (message: (typeof sent)[number]) => {
+    sent.push(message)
+    if (refuses) throw Object.assign(new Error(message.body), { name: 'AccessDenied' })
+  }
+  const world = createRelayWorld({ hints: { handOver: send, wakeUp: send } })
+  const timer = (key: string, inMs: number, more = {}) =>
+    unorderedRow(key, { due: world.clock.now() + inMs, shard: 't#3', ...more })
+  return { ...world, sent, timer, deliver: () => world.relayRecords(sent.splice(0, 1)) }
+}
+
+describe('a busy group', () => {
+  it('is handed over until it has caught up, and each receiver sends only its own rows', async () => {
+    const world = withHints()
+    await world.relay(rows(1, 25))
+    await world.relay([...rows(26, 51), unorderedRow('other')])
+    await world.relay(rows(52, 53))
+    expect([world.queue.accepted.length, world.sent.length]).toEqual([26, 2])
+    await world.deliver()
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 51))
+    await world.deliver()
+    await world.relay(rows(54, 54))
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 54))
+    expect([world.queue.accepted.length, world.sent.length, world.counts.get('leftToSweeper')]).toEqual([
+      55,
+      0,
+      undefined,
+    ])
+  })
+
+  it('may have any name, and numbers that lie apart', async () => {
+    const world = withHints()
+    const row = (n: number) => orderedRow('客 "7"'.repeat(60), n * 10)
+    await world.relay(range(1, 30).map(row))
+    await world.relay([row(31)])
+    expect(world.sent.map(({ groupId }) => groupId)).toEqual(Array(2).fill(expect.stringMatching(/^\w{64}$/)))
+    await world.relayRecords(world.sent.toReversed())
+    expect(world.queue.accepted.map(({ body }) => body)).toEqual(range(1, 31).map((n) => row(n)['body']?.S))
+  })
+
+  it('is sent by the sweeper if the hand-over is lost', async () => {
+    const world = withHints()
+    await world.relay(rows(1, 40))
+    await world.clock.advance(121_000)
+    await world.sweep()
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
+  })
+
+  it('is sent at once if the queue refuses, which is then left alone for a while', async () => {
+    const world = withHints(true)
+    await world.relay(rows(1, 40))
+    await world.relay(rows(41, 80))
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 80))
+    expect(world.counts.get('hintFailed')).toBe(1)
+    expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
+  })
+
+  it('is not handed over if the sweeper could not find its rows', async () => {
+    const world = withHints()
+    await world.relay(rows(1, 40, { extra: { due: undefined, v: undefined } }))
+    expect([world.queue.accepted.length, world.sent.length]).toEqual([40, 0])
+  })
+
+  it('is left alone by the sweeper while a receiver marks it, and no longer', async () => {
+    const world = withHints()
+    await world.relay(rows(1, 30, { due: 1 }))
+    await world.relay(rows(31, 60, { due: 1 }))
+    await world.deliver()
+    expect(await world.sweep()).toMatchObject({ pending: 30, relayed: 0 })
+    await world.clock.advance(5_000)
+    expect(await world.sweep()).toMatchObject({ relayed: 30 })
+  })
+
+  it('is given up by one sweep in time for the next', async () => {
+    const world = withHints()
+    for (const row of rows(1, 1500, { due: 1 })) world.store.put(row)
+    world.queue.before = () => world.clock.sleep(40)
+    const begun = world.clock.now()
+    expect(await world.sweep({ remainingMs: 75_000 })).toMatchObject({ timeIsUp: true })
+    await world.clock.advance(begun + 60_000 - world.clock.now())
+    await world.sweep()
+    expect(world.queue.accepted).toHaveLength(1500)
+  })
+})
+
+describe('a timer', () => {
+  it('that is near gets a wake-up from the relay, shared with those of its second', async () => {
+    const world = withHints()
+    const { timer } = world
+    await world.relay([
+      timer('a', 4100),
+      timer('b', 5000),
+      timer('c', 9000),
+      timer('far', 71_000),
+      timer('x', 1, { region: 'eu-west-1' }),
+    ])
+    expect(world.sent.map(({ delaySeconds }) => delaySeconds)).toEqual([5, 9])
+    await world.clock.advance(5000)
+    await world.deliver()
+    expect([world.counts.get('relayed'), world.sent.length]).toEqual([2, 1])
+  })
+
+  it('gets a wake-up from the sweeper, which does not wait for it', async () => {
+    const world = withHints()
+    for (const n of range(1, 250)) world.store.put(world.timer(`k${n}`, 40_000))
+    const begun = world.clock.now()
+    expect(await world.sweep()).not.toHaveProperty('overdueTimerMs')
+    expect(world.clock.now() - begun).toBeLessThan(1000)
+    await world.clock.advance(40_000)
+    await world.relayRecords([...world.sent, ...world.sent])
+    expect(world.queue.accepted).toHaveLength(250)
+    expect(world.store.calls.get('fire')).toBeLessThanOrEqual(15)
+  })
+
+  it('is fired by the sweeper at its time if the queue refuses', async () => {
+    const world = withHints(true)
+    world.store.put(world.timer('a', 40_000))
+    expect(await world.sweep()).toMatchObject({ relayed: 1 })
+  })
+
+  it('is never fired early, or after its cancel', async () => {
+    const world = withHints()
+    const [soon, canceled] = [world.timer('soon', 800), world.timer('canceled', 0)]
+    await world.relay([soon, canceled, world.timer('later', 30_000)])
+    world.store.put({ ...relayedRow(canceled), canceled: { S: 'call' } })
+    const times: number[] = []
+    world.queue.before = async () => times.push(world.clock.now())
+    await world.relayRecords(world.sent)
+    expect(world.queue.accepted.map(({ body }) => body)).toEqual([soon['body']?.S])
+    expect(times[0]).toBeGreaterThanOrEqual(Number(soon['due']?.N))
+  })
+
+  it.each(['fire', 'readRows'] as const)('that is overdue shows in a metric while %s is throttled', async (method) => {
+    const world = withHints()
+    world.store.put(world.timer('a', -3_600_000))
+    world.store.fail(method)
+    expect(await world.sweep()).toMatchObject({ relayed: 0, overdueTimerMs: 3_600_000 })
+    expect(world.counts.get('overdueTimerMs')).toBe(3_600_000)
+    world.store.fix()
+    await world.sweep()
+    world.store.put(world.timer('elsewhere', -3_600_000, { region: 'eu-west-1' }))
+    expect(await world.sweep()).not.toHaveProperty('overdueTimerMs')
+  })
+
+  it('without a Region becomes dead, instead of waiting without end', async () => {
+    const world = withHints()
+    const row = world.timer('a', 0, { extra: { region: undefined } })
+    world.store.put(row)
+    await world.sweep()
+    expect(stateOf(world.store.get(keyOfRow(row)))).toBe('dead')
+  })
+})
+
+it('messages that are not hints are dropped, and their text is not logged', async () => {
+  const world = withHints()
+  const bodies = [
+    'secret',
+    'null',
+    '{"kind":"wake-up","keys":[null]}',
+    '{"kind":"hand-over","pk":"G#s/g","sequences":["1"]}',
+  ]
+  expect(await world.relayRecords(bodies.map((body) => ({ body })))).toEqual([])
+  expect(world.log.map(({ fields }) => fields)).toEqual([{ messages: 4 }])
+})
+
+it.each([
+  [{ handOverQueueUrl: 'http://127.0.0.1/0/q' }, /FIFO queue/],
+  [{ wakeUpQueueUrl: 'http://127.0.0.1/0/q.fifo' }, /standard queue/],
+  [{ queueUrl: 'http://127.0.0.1/0/q' }, /queueUrl/],
+])('createSqsHints refuses %j', (options, message) => {
+  const client = { send: () => {}, config: { serviceId: 'SQS' } } as never
+  expect(() => createSqsHints({ client, ...options })).toThrow(message)
+})

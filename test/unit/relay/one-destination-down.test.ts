@@ -1,0 +1,117 @@
+import { describe, expect, it } from 'vitest'
+import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
+import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld } from '../../support/relay-world.ts'
+
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
+
+function oneDown() {
+  const down = createFakeQueue('down', { now: () => world.clock.now() })
+  const third = createFakeQueue('third', { now: () => world.clock.now() })
+  const world: ReturnType<typeof createRelayWorld> = createRelayWorld({
+    routes: (queue) => [
+      { type: ['healthy', 'both', 'all'], to: queue },
+      { type: ['down', 'both', 'all'], to: down },
+      { type: 'all', to: third },
+    ],
+  })
+  down.outage = 'AccessDenied'
+  const { rowsRead } = world.store
+  return {
+    ...world,
+    down,
+    third,
+    row: (n: number, type = 'both', more = {}) => orderedRow('g', n, { type, created: world.clock.now(), ...more }),
+    reads: () => (rowsRead.get('readRows') ?? 0) + (rowsRead.get('readGroup') ?? 0),
+    sweepLater: () => world.clock.advance(600_000).then(() => world.sweep()),
+  }
+}
+
+describe('while one destination is down,', () => {
+  it.each([
+    ['150 events', 150, () => 'both'],
+    ['1,500 events', 1500, () => 'both'],
+    ['every 130th event', 260, (n: number) => (n % 130 === 0 ? 'healthy' : 'down')],
+    ['every other event', 150, (n: number) => (n % 2 === 0 ? 'healthy' : 'down')],
+  ])(
+    'the relay gives the other one %s of a group, with a few reads for each',
+    async (_, count, typeOf) => {
+      const world = oneDown()
+      for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
+      const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
+      expect(arrivals(world.queue, 'shop/g')).toEqual(healthy)
+      expect(world.reads() / count).toBeLessThan(14)
+
+      const before = world.reads()
+      await world.sweepLater()
+      expect(world.reads() - before).toBeLessThan(40)
+
+      world.down.outage = undefined
+      expect(await world.sweepLater()).toMatchObject({ relayed: count })
+      expect(arrivals(world.down, 'shop/g')).toEqual(range(1, count).filter((n) => typeOf(n) !== 'healthy'))
+      expect(world.queue.accepted).toHaveLength(healthy.length)
+    },
+    60_000,
+  )
+
+  it('a third one that fails for a moment catches up without the sweeper', async () => {
+    const world = oneDown()
+    await world.relay(range(1, 120).map((n) => world.row(n, 'all')))
+    world.third.outage = 'InternalError'
+    await world.relay(range(121, 135).map((n) => world.row(n, 'all')))
+    world.third.outage = undefined
+    for (const n of range(136, 160)) await world.relay([world.row(n, 'all')])
+    expect(arrivals(world.third, 'shop/g')).toEqual(range(1, 160))
+  })
+
+  it('the other one continues after rows that it refuses or that cannot be read, which become dead in their turn', async () => {
+    const world = oneDown()
+    world.queue.refuses = ({ body }) => (/000[14]"/.test(body) ? 'InvalidMessageContents' : undefined)
+    const rows = range(1, 6).map((n) => world.row(n, 'both', n === 3 ? { body: '' } : {}))
+    await world.relay(rows.slice(0, 4))
+    world.queue.refuses = () => undefined
+    await world.relay(rows.slice(4))
+    expect(arrivals(world.queue, 'shop/g')).toEqual([2, 5, 6])
+
+    world.down.outage = undefined
+    await world.sweepLater()
+    expect(arrivals(world.queue, 'shop/g')).toEqual([2, 5, 6])
+    expect(arrivals(world.down, 'shop/g')).toEqual([1, 2, 4, 5, 6])
+    const stored = rows.map((row) => world.store.get(keyOfRow(row)))
+    expect(stored.map(stateOf)).toEqual(['dead', 'relayed', 'dead', 'dead', 'relayed', 'relayed'])
+    expect(stored[0]).toMatchObject({ failure: { S: 'InvalidMessageContents' }, accepted: { SS: ['down'] } })
+    expect(stored[0]).not.toHaveProperty('refused')
+  })
+
+  it('the other one does not continue after a refusal that could not be stored', async () => {
+    const world = oneDown()
+    world.queue.refuses = ({ body }) => (body.includes('0001"') ? 'InvalidMessageContents' : undefined)
+    world.store.fail('addProgress')
+    await world.relay([world.row(1), world.row(2)])
+    expect(world.queue.accepted).toEqual([])
+  })
+
+  it('the sweeper reads 50 rows of the other one in a few pages, among 3,000 that are held up', async () => {
+    const world = oneDown()
+    for (const n of range(1, 3050)) world.store.put(unorderedRow(`k${n}`, { type: n <= 50 ? 'healthy' : 'down' }))
+    expect(await world.sweepLater()).toMatchObject({ relayed: 50, paused: ['down'] })
+    expect(world.store.calls.get('readRows')).toBeLessThanOrEqual(6)
+  })
+
+  it('the sweeper finds a row of the other one behind more of its group than one look shows', async () => {
+    const world = oneDown()
+    for (const n of range(1, 601)) world.store.put(world.row(n, n === 601 ? 'healthy' : 'down', { due: n }))
+    await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))
+    expect(await world.sweep()).toMatchObject({ paused: ['down'] })
+    expect(arrivals(world.queue, 'shop/g')).toEqual([601])
+  })
+
+  it('the sweeper sends a redriven row of the other one below the backlog', async () => {
+    const world = oneDown()
+    for (const n of range(1, 60)) world.store.put(relayedRow(world.row(n)))
+    await world.relay(range(61, 120).map((n) => world.row(n)))
+    for (const n of range(1, 30)) world.store.put(world.row(n, n === 30 ? 'healthy' : 'down', { redrives: 1 }))
+    await world.sweepLater()
+    expect(arrivals(world.queue, 'shop/g')).toEqual([...range(61, 120), 30])
+  })
+})
