@@ -23,12 +23,15 @@ export function inRange(name: string, value: number | undefined, range: Range): 
  */
 export function checkOptions(owner: string, options: object, allowed: Readonly<Record<string, true>>): void {
   const names = () => Object.keys(allowed).join(', ')
-  if (typeof options !== 'object' || options === null)
+  if (typeof options !== 'object' || options === null || Symbol.iterator in options || options instanceof Promise)
     throw invalidSetting(owner, `needs an object with options; allowed are ${names()}`)
   for (const name of Object.keys(options)) {
     if (Object.hasOwn(allowed, name)) continue
     throw invalidSetting(`${owner}: ${JSON.stringify(name)}`, `is not an option; allowed are ${names()}`)
   }
+  // Nearly every function has this option.
+  const { clock } = options as { readonly clock?: { readonly now?: unknown } | null }
+  if (clock !== undefined && typeof clock?.now !== 'function') throw invalidSetting('clock', 'must be a Clock')
 }
 
 /**

@@ -1,3 +1,4 @@
+import { alsoAsList } from '../deprecated/hidden.ts'
 import { type ErrorDetails, errorName, memberOf, OutboxError } from '../errors.ts'
 import { causedBy } from '../event/cause.ts'
 import type { Event } from '../event/event.ts'
@@ -120,7 +121,7 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
     }
     if (isCommitted(outcome, claim)) {
       state = { status: 'committed' }
-      return committed(items, options, outcome)
+      return alsoAsList(committed(items, options, outcome))
     }
     const error = commitError(outcome, items)
     // If only its own condition failed, the handler decides what to do.

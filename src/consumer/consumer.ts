@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from '../clock.ts'
+import { currentParts } from '../deprecated/ledger.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../options.ts'
@@ -66,7 +67,7 @@ export type ConsumerOptions = ReadingOptions & {
 
 const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds' }
 
-const OPTIONS = {
+export const CONSUMER_OPTIONS = {
   name: true,
   ledger: true,
   queue: true,
@@ -96,9 +97,10 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  * It throws only for events that do not come from SQS. If the queue or the ledger is down, the messages stay in the
  * queue, and no attempt is used up.
  */
-export function createConsumer(options: ConsumerOptions): Consumer {
+export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()
-  checkOptions('createConsumer', options, OPTIONS)
+  checkOptions('createConsumer', given, CONSUMER_OPTIONS)
+  const options = currentParts(given)
   const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), around } = options
   // A ledger that the caller passes may use another kind of client.
   const hasOwnOutbox = options.ledger === undefined && process.env[VARIABLES.outboxTable]

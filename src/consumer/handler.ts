@@ -13,6 +13,8 @@ import type { Envelope } from './formats.ts'
 /** One handler of a consumer, made by {@link on}. */
 export type Handler = {
   readonly types: readonly string[]
+  /** @deprecated Use `types`. */
+  readonly type?: string | undefined
   /** Never change it: a handler with another name gets all events again. */
   readonly name: string
   readonly maxAttempts: number
@@ -67,6 +69,12 @@ export function on<const What extends Handled>(
   if (handled.length === 0) throw invalidSetting('events', 'must contain at least one type')
   const schemas = new Map(handled.map((one) => (typeof one === 'string' ? [one, undefined] : [one?.type, one?.schema])))
   const types = [...schemas.keys()].map((type) => checkName('type', type, 'type'))
+  if (
+    [...schemas.values()].some(
+      (schema) => schema !== undefined && typeof schema?.['~standard']?.validate !== 'function',
+    )
+  )
+    throw invalidSetting('events', 'must be names of types, or definitions made by defineEvent')
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
@@ -75,6 +83,7 @@ export function on<const What extends Handled>(
     throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
   return {
     types,
+    type: types[0],
     name,
     onDeadLetter,
     maxAttempts: inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts),

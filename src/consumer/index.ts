@@ -1,4 +1,6 @@
 export { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from '../backoff.ts'
+export type { HandledType } from '../deprecated/names.ts'
+export { type PullWorkerOptions, runPullWorker } from '../deprecated/pull/run-pull-worker.ts'
 export { permanentError } from '../errors.ts'
 export type { LargeNumbers } from '../event/read-json.ts'
 export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
@@ -32,5 +34,3 @@ export type {
 } from './queue.ts'
 export { type RetryLaterOptions, retryLater } from './retry-later.ts'
 export { createSqsQueue, type SqsQueueOptions } from './sqs-queue.ts'
-
-/** Handles events once, with retries and dead letters: `dynamodb-outbox/consumer`. */

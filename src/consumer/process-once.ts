@@ -1,5 +1,6 @@
 import type { Backoff } from '../backoff.ts'
 import { type Clock, systemClock } from '../clock.ts'
+import { currentLedger } from '../deprecated/ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, isText, RANGES } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
@@ -16,6 +17,8 @@ export type ProcessOnceOptions = {
   readonly eventId: string
   /** Give a later time to run an event again that was handled. In ms since 1970. Default: 0. */
   readonly round?: number
+  /** @deprecated Use `round`. */
+  readonly life?: number | undefined
   /** In a later round of an event that was handled, `ctx.commit` writes events and cancels again. Default: false. */
   readonly eventsAgain?: boolean
   /** How often the event was delivered. Waits that use up no attempt grow with it. Default: 1. */
@@ -55,6 +58,7 @@ const OPTIONS = {
   handler: true,
   eventId: true,
   round: true,
+  life: true,
   eventsAgain: true,
   receiveCount: true,
   leaseSeconds: true,
@@ -91,6 +95,8 @@ export type OnceOutcome<Result> =
       readonly reason: string
       readonly attempts: number
       readonly markDead: () => Promise<boolean>
+      /** @deprecated Use `markDead`. */
+      readonly bury: () => Promise<boolean>
     }
 
 /**
@@ -107,7 +113,7 @@ export async function processOnce<Result>(
   checkOptions('processOnce', options, OPTIONS)
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (typeof fn !== 'function') throw invalidSetting('fn', 'must be a function')
-  const { consumer, handler, eventId, round = 0, alone = true, outbox, eventsAgain } = options
+  const { consumer, handler, eventId, life = 0, round = life, alone = true, outbox, eventsAgain } = options
   const { clock = systemClock } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
   if (!isText(eventId) || Buffer.byteLength(eventId) > MAX_ID_BYTES) {
@@ -129,7 +135,7 @@ export async function processOnce<Result>(
       throw error
     }
   }
-  const dependencies = { ledger, ...unfailing(options), clock, outbox }
+  const dependencies = { ledger: currentLedger(ledger), ...unfailing(options), clock, outbox }
   const { signal = new AbortController().signal } = options
   const job = { name, maxAttempts, backoff, run }
   const once = { job, id: eventId, eventsAgain, round, receiveCount, redriven: false, lease, deadline, signal, alone }
@@ -147,8 +153,8 @@ export async function processOnce<Result>(
       return { status: 'later', due: outcome.due, ...('error' in ran ? { error: ran.error } : {}) }
     case 'exhausted': {
       const { exhausted } = outcome
-      const markDead = async () => (await ledger.markDead(exhausted)).status === 'written'
-      return { status: 'exhausted', reason: exhausted.failure, attempts: exhausted.attempts, markDead }
+      const markDead = async () => (await dependencies.ledger.markDead(exhausted)).status === 'written'
+      return { status: 'exhausted', reason: exhausted.failure, attempts: exhausted.attempts, markDead, bury: markDead }
     }
   }
 }

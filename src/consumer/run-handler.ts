@@ -14,6 +14,7 @@ import { type LedgerKey, NEVER, nameEvent } from '../ledger/ledger-row.ts'
 import type { Logger } from '../telemetry.ts'
 import { createCommitContext } from './commit-context.ts'
 import { decideResult, type Ended, errorFields } from './decide-result.ts'
+import { lookUnderLongId } from './long-id.ts'
 import { spread } from './retry-later.ts'
 import type { HandlerRun, RunDependencies, RunOutcome } from './run.ts'
 
@@ -33,6 +34,8 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
   const refreshed = pauses?.refresh([name])
   if (isPaused()) await refreshed
   if (isPaused()) return waitForResume(dependencies, run)
+  const former = run.event?.life === undefined ? undefined : await lookUnderLongId(ledger, run.event, claimRequest(run))
+  if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, run, former)
   const [claimed] = await Promise.all([ledger.claim(claimRequest(run)), refreshed])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, run, claimed)
   const { claim, takenOver } = claimed
@@ -42,7 +45,7 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
     await persist(dependencies, run, () => ledger.release(claim, { due: clock.now(), reason: 'the handler is paused' }))
     return waitForResume(dependencies, run)
   }
-  const outcome = await runClaimed(dependencies, { ...run, id: claim.id }, claim)
+  const outcome = await runClaimed(dependencies, { ...run, id: claim.id }, claim, former?.id)
   const isDone = outcome.status === 'handled' || outcome.status === 'done'
   return isDone && claim.row?.letter !== undefined ? dropLetter(dependencies, run, claim, outcome) : outcome
 }
@@ -83,14 +86,19 @@ function checkDepth({ event, job: { maxDepth }, redriven }: HandlerRun, logger: 
 }
 
 /** From here on, the handler may have done something. So each outcome must be stored. */
-async function runClaimed(dependencies: RunDependencies, run: HandlerRun, claim: Claim): Promise<RunOutcome> {
+async function runClaimed(
+  dependencies: RunDependencies,
+  run: HandlerRun,
+  claim: Claim,
+  knownAs = run.id,
+): Promise<RunOutcome> {
   const { ledger, outbox, telemetry, report } = dependencies
   const { job, id, event, eventsAgain, deadline, signal, redriven } = run
   const attempt = claim.attempts + 1
   const logger = withFields(dependencies.logger, { eventId: id, handler: job.name, attempt })
   const commits = createCommitContext({ claim, ledger, outbox, deadline, logger, event, eventsAgain, report })
   // The key does not contain the round. So after a replay, other services recognize what they have already done.
-  const idempotencyKey = sha256(`${id} ${job.name}`)
+  const idempotencyKey = sha256(`${knownAs} ${job.name}`)
   let thrown: Ended['thrown']
   try {
     checkDepth(run, logger)

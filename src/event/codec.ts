@@ -1,6 +1,7 @@
+import { withHidden } from '../deprecated/hidden.ts'
 import { isText } from '../options.ts'
 import { readBase64Data } from './base64-data.ts'
-import { type Event, formatSequence } from './event.ts'
+import { type Event, formatSequence, uniqueId } from './event.ts'
 import { withLife } from './hashed-id.ts'
 import { type LargeNumbers, type ReadJson, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
@@ -41,7 +42,12 @@ export function escapeNoncharacters(text: string): string {
 
 /** The result of `decodeBody`. */
 export type DecodedBody =
-  | { readonly ok: true; readonly event: Event }
+  | {
+      readonly ok: true
+      readonly event: Event
+      /** @deprecated Whether the id is unique without its source, as that of every event of this package is. */
+      readonly own?: boolean
+    }
   /** `reason` is a fixed text that contains nothing of the event, so it is safe to store. */
   | { readonly ok: false; readonly reason: string }
 
@@ -50,7 +56,8 @@ export type DecodedBody =
  * returns the reason.
  */
 export function decodeBody(text: string): DecodedBody {
-  return readBody(text)
+  const decoded = readBody(text)
+  return decoded.ok ? withHidden(decoded, { own: uniqueId(decoded.event) === decoded.event.id }) : decoded
 }
 
 /** Like {@link decodeBody}, with a choice for numbers that JavaScript would round. */

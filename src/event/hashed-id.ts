@@ -19,7 +19,7 @@ export function withLife(event: Event): Event {
 }
 
 /** A higher round is a time in ms. */
-const MAX_COUNT = 1_000_000
+export const MAX_COUNT = 1_000_000
 
 /** The round in the ledger. `round` is a time, or a count of redrives: then it counts from `life`. */
 export function roundFrom(life: number | undefined, round: number): number {

@@ -6,6 +6,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { type Clock, systemClock } from '../clock.ts'
+import { type FormerMembers, withFormerMembers } from '../deprecated/ledger.ts'
 import { errorName } from '../errors.ts'
 import { checkOptions, inRange, invalidSetting, type Range } from '../options.ts'
 import { createCommitter } from '../outbox/create-outbox.ts'
@@ -60,7 +61,7 @@ const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
  * The ledger table must be in the account and Region of the tables that your handlers write to. The kind of client
  * decides how the items of `ctx.commit` look.
  */
-export function createLedger(options: LedgerOptions = {}): Ledger {
+export function createLedger(options: LedgerOptions = {}): Ledger & FormerMembers {
   markConsumer()
   checkOptions('createLedger', options, OPTIONS)
   const { tableName = fromEnvironment('tableName', VARIABLES.ledgerTable), clock = systemClock } = options
@@ -72,14 +73,14 @@ export function createLedger(options: LedgerOptions = {}): Ledger {
   const committer = createCommitter({ [kind]: client, clock })
   const table = { client, tableName, clock }
   const store = createDynamoStore(table)
-  return {
+  return withFormerMembers({
     tableName,
     ...createClaims({ store, clock, keepSeconds }),
     completion: (claim, wrote) => completionAction(tableName, claim, clock.now(), wrote),
     committer,
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
-  }
+  })
 }
 
 /**

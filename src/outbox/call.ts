@@ -13,8 +13,8 @@ import { snapshot } from './snapshot.ts'
 import { type TimerUse, timersOf } from './timer-uses.ts'
 import type { Turns } from './turns.ts'
 
-/** Who delivers the events: relay and sweeper, or workers. */
-export type DeliveryKind = 'relay' | 'worker'
+/** Who delivers the events: relay and sweeper, or workers. `pull` is the deprecated name of `worker`. */
+export type DeliveryKind = 'relay' | 'worker' | 'pull'
 
 /** What every call needs. Without `outbox`, a call cannot write events. */
 export type CommitDeps = {
@@ -54,6 +54,7 @@ const OPTIONS = {
   onExisting: true,
   deadline: true,
   send: true,
+  token: true,
 } satisfies Record<keyof CommitRequest, true>
 
 /**
@@ -106,7 +107,7 @@ export async function openCall(
 
 function checkRequest(request: CommitRequest): void {
   checkOptions('transaction', request, OPTIONS)
-  const { writes, events, cancels = [], onExisting, send } = request
+  const { writes, events, cancels = [], onExisting, send, token } = request
   if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')
   if (!Array.isArray(cancels))
@@ -114,6 +115,8 @@ function checkRequest(request: CommitRequest): void {
   if (onExisting !== 'cancel' && onExisting !== 'commit')
     throw invalidSetting('onExisting', 'must be "cancel" or "commit"')
   if (send !== undefined && typeof send !== 'function') throw invalidSetting('send', 'must be a function')
+  if (token !== undefined && !(isText(token) && token.length <= 36))
+    throw invalidSetting('token', 'must be text of 1–36 characters')
 }
 
 /** The current `traceparent`. An invalid one is left out, because tracing must never make a write fail. */

@@ -78,7 +78,8 @@ async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait
       }),
     )
     const timers = await readTimers(session, call)
-    return planAttempt(call, { token: clock.id(), findings, timers, numberings: new Map(numberings) })
+    const token = (findings === NOTHING_FOUND && call.request.token) || clock.id()
+    return planAttempt(call, { token, findings, timers, numberings: new Map(numberings) })
   } catch (error) {
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)

@@ -32,6 +32,8 @@ export type CommitRequest = {
   readonly deadline?: number
   /** Sends the request, for frameworks that must send it themselves. Default: your client sends it. */
   readonly send?: SendTransaction
+  /** @deprecated Give an event a `key` instead. The `ClientRequestToken` of the first request, 1–36 characters. */
+  readonly token?: string
 }
 
 /** The names of an event that a transaction writes. */

@@ -1,7 +1,9 @@
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../clock.ts'
+import { createPuller, type Puller, type PullOptions } from '../deprecated/pull/puller.ts'
 import { OutboxError } from '../errors.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
-import { checkOptions, invalidSetting, isText } from '../options.ts'
+import { checkOptions, given, invalidSetting, isText } from '../options.ts'
 import { fromEnvironment, VARIABLES } from '../settings.ts'
 import type { DeliveryKind } from './call.ts'
 import { type Collector, gather } from './collect.ts'
@@ -45,6 +47,8 @@ export type TransactOptions = {
    * client sends it.
    */
   readonly send?: SendTransaction
+  /** @deprecated Give an event a `key` instead. The `ClientRequestToken` of the first request, 1–36 characters. */
+  readonly token?: string
 }
 
 export type TransactResult = CommitResult & {
@@ -87,6 +91,11 @@ export type Outbox<Write = ClientWrite> = Committer & {
     work: (tx: Collector<Write>) => Promise<Result> | Result,
     options?: TransactOptions,
   ): Promise<TransactResult & { readonly result: Result }>
+} & Partial<Pulling>
+
+type Pulling = {
+  /** @deprecated Use `createClaimer` of `dynamodb-outbox/worker`. */
+  readonly pull: (options: PullOptions) => Puller
 }
 
 const OPTIONS = {
@@ -98,7 +107,7 @@ const OPTIONS = {
   clock: true,
   traceparent: true,
 } satisfies Record<keyof OutboxOptions, true>
-const TRANSACT_OPTIONS = { onExisting: true, send: true } satisfies Record<keyof TransactOptions, true>
+const TRANSACT_OPTIONS = { onExisting: true, send: true, token: true } satisfies Record<keyof TransactOptions, true>
 const TRANSACTION = {
   writes: true,
   events: true,
@@ -107,24 +116,26 @@ const TRANSACTION = {
 } satisfies Record<keyof Parameters<Outbox['transact']>[0], true>
 
 /** Creates an outbox, which writes your data and events in one transaction. On Lambda, it needs no options. */
-export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite>
-export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite>
+export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite> & Pulling
+export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite> & Pulling
 export function createOutbox(options: OutboxOptions = {}): Outbox {
   checkOptions('createOutbox', options, OPTIONS)
   const {
     tableName = fromEnvironment('tableName', VARIABLES.outboxTable),
     region,
-    delivery = 'relay',
     clock = systemClock,
     traceparent,
   } = options
+  const { delivery: kind = 'relay' } = options
+  const delivery = kind === 'pull' ? 'worker' : kind
   if (!isText(tableName)) throw invalidSetting('tableName', 'must be the name of the outbox table')
   // No relay would send events without the name of a Region, and there would be no error.
   if (region !== undefined && !isText(region))
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
   const outbox = { tableName, delivery, region, traceparent, turns: createTurns(clock) }
-  const session = createSession(chooseClient(options))
+  const chosen = chooseClient(options)
+  const session = createSession(chosen)
   const commit = (request: CommitRequest) => commitTransaction({ session, clock, outbox }, request)
   const transact: Outbox['transact'] = async (transaction) => {
     checkOptions('transact', transaction, TRANSACTION)
@@ -138,6 +149,13 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     kind: session.kind,
     commit,
     transact,
+    pull: (pullOptions) => {
+      if (delivery !== 'worker') throw invalidSetting('delivery', 'must be "worker" in createOutbox to use pull')
+      return createPuller(
+        { client: chosen.client as DynamoDBClient, tableName, clock, ...given({ region }) },
+        pullOptions,
+      )
+    },
     collect: async (work, transactOptions = {}) => {
       checkOptions('collect', transactOptions, TRANSACT_OPTIONS)
       const { result, ...gathered } = await gather(work)

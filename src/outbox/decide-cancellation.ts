@@ -74,7 +74,9 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   const look = rows.some(({ found }) => found === undefined) ? ({ kind: 'look' } as const) : undefined
   const guard = guards.indexOf(FAILED)
   if (guard >= 0) return look ?? { kind: 'guard-failed', index: guard }
-  const keys = rows.filter(({ holds }) => holds === 'key')
+  // A call that repeats an event with a hashed id uses its sequences as keys.
+  const bySequence = rows.some(({ holds, found }) => holds === 'own' && found === 'equal')
+  const keys = rows.filter(({ holds }) => holds === 'key' || (bySequence && holds === 'own'))
   const equal = keys.filter(({ found }) => found === 'equal')
   const mayCancel = equal.length > 0 && onExisting === 'cancel'
   if (mayCancel && equal.length === keys.length) {

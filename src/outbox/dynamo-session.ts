@@ -109,6 +109,7 @@ const ATTRIBUTES = [
   'eventKey',
   'eventId',
   'cleared',
+  'body',
 ]
 const IDENTITY = {
   ProjectionExpression: ATTRIBUTES.map((name) => `#${name}`).join(', '),

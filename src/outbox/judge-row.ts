@@ -3,6 +3,7 @@ import { rowState } from '../table/row.ts'
 import type { Call } from './call.ts'
 import { type CancelState, cancelStateOf } from './cancel-row.ts'
 import type { Found } from './decide-cancellation.ts'
+import { repeatedEvent } from './hashed-row.ts'
 import type { StoredEvent } from './plan-attempt.ts'
 import type { RowAction } from './row-action.ts'
 
@@ -35,6 +36,8 @@ function judgeEventRow({ drafts }: Call, { holds, event }: RowAction, row: Item)
   const draft = event === undefined ? undefined : drafts[event]
   if (draft !== undefined && id === draft.id) return { found: 'own' }
   if (holds === 'key' && canceled !== undefined && id === undefined) return { found: 'canceled' }
+  const repeated = id === undefined && draft && repeatedEvent(row['body'], draft)
+  if (repeated) return { found: 'equal', stored: { ...stateOf(row), ...repeated } }
   if (holds !== 'key' || hash !== draft?.hash || typeof id !== 'string') return { found: 'other' }
   return { found: 'equal', stored: { id, ...stateOf(row) } }
 }

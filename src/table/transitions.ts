@@ -107,12 +107,13 @@ export type Act = { readonly at: number; readonly history: AttributeValue }
  * destinations that have not accepted it. A row of workers goes back to the workers.
  */
 export function toRedrive(
-  row: RowKey & { readonly redrives: number; readonly origin?: string },
+  row: RowKey & { readonly redrives: number; readonly origin?: string; readonly claims?: number },
   { at, history }: Act,
 ): Change {
   const shard = { S: row.origin ?? pendingShard(row) }
+  const claims = row.claims === undefined ? {} : { claims: number(0) }
   return {
-    set: { shard, due: number(at), redrives: number(row.redrives + 1), history },
+    set: { shard, due: number(at), redrives: number(row.redrives + 1), history, ...claims },
     remove: ['expires', ...OF_ONE_ROUND],
   }
 }

@@ -35,17 +35,28 @@ const ODD_VALUES: readonly unknown[] = [
   ],
 ]
 
-/** A call either takes what it is given, or refuses it with a code and without repeating it. */
-async function isRefusedInWords(call: (...given: never[]) => unknown, ...given: readonly unknown[]): Promise<void> {
-  const error: unknown = await Promise.resolve()
-    .then(() => call(...(given as never[])))
-    .then(
-      () => undefined,
-      (thrown: unknown) => thrown ?? 'nothing',
-    )
-  if (error === undefined) return
-  expect(isOutboxError(error), String(error)).toBe(true)
-  expect(String(error)).not.toContain(SECRET)
+/** Expects that a call accepts exactly the `valid` ones of the odd values. It refuses all others with a code, without repeating them. */
+async function expectOnly(valid: readonly unknown[], call: (odd: never) => unknown, place = ''): Promise<void> {
+  const accepted: unknown[] = []
+  for (const odd of ODD_VALUES) {
+    try {
+      await call(odd as never)
+      accepted.push(odd)
+    } catch (error) {
+      expect(isOutboxError(error), `${place} ${error}`).toBe(true)
+      expect(String(error)).not.toContain(SECRET)
+    }
+  }
+  expect.soft(accepted, place).toEqual(valid)
+}
+
+const FUNCTION = expect.any(Function)
+const EMPTY = [{}, Object.create(null)]
+const NO_OPTIONS = [undefined, ...EMPTY]
+const VALID: Record<string, unknown[]> = {
+  createCommitter: [...EMPTY, { client }],
+  transact: EMPTY,
+  collect: [FUNCTION],
 }
 
 const outbox = main.createOutbox({ client: client as never, tableName: 'outbox', clock: testClock() })
@@ -66,31 +77,36 @@ it.each(
     transact: outbox.transact,
     collect: outbox.collect,
   }),
-)('%s accepts any argument, or refuses it with an error code', async (_, call) => {
-  await isRefusedInWords(call)
-  for (const odd of ODD_VALUES) await isRefusedInWords(call, odd)
-})
+)('%s refuses every invalid argument with an error code', (name, call) => expectOnly(VALID[name] ?? [], call))
 
 it('`on` does the same for each of its arguments', async () => {
-  for (const odd of ODD_VALUES) {
-    await isRefusedInWords(consumer.on, odd, 'a', () => {})
-    await isRefusedInWords(consumer.on, 't', odd, () => {})
-    await isRefusedInWords(consumer.on, 't', 'a', odd)
-    await isRefusedInWords(consumer.on, 't', 'a', () => {}, odd)
-    await isRefusedInWords(consumer.on, 't', 'a', () => {}, { maxAttempts: odd, backoff: odd })
-  }
+  const run = () => {}
+  await expectOnly([SECRET], (odd) => consumer.on(odd, 'a', run), 'type')
+  await expectOnly([SECRET], (odd) => consumer.on('t', odd, run), 'name')
+  await expectOnly([FUNCTION], (odd) => consumer.on('t', 'a', odd), 'function')
+  await expectOnly(NO_OPTIONS, (odd) => consumer.on('t', 'a', run, odd), 'options')
+  await expectOnly([undefined], (maxAttempts) => consumer.on('t', 'a', run, { maxAttempts }), 'maxAttempts')
+  await expectOnly(NO_OPTIONS, (backoff) => consumer.on('t', 'a', run, { backoff }), 'backoff')
 })
 
 it('a transaction does the same for each of its parts', async () => {
-  for (const odd of ODD_VALUES) {
-    await isRefusedInWords(outbox.collect, () => {}, odd)
-    for (const name of ['writes', 'events', 'onExisting', 'token', 'send'])
-      await isRefusedInWords(outbox.transact, { events: [event], [name]: odd })
-    for (const name of ['source', 'key', 'type', 'headers', 'time', 'group', 'sequence'])
-      await isRefusedInWords(outbox.transact, { events: [{ ...event, [name]: odd }] })
-    for (const action of ['Put', 'Update', 'Delete', 'ConditionCheck', 'constructor'])
-      await isRefusedInWords(outbox.transact, { writes: [{ [action]: odd }] })
+  await expectOnly(NO_OPTIONS, (odd) => outbox.collect(() => {}, odd), 'collect')
+  const parts = { writes: [[]], events: [[]], cancels: [[]], onExisting: [], token: [SECRET], send: [FUNCTION] }
+  for (const [name, valid] of Object.entries(parts))
+    await expectOnly([undefined, ...valid], (odd) => outbox.transact({ events: [event], [name]: odd }), name)
+  const members = {
+    source: [SECRET],
+    type: [SECRET],
+    key: [undefined, SECRET],
+    group: [undefined, SECRET],
+    headers: NO_OPTIONS,
+    time: [undefined],
+    sequence: [undefined],
   }
+  for (const [name, valid] of Object.entries(members))
+    await expectOnly(valid, (odd) => outbox.transact({ events: [{ ...event, [name]: odd }] }), name)
+  for (const action of ['Put', 'Update', 'Delete', 'ConditionCheck', 'constructor'])
+    await expectOnly([], (odd) => outbox.transact({ writes: [{ [action]: odd }] }), action)
 })
 
 describe('a transaction', () => {

@@ -1,0 +1,33 @@
+/** Adds deprecated members to a result, so that they do not appear in its JSON, in logs or in comparisons. */
+export function withHidden<Result extends object, Members extends object>(
+  result: Result,
+  members: Members,
+): Result & Members {
+  for (const name of Reflect.ownKeys(members))
+    Object.defineProperty(result, name, { value: Reflect.get(members, name), writable: true, configurable: true })
+  return result as Result & Members
+}
+
+const READS = [
+  'at',
+  'concat',
+  'entries',
+  'every',
+  'filter',
+  'find',
+  'findIndex',
+  'flatMap',
+  'forEach',
+  'map',
+  'reduce',
+  'slice',
+  'some',
+  Symbol.iterator,
+] as const
+
+/** Lets the result of `ctx.commit` also be read as the list of its events. */
+export function alsoAsList<Result extends { readonly events: readonly unknown[] }>(result: Result): Result {
+  const { events } = result
+  const methods = Object.fromEntries(READS.map((name) => [name, (events[name] as () => unknown).bind(events)]))
+  return withHidden(result, { ...events, ...methods, length: events.length })
+}

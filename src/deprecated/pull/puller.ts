@@ -1,0 +1,180 @@
+import type { AttributeValue } from '@aws-sdk/client-dynamodb'
+import { type Backoff, retryBackoff } from '../../backoff.ts'
+import { failureReason } from '../../errors.ts'
+import { decodeBody } from '../../event/codec.ts'
+import type { Event } from '../../event/event.ts'
+import { checkName } from '../../event/validate.ts'
+import { checkBackoff, checkOptions, checkShortName, given, inRange, RANGES } from '../../options.ts'
+import type { Change } from '../../table/guard.ts'
+import { numberOf, type RowImage, readRow, textOf } from '../../table/read-row.ts'
+import { deadShard, KEEP_RELAYED_SECONDS, type RowKey } from '../../table/row.ts'
+import { toDeadLetter } from '../../table/transitions.ts'
+import { type Logger, type Telemetry, unfailing } from '../../telemetry.ts'
+import { type LifeNote, readPulledRow } from '../pulled-row.ts'
+import { changeRow, dueRows, type PullTable, type SeenRow, unavailable } from './dynamo-rows.ts'
+
+/** @deprecated Use `ClaimerOptions`. */
+export type PullOptions = {
+  readonly source: string
+  readonly workerId: string
+  readonly leaseSeconds?: number
+  readonly maxClaims?: number
+  readonly backoff?: Partial<Backoff>
+  readonly logger?: Logger
+  readonly telemetry?: Telemetry
+}
+
+/** @deprecated A `ClaimedEvent` keeps its claim itself. */
+export type Hold = {
+  readonly key: RowKey
+  readonly shard: string
+  readonly token: string
+  readonly lease: number
+  readonly claims: number
+}
+
+/** @deprecated Use `ClaimedEvent`. */
+export type PulledEvent = Pick<Hold, 'claims' | 'lease'> & {
+  readonly event: Event
+  readonly note?: LifeNote
+  readonly hold: Hold
+}
+
+/** @deprecated `fail` of a `ClaimedEvent` returns whether the failure was stored. */
+export type FailOutcome =
+  | { readonly status: 'retrying'; readonly due: number }
+  | { readonly status: 'dead' }
+  | { readonly status: 'lost' }
+
+/** @deprecated Use `Claimer`. */
+export type Puller = {
+  readonly source: string
+  readonly leaseSeconds: number
+  readonly maxClaims: number
+  readonly claim: (options?: { readonly limit?: number }) => Promise<readonly PulledEvent[]>
+  readonly renew: (claimed: PulledEvent) => Promise<PulledEvent | undefined>
+  readonly acknowledge: (claimed: PulledEvent) => Promise<boolean>
+  readonly fail: (claimed: PulledEvent, reason: string) => Promise<FailOutcome>
+  readonly release: (claimed: PulledEvent, due?: number) => Promise<boolean>
+  readonly deadLetter: (claimed: PulledEvent, reason: string, note?: LifeNote) => Promise<boolean>
+  /** For `runPullWorker`. */
+  readonly table?: PullTable
+}
+
+const OPTIONS = {
+  source: true,
+  workerId: true,
+  leaseSeconds: true,
+  maxClaims: true,
+  backoff: true,
+  logger: true,
+  telemetry: true,
+} satisfies Record<keyof PullOptions, true>
+const CLAIMS = { min: 1, max: 100, default: 20, unit: 'claims' }
+const LIMIT = { min: 1, max: 100, default: 1, unit: 'events' }
+
+const number = (value: number): AttributeValue => ({ N: String(value) })
+
+/** Its callers have no ledger table, which `createClaimer` needs. So a claim is stored in the row: `due` is its lease. */
+export function createPuller(table: PullTable, options: PullOptions): Puller {
+  checkOptions('pull', options, OPTIONS)
+  const source = checkName('source', options.source, 'source')
+  const workerId = checkShortName('workerId', options.workerId)
+  const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds)
+  const maxClaims = inRange('maxClaims', options.maxClaims, CLAIMS)
+  const backoff = checkBackoff(options.backoff)
+  const { logger, telemetry } = unfailing(options)
+  const { clock } = table
+
+  const toRelayed = (): Change => ({
+    set: { expires: number(Math.floor(clock.now() / 1000) + KEEP_RELAYED_SECONDS) },
+    remove: ['shard'],
+  })
+  const markDead = async (row: SeenRow, reason: string, note?: LifeNote): Promise<boolean> => {
+    const dead = toDeadLetter(
+      { ...row.key, shard: row.shard },
+      { shard: deadShard(row.key), reason: failureReason(reason), at: clock.now(), accepted: [] },
+    )
+    if (
+      !(await changeRow(table, row, {
+        ...dead,
+        set: { ...dead.set, ...(note && { note: { S: JSON.stringify(note) } }) },
+      }))
+    )
+      return false
+    telemetry.count('deadRows')
+    logger.error('event became a dead letter', { workerId })
+    return true
+  }
+  const take = async (image: RowImage, region: string): Promise<PulledEvent | undefined> => {
+    const reading = readRow(image, new Set([region]), 'worker')
+    if (reading.kind !== 'pending' && reading.kind !== 'malformed') return undefined
+    const { key } = reading
+    const row = {
+      key,
+      shard: textOf(image['shard']) ?? '',
+      token: textOf(image['token']),
+      lease: numberOf(image['due']) ?? 0,
+    }
+    const { claims = 0, note } = readPulledRow(image, key)
+    const content =
+      reading.kind === 'pending' ? decodeBody(reading.row.body) : { ok: false as const, reason: reading.reason }
+    if (reading.kind === 'pending' && reading.row.forgotten) await changeRow(table, row, toRelayed())
+    else if (!content.ok) await markDead(row, `malformed: ${content.reason}`)
+    else if (claims >= maxClaims) await markDead(row, `claimed ${claims} times, and the last lease has ended`)
+    else {
+      const hold = {
+        ...row,
+        token: `${workerId} ${clock.id()}`,
+        lease: clock.now() + leaseSeconds * 1000,
+        claims: claims + 1,
+      }
+      const set = { token: { S: hold.token }, due: number(hold.lease), claims: number(hold.claims) }
+      if (await changeRow(table, row, { set }))
+        return { event: content.event, claims: hold.claims, lease: hold.lease, hold, ...given({ note }) }
+    }
+    return undefined
+  }
+  const answer = async ({ hold }: PulledEvent, change: Change): Promise<boolean> =>
+    clock.now() < hold.lease && changeRow(table, hold, change).catch(unavailable)
+  const deadLetter: Puller['deadLetter'] = async ({ hold }, reason, note) =>
+    clock.now() < hold.lease && markDead(hold, reason, note).catch(unavailable)
+
+  return {
+    source,
+    leaseSeconds,
+    maxClaims,
+    table,
+    deadLetter,
+    claim: async (claimOptions = {}) => {
+      checkOptions('claim', claimOptions, { limit: true })
+      const limit = inRange('limit', claimOptions.limit, LIMIT)
+      const claimed: PulledEvent[] = []
+      try {
+        const region = table.region ?? (await table.client.config.region())
+        for await (const image of dueRows(table, source)) {
+          const one = await take(image, region)
+          if (one !== undefined) claimed.push(one)
+          if (claimed.length === limit) break
+        }
+      } catch (error) {
+        if (claimed.length === 0) unavailable(error)
+      }
+      return claimed
+    },
+    renew: async (claimed) => {
+      const lease = clock.now() + leaseSeconds * 1000
+      const isOurs = await answer(claimed, { set: { due: number(lease) } })
+      return isOurs ? { ...claimed, lease, hold: { ...claimed.hold, lease } } : undefined
+    },
+    acknowledge: (claimed) => answer(claimed, toRelayed()),
+    release: (claimed, due = clock.now()) =>
+      answer(claimed, { set: { due: number(due), claims: number(claimed.claims - 1) }, remove: ['token'] }),
+    fail: async (claimed, reason) => {
+      if (claimed.claims >= maxClaims) return { status: (await deadLetter(claimed, reason)) ? 'dead' : 'lost' }
+      const due = clock.now() + retryBackoff(claimed.claims, backoff) * 1000
+      const change = { set: { due: number(due), failure: { S: failureReason(reason) } }, remove: ['token'] }
+      return (await answer(claimed, change)) ? { status: 'retrying', due } : { status: 'lost' }
+    },
+  }
+}

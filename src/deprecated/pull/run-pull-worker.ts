@@ -1,0 +1,17 @@
+import { invalidSetting } from '../../options.ts'
+import { runWorker, type WorkerOptions } from '../../worker/worker.ts'
+import { currentParts } from '../ledger.ts'
+import type { Puller } from './puller.ts'
+
+/** @deprecated Use `WorkerOptions`. */
+export type PullWorkerOptions = Omit<
+  WorkerOptions,
+  'client' | 'documentClient' | 'tableName' | 'region' | 'source' | 'leaseSeconds'
+> & { readonly pull: Puller }
+
+/** @deprecated Use `runWorker` of `dynamodb-outbox/worker`. */
+export async function runPullWorker(options: PullWorkerOptions): Promise<void> {
+  if (options?.pull?.table === undefined) throw invalidSetting('pull', 'must be made by outbox.pull')
+  const { pull, ...rest } = currentParts(options)
+  return runWorker({ ...options.pull.table, source: pull.source, leaseSeconds: pull.leaseSeconds, ...rest })
+}
