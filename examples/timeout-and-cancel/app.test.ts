@@ -8,6 +8,7 @@ after(() => aws.stop())
 Object.assign(process.env, aws.env)
 const placeOrder = await import('./place-order.ts')
 const payOrder = await import('./pay-order.ts')
+const extendDeadline = await import('./extend-deadline.ts')
 const cancelOrder = await import('./cancel-order.ts')
 await aws.deliverTo(cancelOrder.handler)
 
@@ -17,6 +18,8 @@ async function isCanceled(orderId: string) {
 }
 
 test('an order is canceled if it is not paid in 30 minutes', async () => {
+  await placeOrder.handler({ orderId: 'extended', item: 'tea' })
+  assert.equal(await extendDeadline.handler({ orderId: 'extended', minutes: 60 }), 'extended')
   await placeOrder.handler({ orderId: 'paid', item: 'tea' })
   await placeOrder.handler({ orderId: 'unpaid', item: 'tea' })
   await payOrder.handler({ orderId: 'paid' })
@@ -26,4 +29,8 @@ test('an order is canceled if it is not paid in 30 minutes', async () => {
   assert.equal(await isCanceled('unpaid'), true)
   assert.equal(await isCanceled('paid'), false)
   await assert.rejects(payOrder.handler({ orderId: 'unpaid' }), { code: 'CONDITION_FAILED' })
+
+  assert.equal(await isCanceled('extended'), false)
+  await aws.skipToNextEvent()
+  assert.equal(await isCanceled('extended'), true)
 })

@@ -14,10 +14,12 @@ const settings = {
 }
 const placeOrder = new NodejsFunction(stack, 'PlaceOrder', { ...settings, entry: 'place-order.ts' })
 const payOrder = new NodejsFunction(stack, 'PayOrder', { ...settings, entry: 'pay-order.ts' })
+const extendDeadline = new NodejsFunction(stack, 'ExtendDeadline', { ...settings, entry: 'extend-deadline.ts' })
 const cancelOrder = new NodejsFunction(stack, 'CancelOrder', { ...settings, entry: 'cancel-order.ts' })
-for (const writer of [placeOrder, payOrder, cancelOrder]) shop.grantWriteData(writer)
+for (const writer of [placeOrder, payOrder, extendDeadline, cancelOrder]) shop.grantWriteData(writer)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)
 outbox.addProducer(payOrder)
+outbox.addProducer(extendDeadline)
 outbox.addConsumer('Orders', { handler: cancelOrder, source: 'shop' })

@@ -15,6 +15,6 @@ export async function handler({ orderId }: { orderId: string }) {
         },
       },
     ],
-    cancels: [{ source: 'shop', key: `unpaid/${orderId}` }],
+    cancels: [{ source: 'shop', timer: `unpaid/${orderId}` }],
   })
 }

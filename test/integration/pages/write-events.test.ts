@@ -6,7 +6,7 @@ import { openPage } from './open-page.ts'
 async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
   const page = await openPage('docs/write-events.md', tables)
   const delivered: string[] = []
-  const types = ['order.placed', 'order.canceled', 'order.unpaid', 'invoice.paid']
+  const types = ['order.placed', 'order.canceled', 'invoice.paid']
   const note = on(types, 'note', ({ type, data }) => delivered.push(`${type} ${(data as { orderId: string }).orderId}`))
   await page.aws.deliverTo(createConsumer({ name: 'notes', handlers: [note] }))
   return { ...page, delivered }
@@ -34,14 +34,4 @@ it('events are written with the data, and only once', async () => {
     'order.placed o-1',
     'order.placed o-3',
   ])
-})
-
-it('an event for later is delivered, unless it is canceled', async () => {
-  const { aws, open, delivered } = await openNoting({ orders: ['orderId'], payments: ['orderId'] })
-  const { placeOrder, payOrder } = await open('unpaid-orders.ts')
-  for (const orderId of ['o-5', 'o-6']) await placeOrder(orderId)
-  expect(await payOrder('o-5')).toBe('paid')
-  await aws.skipToNextEvent()
-  expect(delivered).toEqual(['order.unpaid o-6'])
-  expect(await payOrder('o-6')).toBe('paid too late')
 })

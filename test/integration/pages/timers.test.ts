@@ -1,0 +1,31 @@
+import { expect, it, vi } from 'vitest'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { openPage } from './open-page.ts'
+
+it('timers are extended, canceled, debounced and repeated', async () => {
+  const { aws, open } = await openPage('docs/timers.md', {
+    orders: ['orderId'],
+    payments: ['orderId'],
+    drafts: ['draftId'],
+  })
+  const { outbox, setDeadline, payOrder } = await open('deadlines.ts')
+  const { saveDraft } = await open('drafts.ts')
+  const { checkParcel } = await open('check-parcel.ts')
+  const delivered: unknown[] = []
+  const note = on(['order.unpaid', 'draft.settled'], 'note', ({ data }) => delivered.push(data))
+  const hasArrived = vi.fn().mockResolvedValueOnce(false).mockResolvedValueOnce(false).mockResolvedValue(true)
+  await aws.deliverTo(createConsumer({ name: 'notes', handlers: [note, checkParcel(hasArrived)] }))
+
+  for (const orderId of ['extended', 'unpaid', 'paid']) await setDeadline(orderId, 15)
+  await setDeadline('extended', 30)
+  expect(await payOrder('paid')).toBe('paid')
+  for (const text of ['H', 'He', 'Hello']) await saveDraft('d', text)
+  await outbox.transact({
+    events: [{ source: 'shop', type: 'parcel.check', timer: 'p', data: 1, deliverAt: Date.now() }],
+  })
+  while (await aws.skipToNextEvent());
+
+  expect(delivered).toEqual([{ draftId: 'd', text: 'Hello' }, { orderId: 'unpaid' }, { orderId: 'extended' }])
+  expect(hasArrived).toHaveBeenCalledTimes(3)
+  expect(await payOrder('unpaid')).toBe('paid too late')
+})
