@@ -4,11 +4,6 @@ import { runCli } from './run-cli.ts'
 /** The build replaces this. */
 declare const __VERSION__: string | undefined
 
-if (Number.parseInt(process.versions.node, 10) < 22)
-  process.stderr.write(
-    `warning: dynamodb-outbox needs Node.js 22 or newer, and this is ${process.version}. Upgrade Node.js, or give this project its own: npm install --save-dev node@24\n`,
-  )
-
 const interrupted = new AbortController()
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 const interrupt = (): void => {

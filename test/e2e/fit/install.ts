@@ -33,7 +33,12 @@ try {
   assert(trials.length > 0, `No title contains ${only}`)
   await useOldSystem()
   const packages = await choosePackages()
-  await eachAtOnce(trials, 3, (trial) => tryOut(trial, packages[trial.from]))
+  await eachAtOnce(trials, 3, (trial) =>
+    tryOut(trial, packages[trial.from]).catch((error) => {
+      console.error(`${titleOf(trial)}: FAILED`, error)
+      process.exitCode = 1
+    }),
+  )
 } finally {
   await rm(folder, { recursive: true, force: true })
 }
@@ -76,7 +81,7 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   if (steps.startsWith(PAGE)) await type('npm init -y', project)
   for (const line of await readCommands(steps))
     if (!isChoice(line)) await type(line, project, { ...process.env, OUTBOX_PACKAGE })
-  assert.match(await type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
+  await assert.rejects(type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
   for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
     if (line.startsWith(manager)) await type(line, project)
 
