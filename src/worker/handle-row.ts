@@ -3,7 +3,7 @@ import { beginInvocation } from '../consumer/invocation.ts'
 import { HANDLER_MISSING_MS, planJobs } from '../consumer/jobs.ts'
 import type { Job, RunOutcome } from '../consumer/run.ts'
 import { runHandler } from '../consumer/run-handler.ts'
-import { readBody } from '../event/codec.ts'
+import { decodeRerun, readBody } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
 import { nameEvent } from '../ledger/ledger-row.ts'
@@ -31,6 +31,8 @@ type Task = {
   readonly row: PendingRow
   readonly id: string
   readonly event: Event | undefined
+  /** Only with a hashed id: where its rounds begin. */
+  readonly life: number | undefined
   readonly jobs: readonly Job[]
 }
 
@@ -50,8 +52,12 @@ export function createHandling(handling: Handling): Destination {
       const content = readBody(row.body, handling.largeNumbers)
       const event = content.ok ? content.event : undefined
       const id = event === undefined ? row.id : uniqueId(event)
-      const jobs = planJobs({ content }, handling.registry).filter(({ name }) => !row.accepted.has(name))
-      const task = { row, id, event, jobs }
+      const rerun = decodeRerun(row.note ?? '')
+      const life = rerun?.round ?? event?.life
+      const jobs = planJobs({ content, ...(rerun && { rerun }) }, handling.registry).filter(
+        ({ name }) => !row.accepted.has(name),
+      )
+      const task = { row, id, event, life, jobs }
       const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
       if (isNew && jobs.some(({ metric }) => metric !== undefined)) {
         logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
@@ -61,7 +67,7 @@ export function createHandling(handling: Handling): Destination {
       }
       // A read first: it shows most events that other workers are handling, and saves a write. It asks for round 0, so
       // that after a redrive only handlers run that have not finished.
-      const first = { id, round: roundFrom(event?.life, 0), lease: clock.now() + leaseMs, alone: false }
+      const first = { id, round: roundFrom(life, 0), lease: clock.now() + leaseMs, alone: false }
       const requests = jobs.map((job) => ({ ...job, ...first, about: { event: event && nameEvent(event) } }))
       const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
       if ('status' in decisions) return postpone(handling, row, unavailable(handling, id, decisions.reason))
@@ -96,7 +102,12 @@ function unavailable({ telemetry, logger, ledger, clock }: Handling, eventId: st
 }
 
 /** Runs one handler. If it has not ended after `leaseSeconds`, its attempt has failed, and the worker goes on. */
-async function runJob(handling: Handling, { row, id, event }: Task, job: Job, alone: boolean): Promise<RunOutcome> {
+async function runJob(
+  handling: Handling,
+  { row, id, event, life }: Task,
+  job: Job,
+  alone: boolean,
+): Promise<RunOutcome> {
   const { clock, leaseMs } = handling
   const run: Job['run'] = (context) =>
     withinTime(clock, leaseMs, job.run(context), () => {
@@ -105,7 +116,7 @@ async function runJob(handling: Handling, { row, id, event }: Task, job: Job, al
       throw Object.assign(new Error(`${late} (leaseSeconds)`), { name: 'TimeoutError' })
     })
   const invocation = beginInvocation(clock, leaseMs)
-  const round = roundFrom(event?.life, row.redrives)
+  const round = roundFrom(life, row.redrives)
   const delivery = { id, event, round, receiveCount: 1, redriven: row.redrives > 0 }
   const running = runHandler(handling, { ...delivery, ...invocation, job: { ...job, run }, alone })
   const giveUp = (): RunOutcome => ({ status: 'retry', due: unavailable(handling, id, NO_ANSWER.reason) })
@@ -117,13 +128,13 @@ async function runJob(handling: Handling, { row, id, event }: Task, job: Job, al
 }
 
 /** The row is accepted when all handlers are done. It becomes dead when all have ended and one has given up. */
-async function settle(handling: Handling, { row, id, event, jobs }: Task, ends: Ends): Promise<Answer> {
+async function settle(handling: Handling, { row, id, life, jobs }: Task, ends: Ends): Promise<Answer> {
   const { clock, ledger, telemetry } = handling
   const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
   if (finished.length === jobs.length) {
     // The event may have been dead because it had no handler. If that ledger row stays open, it only expires later.
     const unhandled = { id, name: `${handling.registry.name}/-` }
-    const closing = row.redrives > 0 && ledger.letters?.closeMoved(unhandled, roundFrom(event?.life, row.redrives))
+    const closing = row.redrives > 0 && ledger.letters?.closeMoved(unhandled, roundFrom(life, row.redrives))
     if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
     return { status: 'accepted' }
   }

@@ -19,6 +19,9 @@ export type Sources = { readonly folder: string; readonly entries: Readonly<Reco
 type Maker = 'user' | 'package' | 'unknown'
 const OTHER = { user: 'package', package: 'user', unknown: 'unknown' } as const
 
+/** The package only passes these on. So they contain no value that the program did not put there itself. */
+const MADE_BY_USERS = ['NewEvent']
+
 /**
  * Lists what a program for `before` can notice in the types of `after`: an export, member, parameter or text that is
  * gone, a member that the program must now give, and a value of another kind. Types of other packages are not compared.
@@ -91,7 +94,7 @@ function createComparison(checker: Checker) {
     seen.add(pair)
     const named = [...oldTypes, ...(oldObjects.length === 1 ? oldObjects : [])].map((one) => one.getAliasSymbol())
     const name = named.find((alias) => alias !== undefined && isOurs(alias))?.name ?? place
-    compareMembers(name, oldObjects, newObjects, maker)
+    compareMembers(name, oldObjects, newObjects, MADE_BY_USERS.includes(name) ? 'user' : maker)
     compareCalls(name, oldObjects, newObjects, maker)
     const contents = (types: Type[]) =>
       types.flatMap((one) => (one.isTypeReference() ? checker.getTypeArguments(one) : []))
