@@ -8,17 +8,15 @@ import { sweepTimers } from '../relay/sweep-timers.ts'
 import { createTables } from '../table/dynamo-create-tables.ts'
 import { WAITING } from '../table/row.ts'
 import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from './clocks.ts'
+import { type AppTables, createAppTables, tableVariables } from './dynamodb/app-tables.ts'
 import { type Engine, startDynamoEngine } from './dynamodb/dynamo-engine.ts'
 import { type Connections, createConnections } from './lambda/connect-sources.ts'
 import {
-  type AppTables,
   connectionEnvironment,
   connectLocalAws,
-  createAppTables,
   DEAD_LETTER_QUEUE,
   deleteTables,
   type LocalAwsAddress,
-  tableVariables,
 } from './lambda/connection.ts'
 import { describeFailure } from './lambda/function.ts'
 import { createEmptyProfile } from './profiles.ts'
@@ -29,8 +27,9 @@ import { type Source, type WaitOptions, waitFor, waitUntilIdle } from './wait.ts
 
 export type LocalAwsOptions = {
   /**
-   * Your own tables, with the names of their keys, which are text: `{ shop: ['pk'], customers: ['tenant', 'id'] }`. `env`
-   * has their names as `SHOP_TABLE` and `CUSTOMERS_TABLE`.
+   * Your own tables, with the names of their keys: `{ shop: ['pk'], prices: ['item', 'version:N'] }`. `:N` marks a number.
+   * With indexes: `{ orders: { keys: ['id'], indexes: { byCustomer: ['customer'] } } }`. `env` has their names, such as
+   * `SHOP_TABLE`.
    */
   readonly tables?: AppTables
   /**

@@ -1,4 +1,4 @@
-import { CreateTableCommand, DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../clock.ts'
 import { checkOptions, invalidSetting } from '../../options.ts'
@@ -83,29 +83,6 @@ function addressFromEnvironment(): LocalAwsAddress {
   if (text === undefined)
     throw invalidSetting(ADDRESS_VARIABLE, 'is not set. Pass the address, or start this process with processFunction')
   return JSON.parse(text) as LocalAwsAddress
-}
-
-/** The tables of an app, each with the names of its partition key and, if there is one, its sort key. */
-export type AppTables = Readonly<Record<string, readonly string[]>>
-
-export async function createAppTables(client: DynamoDBClient, tables: AppTables): Promise<void> {
-  const create = ([TableName, keys]: [string, readonly string[]]) =>
-    client.send(
-      new CreateTableCommand({
-        TableName,
-        BillingMode: 'PAY_PER_REQUEST',
-        AttributeDefinitions: keys.map((AttributeName) => ({ AttributeName, AttributeType: 'S' })),
-        KeySchema: keys.map((AttributeName, n) => ({ AttributeName, KeyType: n === 0 ? 'HASH' : 'RANGE' })),
-      }),
-    )
-  await Promise.all(Object.entries(tables).map(create))
-}
-
-/** `SHOP_TABLE` for the table `shop`. */
-export function tableVariables(tables: AppTables): Record<string, string> {
-  return Object.fromEntries(
-    Object.keys(tables).map((name) => [`${name.toUpperCase().replace(/\W/g, '_')}_TABLE`, name]),
-  )
 }
 
 export async function deleteTables(client: DynamoDBClient, names: readonly string[]): Promise<void> {

@@ -1,0 +1,93 @@
+import { QueryCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import middy from '@middy/core'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { createConsumer, createLedger, createSqsQueue, type Handler, on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/index.ts'
+
+async function start(options: LocalAwsOptions = {}) {
+  const aws = await startLocalAws(options)
+  onTestFinished(aws.stop)
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  const consumer = (name: string, handler: Handler, ignore: string[] = []) =>
+    createConsumer({
+      name,
+      handlers: [handler],
+      ignore,
+      outbox,
+      ledger: createLedger({ client: aws.dynamo, tableName: aws.ledgerTable }),
+      queue: createSqsQueue({ client: aws.sqs, deadLetterQueueUrl: aws.env['DEAD_LETTER_QUEUE_URL'] ?? '' }),
+    })
+  return { aws, outbox, consumer }
+}
+
+const event = (type: string) => ({ source: 'shop', type, data: { order: 17 } })
+
+it('deliverTo gives each consumer its own types, also inside middleware, and reports the others', async () => {
+  const { aws, outbox, consumer } = await start()
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const ran: string[] = []
+  const step = (takes: string, ...writes: string[]) =>
+    on(takes, 'step', (_, ctx) => {
+      ran.push(takes)
+      return ctx.commit([], { events: writes.map(event) })
+    })
+  await aws.deliverTo(
+    consumer('payment', step('placed', 'paid')),
+    middy(consumer('shipping', step('paid', 'shipped', 'counted'), ['counted'])) as never,
+  )
+  await outbox.transact({ events: [event('placed')] })
+  await aws.idle()
+  expect(ran).toEqual(['placed', 'paid'])
+  expect(aws.unhandled()).toMatchObject([event('shipped')])
+  expect(warn).toHaveBeenCalledWith('No handler takes the type shipped. Your handlers take: paid, placed.')
+})
+
+it('deliverTo gives every event to a function with a loop of its own', async () => {
+  const { aws, outbox } = await start()
+  const types: string[] = []
+  await aws.deliverTo(async ({ Records }) => void types.push(...Records.map(({ body }) => JSON.parse(body).type)))
+  await outbox.transact({ events: [event('placed'), event('paid')] })
+  await aws.idle()
+  expect(types.sort()).toEqual(['paid', 'placed'])
+})
+
+it('runHandler returns what was committed, to a table with numeric keys and an index', async () => {
+  const { aws } = await start({
+    tables: { bills: { keys: ['order:N'], indexes: { byCustomer: ['customer', 'order'] } } },
+  })
+  const put = (order: unknown) => ({
+    Put: {
+      TableName: 'bills',
+      Item: { order, customer: 'zoë' },
+      ConditionExpression: 'attribute_not_exists(customer)',
+    },
+  })
+  const bill = on('placed', 'bill', ({ data }, ctx) => ctx.commit([put(data)], { events: [event('billed')] }))
+  for (const data of [10, 9])
+    expect(await aws.runHandler(bill, { data, group: 'zoë' })).toEqual({
+      items: [put(data)],
+      events: [event('billed')],
+      cancels: [],
+    })
+  await expect(aws.runHandler(bill, { data: 9 })).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
+  const forgetsAwait = on('placed', 'bill', (_, ctx) => void ctx.commit([put(9)]))
+  await expect(aws.runHandler(forgetsAwait, { data: 9 })).rejects.toThrow('The handler bill did not finish')
+  await expect(aws.runHandler(bill, event('paid'))).rejects.toThrow('that the handler bill takes: placed')
+
+  const customer = { KeyConditionExpression: 'customer = :c', ExpressionAttributeValues: { ':c': { S: 'zoë' } } }
+  const { Items } = await aws.dynamo.send(
+    new QueryCommand({ TableName: 'bills', IndexName: 'byCustomer', ...customer }),
+  )
+  expect(Items?.map(({ order }) => order)).toEqual([{ N: '9' }, { N: '10' }])
+  expect(await aws.dynamo.send(new ScanCommand({ TableName: aws.outboxTable }))).toMatchObject({ Count: 2 })
+})
+
+it.each([
+  [[], 'one or two keys'],
+  [{ keys: ['id:N'], indexes: { other: ['id:S'] } }, 'two different types'],
+  [{ keys: ['id'], index: {} }, 'index'],
+])('refuses the table %j', async (shop, message) => {
+  await expect(startLocalAws({ tables: { shop } })).rejects.toThrow(message)
+})
