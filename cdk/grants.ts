@@ -36,6 +36,7 @@ export const ACTIONS = {
     'dynamodb:UpdateTimeToLive',
   ],
   operateQueue: ['sqs:GetQueueAttributes', 'sqs:GetQueueUrl', 'sqs:SetQueueAttributes'],
+  readQueue: ['sqs:GetQueueAttributes'],
   operateFunction: ['lambda:GetFunctionConfiguration'],
   operateMapping: ['lambda:GetEventSourceMapping', 'lambda:UpdateEventSourceMapping'],
   parameters: ['ssm:GetParametersByPath'],
@@ -49,6 +50,7 @@ export const ACTIONS = {
   ledger: ['dynamodb:BatchGetItem', 'dynamodb:PartiQLInsert', 'dynamodb:PartiQLUpdate', 'dynamodb:UpdateItem'],
   send: ['sqs:SendMessage'],
   receive: ['sqs:ChangeMessageVisibility', 'sqs:DeleteMessage', 'sqs:GetQueueAttributes', 'sqs:ReceiveMessage'],
+  hints: ['sqs:DeleteMessage', 'sqs:GetQueueAttributes', 'sqs:ReceiveMessage', 'sqs:SendMessage'],
   readKey: ['kms:Decrypt', 'kms:DescribeKey'],
   writeKey: [
     'kms:Decrypt',
@@ -113,7 +115,11 @@ export function grantSend(queue: IQueue, grantee: IGrantable): Grant {
  * exists since CDK 2.257.
  */
 export function acknowledge(scope: Construct, wildcard: string, reason: string): void {
-  scope.node.addMetadata('aws:cdk:acknowledged-rules', { [`AwsSolutions-IAM5[${wildcard}]`]: reason })
+  acknowledgeRule(scope, `AwsSolutions-IAM5[${wildcard}]`, reason)
+}
+
+export function acknowledgeRule(scope: Construct, rule: string, reason: string): void {
+  scope.node.addMetadata('aws:cdk:acknowledged-rules', { [rule]: reason })
 }
 
 function withKey(grant: Grant, grantee: IGrantable, { key, actions }: KeyUse): Grant {

@@ -92,7 +92,7 @@ export type RoutesFacts = {
 }
 
 /** Lambda's limit for the names and values in the environment of a function. */
-const MAX_ENVIRONMENT_BYTES = 4096
+export const MAX_ENVIRONMENT_BYTES = 4096
 
 export const ROUTES_RULES: readonly Rule<RoutesFacts>[] = [
   {

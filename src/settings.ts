@@ -10,6 +10,10 @@ export const VARIABLES = {
   takeOverRegions: 'OUTBOX_TAKE_OVER_REGIONS',
   /** How long a relayed row is kept, in seconds. Optional. */
   keepRelayedSeconds: 'OUTBOX_KEEP_RELAYED_SECONDS',
+  /** URL of the relay's FIFO queue for busy groups. Optional. */
+  handOverQueueUrl: 'OUTBOX_HAND_OVER_QUEUE_URL',
+  /** URL of the relay's standard queue for timers. Optional. */
+  wakeUpQueueUrl: 'OUTBOX_WAKE_UP_QUEUE_URL',
   /** Name of the ledger table. */
   ledgerTable: 'LEDGER_TABLE',
   /** How long a ledger row is kept, in days. Optional. */

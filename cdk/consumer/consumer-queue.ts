@@ -49,7 +49,12 @@ export function createQueues(scope: Construct, props: ConsumerQueueProps): { que
   return { queue, deadLetterQueue }
 }
 
-function commonProps({ fifo, encryptionKey, removalPolicy }: ConsumerQueueProps): QueueProps {
+/** What every queue of this package has. */
+export function commonProps({
+  fifo,
+  encryptionKey,
+  removalPolicy,
+}: Pick<ConsumerQueueProps, 'fifo' | 'encryptionKey' | 'removalPolicy'>): QueueProps {
   return {
     enforceSSL: true,
     removalPolicy: keepOnceCreated(removalPolicy),

@@ -10,7 +10,7 @@ import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-ala
 /** Settings for the alarms on events that wait too long or are dead, and on the sweeper. */
 export type OutboxAlarmOptions = AlarmOptions & {
   /**
-   * The alarm goes off if an event has waited this long in the table.
+   * The alarm goes off if an event has waited this long in the table, or this long after its `deliverAt`.
    * @default - 10 minutes. The sweeper delivers within 3
    */
   readonly oldestPending?: Duration
@@ -24,6 +24,7 @@ type WatchedOutbox = {
   readonly sweeper: IFunction
   readonly mapping: IEventSourceMapping
   readonly scheduleName: string
+  readonly globalTable: boolean
 }
 
 /** 14.4 minutes: 1 % of the 24 hours that a stream keeps its records. */
@@ -45,6 +46,16 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
       meaning: `An event has waited in the table for ${oldest.toMinutes()} minutes. It is not lost. Perhaps a destination is down, the relay has stopped, or a permission or route is missing.`,
       next: `dynamodb-outbox doctor; ${tailLogs(relay)}`,
     },
+    {
+      id: 'OverdueTimers',
+      metric: outbox.metric('overdueTimerMs', { period: Duration.minutes(1) }),
+      threshold: oldest.toMilliseconds(),
+      datapoints: [3, 3],
+      missing: TreatMissingData.NOT_BREACHING,
+      meaning: `An event still waits ${oldest.toMinutes()} minutes after its deliverAt. It is not lost. Perhaps the table is throttled, or a permission is missing.`,
+      next: `dynamodb-outbox doctor; ${tailLogs(sweeper)}`,
+    },
+    ...(watched.globalTable ? [replacedAlarm(watched)] : []),
     ...deadLetterAlarms('DeadRows', {
       added: outbox.metric('deadRows'),
       there: outbox.metricDead({ period: QUARTER }),
@@ -66,6 +77,18 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
     },
   ]
   return { effects, causes: outboxCauses(watched) }
+}
+
+function replacedAlarm({ outbox, relay }: WatchedOutbox): AlarmSpec {
+  return {
+    id: 'ReplacedRows',
+    metric: outbox.metric('replacedRows'),
+    threshold: 1,
+    missing: TreatMissingData.NOT_BREACHING,
+    meaning:
+      'Two Regions wrote to one group at once, and one row replaced the other. The relay sends that event without its order. Check in the log that it was restored, and write each group in one Region.',
+    next: tailLogs(relay),
+  }
 }
 
 function outboxCauses({ outbox, relay, sweeper, mapping }: WatchedOutbox): readonly AlarmSpec[] {

@@ -30,7 +30,7 @@ export type FunctionOptions = {
    * @default - the functions in this package
    */
   readonly entry?: string
-  /** Memory of each function, in MB. More memory also means more CPU. @default - 512 */
+  /** Memory of each function, in MB. More memory also means more CPU. @default - 512; with `hints`, 1,769 for the sweeper */
   readonly memorySize?: number
   /** Tracing with AWS X-Ray. @default - no traces */
   readonly tracing?: Tracing
@@ -68,6 +68,7 @@ type BundledFunctionProps = {
   readonly code: 'relay' | 'sweeper'
   readonly description: string
   readonly timeout: Duration
+  readonly memoryMb: number
   readonly environment: Record<string, string>
   readonly reservedConcurrentExecutions: number | undefined
   readonly removalPolicy: RemovalPolicy
@@ -90,8 +91,7 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
     description,
     runtime: NODE_24,
     architecture: Architecture.ARM_64,
-    // A batch is at most 6 MB and needs less than 256 MB of memory. The rest is for more CPU.
-    memorySize: options.memorySize ?? 512,
+    memorySize: options.memorySize ?? props.memoryMb,
     timeout,
     environment: { ...environment, ...given({ POWERTOOLS_LOG_LEVEL: options.logLevel }) },
     role,

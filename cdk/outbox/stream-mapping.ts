@@ -3,13 +3,13 @@ import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import {
   EventSourceMapping,
   FilterCriteria,
-  FilterRule,
   type IFunction,
   MetricType,
   StartingPosition,
 } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { given } from '../../src/options.ts'
+import { streamFilters } from '../../src/table/stream-filters.ts'
 import { acknowledge, grantStream } from '../grants.ts'
 
 type StreamMappingProps = {
@@ -17,6 +17,8 @@ type StreamMappingProps = {
   readonly streamArn: string
   readonly target: IFunction
   readonly takeOverRegions: readonly string[]
+  readonly wakeUps: boolean
+  readonly globalTable: boolean
   readonly maxBatchingWindow: Duration | undefined
 }
 
@@ -25,7 +27,8 @@ type StreamMappingProps = {
  * lost, because the sweeper finds it in the table.
  */
 export function createStreamMapping(scope: Construct, id: string, props: StreamMappingProps): EventSourceMapping {
-  const { table, streamArn, target, takeOverRegions, maxBatchingWindow } = props
+  const { table, streamArn, target, takeOverRegions, wakeUps, globalTable, maxBatchingWindow } = props
+  const regions = [Stack.of(scope).region, ...takeOverRegions]
   const mapping = new EventSourceMapping(scope, id, {
     target,
     eventSourceArn: streamArn,
@@ -43,7 +46,7 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
     retryAttempts: 10,
     // Less than the stream's 24 hours, so that dropped records are counted as DroppedEventCount.
     maxRecordAge: Duration.hours(23),
-    filters: [pendingInserts([Stack.of(scope).region, ...takeOverRegions])],
+    filters: streamFilters({ regions, wakeUps, globalTable }).map((pattern) => FilterCriteria.filter(pattern)),
     metricsConfig: { metrics: [MetricType.EVENT_COUNT] },
     ...given({ maxBatchingWindow }),
   })
@@ -64,12 +67,4 @@ function flat(value: unknown): string {
   }
   const { Ref, 'Fn::GetAtt': attribute, 'Fn::Join': join } = intrinsic
   return join === undefined ? `<${Ref ?? attribute?.join('.')}>` : join[1].map(flat).join(join[0])
-}
-
-/** Selects new pending rows of these Regions. Other changes do not invoke the relay. */
-function pendingInserts(regions: readonly string[]) {
-  return FilterCriteria.filter({
-    eventName: FilterRule.isEqual('INSERT'),
-    dynamodb: { NewImage: { shard: { S: FilterRule.beginsWith('p#') }, region: { S: [...regions] } } },
-  })
 }

@@ -1,10 +1,11 @@
 import { Duration, Lazy, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
-import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
+import { type Grant, type IGrantable, Role } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { EventSourceMapping, Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
+import { RELAY, SWEEPER } from '../../src/deployed-settings.ts'
 import { checkOptions, given } from '../../src/options.ts'
 import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
@@ -19,10 +20,11 @@ import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
 import { type OutboxAlarmOptions, outboxAlarms } from '../monitoring/outbox-alarms.ts'
 import { OutboxDashboard } from '../monitoring/outbox-dashboard.ts'
 import { withFunctions } from '../operator-grants.ts'
-import { brokenRules, checkRules, OUTBOX_RULES, ROUTES_RULES } from '../rules.ts'
+import { brokenRules, checkRules, MAX_ENVIRONMENT_BYTES, OUTBOX_RULES, ROUTES_RULES } from '../rules.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable, outboxDefinition } from '../tables.ts'
 import { createBundledFunction, FUNCTION_OPTIONS, type FunctionOptions } from './bundled-function.ts'
+import { createHintQueues, type HintQueue } from './hint-queues.ts'
 import { ImportedOutbox, OutboxBase } from './outbox-base.ts'
 import { createStreamMapping } from './stream-mapping.ts'
 import { createSweepSchedule } from './sweep-schedule.ts'
@@ -55,6 +57,18 @@ export type TransactionalOutboxProps = FunctionOptions & {
    * @default - 7 days
    */
   readonly keepRelayed?: Duration
+  /**
+   * Whether the table may have replicas. If so, the relay restores events whose row another Region has replaced, and an
+   * alarm reports them. For this, the stream needs `NEW_AND_OLD_IMAGES`.
+   * @default - true if you set `table`
+   */
+  readonly globalTable?: boolean
+  /**
+   * Whether the relay gets two queues of its own. With them, a busy group delays no other event, and timers fire within
+   * about a second.
+   * @default - true, except where they may not work: with `vpc`, an imported `role`, or `reservedConcurrency` below 10
+   */
+  readonly hints?: boolean
   /** Other Regions whose events are sent from here, because they are down. No relay may run there. @default - none */
   readonly takeOverRegions?: readonly string[]
   /**
@@ -85,6 +99,8 @@ const OPTIONS = {
   encryptionKey: true,
   removalPolicy: true,
   keepRelayed: true,
+  globalTable: true,
+  hints: true,
   takeOverRegions: true,
   maxBatchingWindow: true,
   reservedConcurrency: true,
@@ -105,12 +121,10 @@ export type AddConsumerProps = Omit<OutboxConsumerProps, 'outbox'> & {
   readonly emitsEvents?: boolean
 }
 
-/** Two minutes after a row was written, the sweeper may send it too. So the relay needs no more time. */
-const RELAY_TIMEOUT = Duration.minutes(2)
-/**
- * Longer than the minute between two runs, so that events with `deliverAt` are sent on time. Two runs at once are safe.
- */
-const SWEEPER_TIMEOUT = Duration.seconds(75)
+/** With less reserved concurrency, the stream and the relay's two queues would throttle each other. */
+const CONCURRENCY_FOR_HINTS = 10
+/** The names and URLs of both queues take at most this much of a function's environment. */
+const HINT_VARIABLES_BYTES = 360
 
 /**
  * Creates the outbox table and two functions. The relay sends the events, and the sweeper sends those that the relay
@@ -124,6 +138,7 @@ export class TransactionalOutbox extends OutboxBase {
   readonly dashboard: OutboxDashboard | undefined
   /** The topic that its alarms notify. */
   readonly alarmTopic: ITopic | undefined
+  private readonly hintQueues: readonly HintQueue[]
   private readonly scheduleArn: string
   private readonly props: TransactionalOutboxProps
   private readonly routes: RouteSetting[] = []
@@ -144,19 +159,21 @@ export class TransactionalOutbox extends OutboxBase {
     check(this, props)
     this.table =
       props.table ?? createTable(this, 'Table', outboxDefinition(this), { removalPolicy, encryptionKey, tableName })
-    this.relay = this.createFunction('Relay', RELAY_TIMEOUT)
-    this.sweeper = this.createFunction('Sweeper', SWEEPER_TIMEOUT)
+    const { hints = canUseHints(props), globalTable = props.table !== undefined } = props
+    this.relay = this.createFunction('Relay', RELAY.timeoutSeconds, RELAY.memoryMb)
+    this.sweeper = this.createFunction('Sweeper', SWEEPER.timeoutSeconds, (hints ? SWEEPER : RELAY).memoryMb)
+    this.hintQueues = hints ? this.connectHints() : []
     // A failed run is not repeated, because the next one follows within a minute.
     this.sweeper.configureAsyncInvoke({ retryAttempts: 0, maxEventAge: Duration.minutes(1) })
     const { takeOverRegions = [], maxBatchingWindow, alarms = {} } = props
     const { relay, sweeper, table } = this
     const streamArn = table.tableStreamArn ?? ''
-    const mapped = { table, streamArn, target: relay, takeOverRegions, maxBatchingWindow }
+    const mapped = { table, streamArn, target: relay, takeOverRegions, wakeUps: hints, globalTable, maxBatchingWindow }
     this.mapping = createStreamMapping(this, 'RelayMapping', mapped)
     const { scheduleName, scheduleArn } = createSweepSchedule(this, 'SweeperSchedule', sweeper)
     this.scheduleArn = scheduleArn
     this.alarmTopic = alarms === false ? undefined : alarms.topic
-    const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName }
+    const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName, globalTable }
     if (alarms !== false) createAlarms(this, outboxAlarms(watched, alarms), alarms)
     if (props.dashboard !== false)
       this.dashboard = new OutboxDashboard(this, 'Dashboard', { outbox: this, relay, sweeper, mapping: this.mapping })
@@ -203,8 +220,14 @@ export class TransactionalOutbox extends OutboxBase {
    * consumer has its own grant.
    */
   override grantOperate(grantee: IGrantable): Grant {
-    const grant = super.grantOperate(grantee).combine(allow(grantee, ACTIONS.schedule, this.scheduleArn))
-    return withFunctions(grant, grantee, [this.relay, this.sweeper], [this.mapping])
+    let grant = super.grantOperate(grantee).combine(allow(grantee, ACTIONS.schedule, this.scheduleArn))
+    for (const { queue } of this.hintQueues) grant = grant.combine(allow(grantee, ACTIONS.readQueue, queue.queueArn))
+    return withFunctions(
+      grant,
+      grantee,
+      [this.relay, this.sweeper],
+      [this, ...this.hintQueues].map(({ mapping }) => mapping),
+    )
   }
 
   /** The consumer's alarm settings. `topic` and `causes` come from the outbox if they are missing. */
@@ -215,7 +238,7 @@ export class TransactionalOutbox extends OutboxBase {
     return { ...given({ topic, causes }), ...own }
   }
 
-  private createFunction(id: 'Relay' | 'Sweeper', timeout: Duration): LambdaFunction {
+  private createFunction(id: 'Relay' | 'Sweeper', timeoutSeconds: number, memoryMb: number): LambdaFunction {
     const { table, props } = this
     const isRelay = id === 'Relay'
     const created = createBundledFunction(this, id, {
@@ -223,7 +246,8 @@ export class TransactionalOutbox extends OutboxBase {
       description: isRelay
         ? 'Sends new events of an outbox'
         : 'Sends the events of an outbox that its relay has missed',
-      timeout,
+      timeout: Duration.seconds(timeoutSeconds),
+      memoryMb,
       environment: {
         ...this.environment(),
         [VARIABLES.routes]: Lazy.string({ produce: () => JSON.stringify(this.routes) }),
@@ -235,6 +259,19 @@ export class TransactionalOutbox extends OutboxBase {
     })
     grantOnTable(table, created, { actions: ACTIONS.relay, index: OUTBOX_TABLE.index, key: ACTIONS.writeKey })
     return created
+  }
+
+  private connectHints(): readonly HintQueue[] {
+    const { relay, sweeper } = this
+    const { encryptionKey, reservedConcurrency } = this.props
+    const queues = createHintQueues(this, { relay, sweeper, encryptionKey, reservedConcurrency })
+    // If the routes fill the environment, the functions work without hints, and `doctor` says so.
+    const hasRoom = (): boolean => this.environmentBytes() + HINT_VARIABLES_BYTES <= MAX_ENVIRONMENT_BYTES
+    for (const { variable, queue } of queues) {
+      const url = Lazy.string({ produce: () => (hasRoom() ? queue.queueUrl : undefined) })
+      for (const handler of [relay, sweeper]) handler.addEnvironment(variable, url)
+    }
+    return queues
   }
 
   private environment(): Record<string, string> {
@@ -252,12 +289,20 @@ export class TransactionalOutbox extends OutboxBase {
     return [...new Set(destinations.flatMap(({ queueUrl }) => queueUrl ?? []))]
   }
 
-  private brokenRules(): string[] {
+  private environmentBytes(): number {
     const stack = Stack.of(this)
     const values = Object.entries(this.environment()).flat()
-    const environmentBytes = values.reduce((sum, text) => sum + estimatedBytes(stack.resolve(text)), 0)
-    return [...brokenRules({ routes: this.routes, environmentBytes }, ROUTES_RULES)]
+    return values.reduce((sum, text) => sum + estimatedBytes(stack.resolve(text)), 0)
   }
+
+  private brokenRules(): string[] {
+    return [...brokenRules({ routes: this.routes, environmentBytes: this.environmentBytes() }, ROUTES_RULES)]
+  }
+}
+
+/** A VPC may have no way to SQS, and an imported role may take no new permissions. */
+function canUseHints({ vpc, role, reservedConcurrency = CONCURRENCY_FOR_HINTS }: TransactionalOutboxProps): boolean {
+  return vpc === undefined && (role === undefined || Role.isRole(role)) && reservedConcurrency >= CONCURRENCY_FOR_HINTS
 }
 
 function check(scope: TransactionalOutbox, props: TransactionalOutboxProps): void {

@@ -13,7 +13,7 @@ import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../src
 export type Destinations = Readonly<Record<string, (setting: never) => Publisher>>
 
 // All queues are in this Region. So a configured endpoint also holds for a URL that was made from a queue's name.
-const sqs = createSqsClient({ useQueueUrlAsEndpoint: false })
+export const sqs = createSqsClient({ useQueueUrlAsEndpoint: false })
 const eventBridge = new EventBridgeClient(clientSettings())
 
 const DESTINATIONS = {

@@ -2,10 +2,10 @@ import middy from '@middy/core'
 import type { Context } from 'aws-lambda'
 import { createDynamoClient } from '../../src/aws/dynamo-client.ts'
 import { withCurrentAddresses } from '../../src/deprecated/route-settings.ts'
-import type { RelayOptions } from '../../src/relay/index.ts'
-import { readRelaySettings } from '../../src/settings.ts'
+import { createSqsHints, type RelayOptions } from '../../src/relay/index.ts'
+import { readRelaySettings, VARIABLES } from '../../src/settings.ts'
 import { OUTBOX_SERVICE } from '../../src/telemetry.ts'
-import { connectRoutes, type Destinations } from './destinations.ts'
+import { connectRoutes, type Destinations, sqs } from './destinations.ts'
 import { createPowertools } from './powertools.ts'
 
 type LambdaHandler<Event, Result> = (event: Event, context: Context) => Promise<Result>
@@ -25,6 +25,11 @@ export function relayFromEnvironment(own?: Destinations): {
       ...settings,
       client: createDynamoClient(),
       routes: connectRoutes(routes.map(withCurrentAddresses), own),
+      hints: createSqsHints({
+        client: sqs,
+        handOverQueueUrl: process.env[VARIABLES.handOverQueueUrl] || undefined,
+        wakeUpQueueUrl: process.env[VARIABLES.wakeUpQueueUrl] || undefined,
+      }),
       logger,
       telemetry,
     },

@@ -3,20 +3,22 @@ import { type ConsumerOptions, createConsumer } from '../consumer/consumer.ts'
 import type { Handler } from '../consumer/handler.ts'
 import type { Committed } from '../consumer/local-report.ts'
 import { createSqsQueue } from '../consumer/sqs-queue.ts'
+import { RELAY, SWEEPER } from '../deployed-settings.ts'
 import { decodeBody } from '../event/codec.ts'
 import type { Event } from '../event/event.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
-import { relayFilter } from '../ops/doctor/check-mappings.ts'
 import { invalidSetting } from '../options.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
 import { nativeClient } from '../outbox/dynamo-session.ts'
 import type { DocumentClient } from '../outbox/item-forms.ts'
 import type { Route } from '../relay/destinations.ts'
+import { createSqsHints } from '../relay/hints/sqs-hints.ts'
 import { createRelay } from '../relay/relay.ts'
 import type { RelayOptions } from '../relay/run.ts'
 import { createSqsPublisher } from '../relay/sqs-publisher.ts'
 import { createSweeper } from '../relay/sweeper.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'
+import { streamFilters } from '../table/stream-filters.ts'
 import { sendDueRows } from './due-rows.ts'
 import { askConsumer } from './lambda/ask-consumer.ts'
 import { type Connections, type FunctionCode, runnerOf } from './lambda/connect-sources.ts'
@@ -28,6 +30,7 @@ import type { QueueSettings, QueueSource } from './lambda/queue-source.ts'
 import type { Schedule, ScheduledEvent } from './lambda/schedule.ts'
 import type { StreamSettings } from './lambda/stream-batches.ts'
 import type { StreamSource } from './lambda/stream-source.ts'
+import { connectHints, createHintQueues, createSweeperHints, type HintUrls } from './local-hints.ts'
 import { runOneHandler, type TestEvent } from './run-handler.ts'
 import { createQueue, type LocalQueueInfo } from './sqs/local-queue.ts'
 import { createTypeRouter, type TypeRouter } from './type-router.ts'
@@ -79,7 +82,7 @@ export type Starters = {
    * if it fails.
    */
   readonly runHandler: (handler: Handler, event: TestEvent) => Promise<Committed>
-  /** Starts the relay. Set `queue`, `routes` or `handler`. */
+  /** Starts the relay. Set `queue`, `routes` or `handler`. It gets its two queues, unless you set `handler` or `hints`. */
   readonly startRelay: (options?: RelayStart) => Promise<StreamSource>
   /** Starts the sweeper, which runs every minute. Set `queue`, `routes` or `handler`. */
   readonly startSweeper: (options?: SweeperStart) => Schedule
@@ -90,13 +93,15 @@ export type Starters = {
   readonly startConsumer: (options: ConsumerStart) => QueueSource
 }
 
-const RELAY_TIMEOUT_MS = 120_000
+const RELAY_TIMEOUT_MS = RELAY.timeoutSeconds * 1000
 const SWEEP_MS = 60_000
-const SWEEPER_TIMEOUT_MS = 75_000
+const SWEEPER_TIMEOUT_MS = SWEEPER.timeoutSeconds * 1000
 const CONSUMER_TIMEOUT_MS = 60_000
 
-/** The filter of a deployed relay: new pending rows of its Region. */
-export const RELAY_FILTER: FilterPattern = relayFilter(LOCAL_REGION)
+/** The filter of a deployed relay: new pending rows of its Region, and with wake-ups also its timers. */
+export function relayFilter(wakeUps: boolean): FilterPattern {
+  return streamFilters({ regions: [LOCAL_REGION], wakeUps, globalTable: false })[0] as FilterPattern
+}
 
 type StarterDependencies = Connections & {
   readonly keep: (source: Source) => void
@@ -141,6 +146,44 @@ export function createStarters(
   }
 
   let router: TypeRouter | undefined
+  /** The queues of the relay that was started last. As in AWS, they work on if its stream is stopped. */
+  let hintUrls: HintUrls | undefined
+  let relays = 0
+  const connectRelay = (
+    handler: FunctionCode<StreamEvent>,
+    wakeUps: boolean,
+    mapping: RelayStart['mapping'],
+  ): Promise<StreamSource> => {
+    watchRows()
+    return aws.connectStream({
+      name: 'relay',
+      batchSize: 100,
+      bisect: true,
+      maxRetries: 10,
+      reportBatchItemFailures: true,
+      filter: relayFilter(wakeUps),
+      timeoutMs: RELAY_TIMEOUT_MS,
+      ...mapping,
+      handler,
+    })
+  }
+  const connectWithHints = async (options: RelayOptions, mapping: RelayStart['mapping']): Promise<StreamSource> => {
+    const urls = await createHintQueues(connection, `relay-${++relays}`)
+    const relay = createRelay({ ...options, hints: createSqsHints({ client: sqs, ...urls }) })
+    const stream = await connectRelay(relay, true, mapping)
+    connectHints(aws, urls, relay)
+    hintUrls = urls
+    return stream
+  }
+  const buildSweeper = (options: RelayOptions): FunctionCode<ScheduledEvent> => {
+    // Created in any case, so that wrong options throw at once.
+    const sweeper = createSweeper(options)
+    if (options.hints !== undefined) return sweeper
+    const hints = createSweeperHints(connection, () => hintUrls)
+    keep(hints)
+    return (event, context) => createSweeper({ ...options, hints: hints.current() })(event, context)
+  }
+
   const starters: Starters = {
     deliverTo: async (...consumers) => {
       if (consumers.length === 0 || !consumers.every(Boolean))
@@ -163,28 +206,18 @@ export function createStarters(
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
     runHandler: (handler, event) => runOneHandler(connection, handler, event),
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
-      const options = handler === undefined ? relayOptions(destinations) : undefined
-      if (options !== undefined) onRelay(options)
-      const relay = handler ?? createRelay(options as RelayOptions)
-      watchRows()
-      return aws.connectStream({
-        name: 'relay',
-        batchSize: 100,
-        bisect: true,
-        maxRetries: 10,
-        reportBatchItemFailures: true,
-        filter: RELAY_FILTER,
-        timeoutMs: RELAY_TIMEOUT_MS,
-        ...mapping,
-        handler: relay,
-      })
+      if (handler !== undefined) return connectRelay(handler, false, mapping)
+      const options = relayOptions(destinations)
+      onRelay({ ...options, hints: {} })
+      if (options.hints === undefined) return connectWithHints(options, mapping)
+      return connectRelay(createRelay(options), options.hints.wakeUp !== undefined, mapping)
     },
     startSweeper: ({ handler, everyMs = SWEEP_MS, timeoutMs = SWEEPER_TIMEOUT_MS, ...destinations } = {}) =>
       aws.schedule({
         name: 'sweeper',
         everyMs,
         timeoutMs,
-        handler: handler ?? createSweeper(relayOptions(destinations)),
+        handler: handler ?? buildSweeper(relayOptions(destinations)),
       }),
     startConsumer: (given) => {
       if (!given?.queue) throw invalidSetting('queue', 'must be a queue that createQueue has returned')

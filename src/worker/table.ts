@@ -173,7 +173,7 @@ export function openTable(options: TableOptions): WorkerTable {
     },
     noteFinished: async (row, names) => {
       try {
-        return (await budget.call((signal) => store.addAccepted(row, names, signal))) === 'written'
+        return (await budget.call((signal) => store.addProgress(row, { accepted: names }, signal))) === 'written'
       } catch (error) {
         logger.warn('could not store which handlers have finished', { eventId: row.id, reason: errorName(error) })
         return false

@@ -45,6 +45,7 @@ export async function readDeployment(system: OutboxSystem, names: DeployedOutbox
     relay,
     sweeper,
     relayMappings,
+    hintQueues: await readHintQueues(system.sqs, relay),
     sweptAt: sweepers.find((beat) => beat.region === region)?.at,
     consumers,
     alarms,
@@ -155,10 +156,16 @@ function mappingOf(mapping: EventSourceMappingConfiguration): MappingFacts {
     startingPosition: mapping.StartingPosition,
     reportsFailures: mapping.FunctionResponseTypes?.includes('ReportBatchItemFailures') ?? false,
     bisects: mapping.BisectBatchOnFunctionError ?? false,
+    batchSize: mapping.BatchSize,
     retries: mapping.MaximumRetryAttempts,
     maxAgeSeconds: mapping.MaximumRecordAgeInSeconds,
     filters: (mapping.FilterCriteria?.Filters ?? []).flatMap(({ Pattern }) => (Pattern === undefined ? [] : [Pattern])),
   }
+}
+
+async function readHintQueues(client: SQSClient, relay: FunctionFacts | undefined): Promise<readonly QueueFacts[]> {
+  const urls = [VARIABLES.handOverQueueUrl, VARIABLES.wakeUpQueueUrl].flatMap((name) => relay?.environment[name] || [])
+  return (await Promise.all(urls.map((url) => readQueue(client, url)))).filter((queue) => queue !== undefined)
 }
 
 function readQueue(client: SQSClient, url: string): Promise<QueueFacts | undefined> {
@@ -192,6 +199,7 @@ function readTable(client: DynamoDBClient, TableName: string): Promise<TableFact
   return whenThere(async () => {
     const { Table = {} } = await client.send(new DescribeTableCommand({ TableName }))
     const { TimeToLiveDescription: expiry } = await client.send(new DescribeTimeToLiveCommand({ TableName }))
+    const region = await client.config.region()
     const isOn = expiry?.TimeToLiveStatus === 'ENABLED' || expiry?.TimeToLiveStatus === 'ENABLING'
     return {
       name: TableName,
@@ -200,6 +208,7 @@ function readTable(client: DynamoDBClient, TableName: string): Promise<TableFact
       streamArn: Table.StreamSpecification?.StreamEnabled ? Table.LatestStreamArn : undefined,
       streamView: Table.StreamSpecification?.StreamViewType,
       indexes: (Table.GlobalSecondaryIndexes ?? []).map((index) => describeIndex(index, Table)),
+      hasReplicas: Table.Replicas?.some(({ RegionName }) => RegionName !== region) ?? false,
       stronglyConsistentReplicas: Table.MultiRegionConsistency === 'STRONG',
     }
   })

@@ -1,3 +1,4 @@
+import { VARIABLES } from '../../settings.ts'
 import { METRICS } from '../../telemetry.ts'
 import { type AlarmFacts, type Deployment, type Finding, notChecked, type TopicFacts } from './deployment.ts'
 
@@ -10,7 +11,7 @@ export function checkAlarms(deployment: Deployment): readonly Finding[] {
   ]
 }
 
-function findMissing({ names, consumers, alarms }: Deployment): readonly Finding[] {
+function findMissing({ names, consumers, alarms, relay, outboxTable: table }: Deployment): readonly Finding[] {
   const { outboxTable } = names
   const has = (metric: string, of: string): boolean =>
     alarms.some((alarm) => alarm.metric === metric && alarm.of.includes(of))
@@ -21,6 +22,13 @@ function findMissing({ names, consumers, alarms }: Deployment): readonly Finding
           { metric: METRICS.oldestPendingMs.name, of: outboxTable, unseen: 'events that are not delivered' },
           { metric: METRICS.deadRowsTotal.name, of: outboxTable, unseen: 'dead rows' },
           { metric: METRICS.pendingRows.name, of: outboxTable, unseen: 'a sweeper that has stopped' },
+          // An older sweeper, which knows no wake-ups, does not report this metric.
+          ...(relay?.environment[VARIABLES.wakeUpQueueUrl]
+            ? [{ metric: METRICS.overdueTimerMs.name, of: outboxTable, unseen: 'overdue timers' }]
+            : []),
+          ...(table?.hasReplicas
+            ? [{ metric: METRICS.replacedRows.name, of: outboxTable, unseen: 'events that lost their order' }]
+            : []),
         ]),
     ...consumers.map(({ deadLetterQueueUrl }) => ({
       metric: 'ApproximateNumberOfMessagesVisible',

@@ -1,5 +1,6 @@
 import { VARIABLES } from '../../settings.ts'
 import { checkAlarms } from './check-alarms.ts'
+import { checkHints } from './check-hints.ts'
 import { checkQueueMapping, checkRelayMapping } from './check-mappings.ts'
 import { checkQueues } from './check-queues.ts'
 import { checkLedgerTable, checkOutboxTable } from './check-tables.ts'
@@ -21,6 +22,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
   const findings = [
     ...(names.outboxTable === undefined ? [] : checkOutboxTable(names.outboxTable, outboxTable)),
     ...checkRelayMapping(deployment),
+    ...checkHints(deployment),
     ...checkFunctions(deployment),
     ...consumers.flatMap((consumer) => [
       ...checkProcess(consumer),

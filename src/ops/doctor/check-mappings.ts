@@ -1,3 +1,4 @@
+import { checkFilters } from './check-filters.ts'
 import { type Deployment, type Finding, type MappingChange, type MappingFacts, missing } from './deployment.ts'
 
 /** The constructs deploy these values. */
@@ -10,7 +11,8 @@ const NOT_HANDLED = 'No event is handled. Messages stay in the queue until they 
 const BLOCKED = 'A failing batch blocks its shard. The sweeper delivers newer events, up to 3 minutes late.'
 
 /** Checks the event source mapping between the stream of the outbox table and the relay. */
-export function checkRelayMapping({ outboxTable, relayMappings, region, names }: Deployment): readonly Finding[] {
+export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
+  const { outboxTable, relayMappings, names } = deployment
   const stream = outboxTable?.streamArn
   // `checkOutboxTable` reports a missing stream.
   if (stream === undefined || names.relay === undefined) return []
@@ -41,14 +43,7 @@ export function checkRelayMapping({ outboxTable, relayMappings, region, names }:
       property: 'bisectBatchOnError',
       change: { BisectBatchOnFunctionError: true },
     },
-    {
-      isRight: filters.length > 0 && filters.every((filter) => isRightFilter(filter, region)),
-      wrong:
-        filters.length === 0 ? 'has no filter' : 'has a wrong filter: it must select new pending rows of this Region',
-      effect: 'The relay is invoked for the wrong rows, or not invoked for the right ones.',
-      property: 'filters',
-      change: { FilterCriteria: { Filters: [{ Pattern: JSON.stringify(relayFilter(region)) }] } },
-    },
+    filterSetting(deployment, filters),
   ]
   return [...findWrong(resource, current.id, settings), ...checkStart(resource, current)]
 }
@@ -67,7 +62,8 @@ export function checkQueueMapping(
   return findWrong(`mapping of consumer ${consumer} (${current.id})`, current.id, settings)
 }
 
-function noStreamMapping(relay: string, stream: string, [other]: readonly MappingFacts[]): Finding {
+function noStreamMapping(relay: string, stream: string, mappings: readonly MappingFacts[]): Finding {
+  const other = mappings.find(({ sourceArn }) => sourceArn.includes('/stream/'))
   return {
     severity: 'error',
     resource: 'mapping of the relay',
@@ -95,33 +91,34 @@ function checkStart(resource: string, { id, startingPosition }: MappingFacts): r
   ]
 }
 
-/** The rows that the relay needs: new pending rows of its Region. */
-export function relayFilter(region: string) {
+function filterSetting(deployment: Deployment, filters: readonly string[]): Setting {
+  const { fault, patterns } = checkFilters(deployment, filters)
+  const Filters = patterns.map((pattern) => ({ Pattern: JSON.stringify(pattern) }))
   return {
-    eventName: ['INSERT'],
-    dynamodb: { NewImage: { shard: { S: [{ prefix: 'p#' }] }, region: { S: [region] } } },
+    isRight: fault === undefined,
+    wrong: '',
+    effect: '',
+    ...fault,
+    property: 'filters',
+    change: { FilterCriteria: { Filters } },
   }
 }
 
-/** A filter may name more Regions: an operator adds those that this Region has taken over. */
-function isRightFilter(text: string, region: string): boolean {
-  try {
-    const { eventName, dynamodb } = JSON.parse(text) as {
-      readonly eventName?: unknown
-      readonly dynamodb?: {
-        readonly NewImage?: { readonly shard?: unknown; readonly region?: { readonly S?: unknown } }
-      }
-    }
-    const regions = dynamodb?.NewImage?.region?.S
-    return (
-      JSON.stringify(eventName) === '["INSERT"]' &&
-      JSON.stringify(dynamodb?.NewImage?.shard) === '{"S":[{"prefix":"p#"}]}' &&
-      Array.isArray(regions) &&
-      regions.includes(region)
-    )
-  } catch {
-    return false
+/** Checks the event source mapping between one of the relay's own queues and the relay. */
+export function checkHintMapping(
+  resource: string,
+  mapping: MappingFacts,
+  batchSize: number,
+  effect: string,
+): readonly Finding[] {
+  const batches: Setting = {
+    isRight: (mapping.batchSize ?? batchSize) <= batchSize,
+    wrong: `has a batch size above ${batchSize}`,
+    effect: 'Events wait for the other messages of their batch.',
+    property: 'batchSize',
+    change: { BatchSize: batchSize },
   }
+  return findWrong(`${resource} (${mapping.id})`, mapping.id, [enabledSetting(mapping, effect), batches])
 }
 
 /** A setting of a mapping, and the change that fixes it. */
@@ -130,21 +127,21 @@ type Setting = Pick<Finding, 'wrong' | 'effect' | 'property'> & {
   readonly change: MappingChange
 }
 
-function commonSettings(
-  { state, reportsFailures }: MappingFacts,
-  disabledEffect: string,
-  partialEffect: string,
-): readonly Setting[] {
+function enabledSetting({ state }: MappingFacts, effect: string): Setting {
+  return {
+    isRight: ['Enabled', 'Enabling', 'Creating', 'Updating'].includes(state),
+    wrong: `is ${state.toLowerCase()}`,
+    effect,
+    property: 'enabled',
+    change: { Enabled: true },
+  }
+}
+
+function commonSettings(mapping: MappingFacts, disabledEffect: string, partialEffect: string): readonly Setting[] {
   return [
+    enabledSetting(mapping, disabledEffect),
     {
-      isRight: ['Enabled', 'Enabling', 'Creating', 'Updating'].includes(state),
-      wrong: `is ${state.toLowerCase()}`,
-      effect: disabledEffect,
-      property: 'enabled',
-      change: { Enabled: true },
-    },
-    {
-      isRight: reportsFailures,
+      isRight: mapping.reportsFailures,
       wrong: 'does not report partial batch failures',
       effect: partialEffect,
       property: 'reportBatchItemFailures',

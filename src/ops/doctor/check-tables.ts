@@ -22,6 +22,7 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
       property: 'leave out `table`, and the construct creates one with its index',
       command: `aws dynamodb update-table --table-name ${name} --attribute-definitions … --global-secondary-index-updates …`,
     }),
+    ...(facts.hasReplicas && facts.streamView === 'NEW_IMAGE' ? [noOldImages(table)] : []),
     ...(facts.stronglyConsistentReplicas ? [strongReplicas(table)] : []),
   ]
 }
@@ -104,6 +105,17 @@ function checkIndex(
   return [
     { ...without, resource, wrong: `is still building its index \`${index.name}\``, command: 'wait until it is ready' },
   ]
+}
+
+function noOldImages({ title }: Named): Finding {
+  return {
+    severity: 'error',
+    resource: title,
+    wrong: 'has replicas, but a stream without old images',
+    effect: 'If two Regions write to one group at once, an event can be lost.',
+    property: 'dynamoStream: StreamViewType.NEW_AND_OLD_IMAGES of the table',
+    command: 'a stream cannot be changed in place. Until the table has a new one, write each group in one Region only',
+  }
 }
 
 function strongReplicas({ title }: Named): Finding {

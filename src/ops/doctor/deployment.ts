@@ -12,6 +12,8 @@ export type Deployment = {
   readonly sweeper: FunctionFacts | undefined
   /** Mappings that feed the relay. */
   readonly relayMappings: readonly MappingFacts[]
+  /** Those queues for hints that the relay's variables name, and that exist. Absent: not read. */
+  readonly hintQueues?: readonly QueueFacts[]
   /** When the sweeper of this Region last ran, in ms. */
   readonly sweptAt: number | undefined
   readonly consumers: readonly ConsumerFacts[]
@@ -48,6 +50,8 @@ export type TableFacts = {
   readonly streamArn: string | undefined
   readonly streamView: string | undefined
   readonly indexes: readonly IndexFacts[]
+  /** Whether it is a global table with a replica in another Region. */
+  readonly hasReplicas?: boolean
   /** Whether it is a global table with multi-Region strong consistency. Such a table has no transactions. */
   readonly stronglyConsistentReplicas: boolean
 }
@@ -73,6 +77,7 @@ export type MappingFacts = {
   readonly startingPosition: string | undefined
   readonly reportsFailures: boolean
   readonly bisects: boolean
+  readonly batchSize?: number | undefined
   /** -1: no limit. */
   readonly retries: number | undefined
   readonly maxAgeSeconds: number | undefined
@@ -150,6 +155,7 @@ export type Fix =
 
 export type MappingChange = {
   readonly Enabled?: boolean
+  readonly BatchSize?: number
   readonly FunctionResponseTypes?: ['ReportBatchItemFailures']
   readonly BisectBatchOnFunctionError?: boolean
   readonly MaximumRetryAttempts?: number

@@ -55,6 +55,7 @@ const QUEUE = {
   batchSize: true,
   windowMs: true,
   maxConcurrency: true,
+  awaitsDelayed: true,
   reportBatchItemFailures: true,
   filter: true,
   ...FUNCTION,

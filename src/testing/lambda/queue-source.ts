@@ -19,6 +19,8 @@ export type QueueSettings = {
   readonly windowMs?: number
   /** How many invocations can run at the same time. Default: 5, with which Lambda starts. */
   readonly maxConcurrency?: number
+  /** Whether `idle` waits for messages whose delay is not over. Default: true. */
+  readonly awaitsDelayed?: boolean
   /** Whether the function returns the messages that failed. Default: false. */
   readonly reportBatchItemFailures?: boolean
   /**
@@ -109,11 +111,9 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
     function: target,
     pending: () => {
       const { visible, invisible, delayed } = queue.depth()
-      const left = visible + invisible + delayed
+      const left = visible + invisible + (settings.awaitsDelayed === false ? 0 : delayed)
       const batches = inFlight.size === 0 ? [] : [`${inFlight.size} invocations of ${target.name}`]
-      return left === 0
-        ? batches
-        : [...batches, `${left} messages in ${queue.name} (${invisible + delayed} of them hidden)`]
+      return left === 0 ? batches : [...batches, `${left} messages in ${queue.name} (${left - visible} of them hidden)`]
     },
     catchUp: async () => {},
     stop: async () => {

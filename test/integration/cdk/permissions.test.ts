@@ -25,7 +25,6 @@ const SENDING = [
   'Allow dynamodb:Query on OutboxTable.Arn/index/pending',
   `Allow ${ROWS} on OutboxTable.Arn`,
   'Allow events:DescribeEventBus, events:PutEvents on Bus.Arn',
-  'Allow sqs:SendMessage on OutboxOrdersQueue.Arn',
 ]
 const LEDGER = 'dynamodb:BatchGetItem, dynamodb:PartiQLInsert, dynamodb:PartiQLUpdate, dynamodb:UpdateItem'
 const READING = 'dynamodb:BatchGetItem, dynamodb:DescribeTable, dynamodb:GetItem, dynamodb:Query, dynamodb:Scan'
@@ -37,9 +36,14 @@ describe('permissions', () => {
       'Allow dynamodb:DescribeStream, dynamodb:GetRecords, dynamodb:GetShardIterator on OutboxTable.StreamArn',
       'Allow dynamodb:ListStreams on OutboxTable.Arn/stream/*',
     ]
+    const send = 'Allow sqs:SendMessage on OutboxOrdersQueue.Arn'
+    const hints =
+      'Allow sqs:DeleteMessage, sqs:GetQueueAttributes, sqs:ReceiveMessage, sqs:SendMessage on OutboxRelayHandOvers.Arn, OutboxRelayWakeUps.Arn'
     const log = (name: string) => `Allow logs:CreateLogStream, logs:PutLogEvents on ${name}Logs.Arn`
-    expect(may('OutboxRelayRole')).toEqual([...SENDING, ...stream, log('OutboxRelay')].sort())
-    expect(may('OutboxSweeperRole')).toEqual([...SENDING, log('OutboxSweeper')].sort())
+    expect(may('OutboxRelayRole')).toEqual([...SENDING, ...stream, send, hints, log('OutboxRelay')].sort())
+    expect(may('OutboxSweeperRole')).toEqual(
+      [...SENDING, `${send}, OutboxRelayWakeUps.Arn`, log('OutboxSweeper')].sort(),
+    )
   })
 
   it('only the schedule of this account starts the sweeper', () => {
@@ -83,7 +87,7 @@ describe('permissions', () => {
 
   it('all queues require TLS', () => {
     const policies = Object.values(resourcesOf(template, 'AWS::SQS::QueuePolicy')).map(statementsIn)
-    expect(policies).toHaveLength(4)
+    expect(policies).toHaveLength(6)
     const deny = { Effect: 'Deny', Condition: { Bool: { 'aws:SecureTransport': 'false' } } }
     for (const statements of policies) expect(statements).toContainEqual(expect.objectContaining(deny))
   })

@@ -8,7 +8,7 @@ const entries = parts.map((entry) => [entry.split('\n', 1)[0] ?? '', entry] as c
 
 it('docs/runbook.md has one entry for each alarm of the constructs', { timeout: 30_000 }, () => {
   const template = synthesise((stack) => {
-    const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { causes: true } })
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { globalTable: true, alarms: { causes: true } })
     outbox.addConsumer('Orders', { handler: someFunction(stack), consumerName: 'orders' })
   })
   const alarms = Object.keys(resourcesOf(template, 'AWS::CloudWatch::Alarm')).map((id) => id.replace(/^.*Alarms/, ''))

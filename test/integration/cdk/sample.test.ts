@@ -21,13 +21,14 @@ beforeAll(() => {
 describe('the AwsSolutions checks of cdk-nag', () => {
   const violationsOf = (of: App) => new AwsSolutionsChecks(of).validateScope(of).violations
 
-  it('find nothing in the sample, except for one finding that is acknowledged with its reason', () => {
+  it('find nothing in the sample, except for findings that are acknowledged with their reason', () => {
     expect(violationsOf(app)).toEqual([])
     const metadata = app.node.findAll().flatMap(({ node }) => node.metadata)
     const acknowledged = metadata.filter(({ type }) => type === Validations.ACKNOWLEDGED_RULES_METADATA_KEY)
     const rule = expect.stringMatching(/AwsSolutions-IAM5\[Resource::<OutboxTable\w+\.Arn>\/stream\/\*\]$/)
     const entries = acknowledged.map(({ data }) => Object.entries(data as Record<string, string>))
-    expect(entries).toEqual([[[rule, expect.stringMatching(/ListStreams/)]]])
+    const hints = [['AwsSolutions-SQS3', expect.stringMatching(/the sweeper finds the rows/)]]
+    expect(entries).toEqual([[[rule, expect.stringMatching(/ListStreams/)]], hints, hints])
   })
 
   it.each([{ account: '111111111111', region: 'eu-west-1' }, {}])(

@@ -44,18 +44,20 @@ describe('TransactionalOutbox', () => {
   })
 
   it.each([
-    ['OutboxRelay', 120],
-    ['OutboxSweeper', 75],
-  ])('%s runs on Node 24 and arm64, has its own log, and reserves no concurrency', (name, Timeout) => {
+    ['OutboxRelay', 120, 512],
+    ['OutboxSweeper', 75, 1769],
+  ])('%s runs on Node 24 and arm64, has its own log, and reserves no concurrency', (name, Timeout, MemorySize) => {
     const { Properties } = resourceOf(template, 'AWS::Lambda::Function', name)
     const code = { Runtime: 'nodejs24.x', Architectures: ['arm64'], Handler: 'index.handler' }
-    expect(Properties).toMatchObject({ ...code, MemorySize: 512, Timeout })
+    expect(Properties).toMatchObject({ ...code, MemorySize, Timeout })
     expect(Properties).not.toHaveProperty('ReservedConcurrentExecutions')
     expect(textOf((Properties['LoggingConfig'] as { LogGroup: unknown }).LogGroup)).toBe(`${name}Logs`)
     const log = { DeletionPolicy: 'RetainExceptOnCreate', Properties: { RetentionInDays: 90 } }
     expect(resourceOf(template, 'AWS::Logs::LogGroup', `${name}Logs`)).toMatchObject(log)
     expect(environmentOf(template, name)).toEqual({
       OUTBOX_TABLE: 'OutboxTable',
+      OUTBOX_HAND_OVER_QUEUE_URL: 'OutboxRelayHandOvers',
+      OUTBOX_WAKE_UP_QUEUE_URL: 'OutboxRelayWakeUps',
       OUTBOX_ROUTES: '[{"source":"shop","to":[{"kind":"sqs","name":"orders","queueUrl":"Queue"}]}]',
     })
   })
@@ -99,7 +101,7 @@ describe('TransactionalOutbox', () => {
       MetricsConfig: { Metrics: ['EventCount'] },
     })
     expect(textOf(Properties['EventSourceArn'])).toBe('OutboxTable.StreamArn')
-    const newRows = { shard: { S: [{ prefix: 'p#' }] }, region: { S: ['AWS::Region'] } }
+    const newRows = { shard: { S: [{ prefix: 'p#' }, { prefix: 't#' }] }, region: { S: ['AWS::Region'] } }
     expect(filterOf(template)).toEqual({ eventName: ['INSERT'], dynamodb: { NewImage: newRows } })
     // Lambda checks the permissions when it creates the mapping.
     expect(DependsOn).toContainEqual(expect.stringMatching(/^OutboxRelayRoleDefaultPolicy/))
@@ -116,7 +118,7 @@ describe('TransactionalOutbox', () => {
     const queues = Object.values(resourcesOf(thrownAway, 'AWS::SQS::Queue'))
     const logs = ['OutboxRelayLogs', 'OutboxSweeperLogs'].map((id) => resourceOf(thrownAway, 'AWS::Logs::LogGroup', id))
     const policies = [...tables, ...queues, ...logs].map(({ DeletionPolicy }) => DeletionPolicy)
-    expect(policies).toEqual(Array(6).fill('Delete'))
+    expect(policies).toEqual(Array(8).fill('Delete'))
     for (const { Properties } of tables)
       expect(Properties['Replicas']).toMatchObject([{ DeletionProtectionEnabled: false }])
   })

@@ -15,7 +15,7 @@ it('the relay sends new events to a queue and a bus, and the sweeper sends what 
 
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3 * 60_000 })
   expect(await sweeper()).toMatchObject({ relayed: 1 })
-  const [, filter = ''] = /^```json\n(.+)\n```$/m.exec(text) ?? []
+  const [, filter = ''] = /^```json\n([^`]+)\n```$/m.exec(text) ?? []
   await aws.startRelay({ handler: relay, mapping: { filter: JSON.parse(filter) } })
   await outbox.transact({ events: [{ source: 'stock', type: 'stock.reserved', data: {} }] })
   await aws.idle()

@@ -8,5 +8,5 @@ export const measureSize: Part = async () => {
   const relay = await bundle({ entryPoints: [`${ROOT}/functions/relay.ts`] })
   const clients = await bundle(relay.clients)
   const label = 'relay function: KB above its AWS clients, gzip'
-  return [{ key: 'relayGzipOverSdkKb', label, value: (relay.gzip - clients.gzip) / 1024, bound: { atMost: 32 } }]
+  return [{ key: 'relayGzipOverSdkKb', label, value: (relay.gzip - clients.gzip) / 1024, bound: { atMost: 38 } }]
 }

@@ -5,7 +5,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { spoil } from '../../../src/cli/demo/chance.ts'
 import { decodeBody } from '../../../src/index.ts'
 import { type SqsEvent, startLocalAws } from '../../../src/testing/index.ts'
-import { RELAY_FILTER } from '../../../src/testing/start-parts.ts'
+import { connectHints, createHintQueues } from '../../../src/testing/local-hints.ts'
+import { relayFilter } from '../../../src/testing/start-parts.ts'
 import type { JournalLine } from './audit/books.ts'
 import { randomFor } from './faults/decide-fault.ts'
 import { startFaultLayer } from './faults/fault-layer.ts'
@@ -46,6 +47,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     return { queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
   }
   const queues = { main: await open('main'), side: await open('side'), plain: await open('plain') }
+  const hints = await createHintQueues(aws, 'relay')
   const limitSide = (bytes: number): void =>
     aws.queue(queues.side.queueUrl).setAttributes({ MaximumMessageSize: String(bytes) })
   limitSide(SIDE_MAX_BYTES)
@@ -61,7 +63,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     layer,
     clock,
     nextSkew: () => (areClocksWrong && random() >= RIGHT_CLOCKS ? Math.round((random() * 2 - 1) * SKEW_MS) : 0),
-    common: { seed, scale, outboxTable, ledgerTable, queues, journal, fixed },
+    common: { seed, scale, outboxTable, ledgerTable, queues, hints, journal, fixed },
   })
 
   /** Stream records are dropped, doubled and shuffled. */
@@ -75,12 +77,13 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
       bisect: true,
       maxRetries: 10,
       reportBatchItemFailures: true,
-      filter: RELAY_FILTER,
+      filter: relayFilter(true),
       timeoutMs: FUNCTION_MS,
       parallelization,
       faults: (records) => spoil(records, random),
     })
   const stream = await connectRelay(3)
+  const hinted = connectHints(aws, hints, crewFunction(crew, 'relay'), FUNCTION_MS)
   aws.schedule({ name: 'sweeper', handler: crewFunction(crew, 'sweeper'), everyMs: 60_000, timeoutMs: 60_000 })
   const onDeath = (event: unknown): void => {
     const decoded = (event as SqsEvent).Records.map(({ body }) => decodeBody(body))
@@ -119,7 +122,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     journal,
     left,
     /** What the event sources still have to do. */
-    pending: (): readonly string[] => [stream, ...consumers].flatMap((source) => source.pending()),
+    pending: (): readonly string[] => [stream, ...hinted, ...consumers].flatMap((source) => source.pending()),
     /** Writes transactions until the signal aborts. */
     write: async (signal: AbortSignal): Promise<void> => {
       const isBehind = (): boolean => Object.values(left()).reduce((sum, messages) => sum + messages, 0) > BACKLOG

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { checkDeployment } from '../../../src/ops/doctor/check-deployment.ts'
-import { relayFilter } from '../../../src/ops/doctor/check-mappings.ts'
 import type {
   ConsumerFacts,
   Deployment,
@@ -9,9 +8,11 @@ import type {
   TableFacts,
 } from '../../../src/ops/doctor/deployment.ts'
 import { LEDGER_TABLE } from '../../../src/table/definition.ts'
+import { streamFilters } from '../../../src/table/stream-filters.ts'
 
 const NOW = Date.UTC(2026, 11, 1)
 const STREAM = 'arn:aws:dynamodb:eu-west-1:1:table/orders/stream/2026-11-01T00:00:00.000'
+const relayFilter = (region: string) => streamFilters({ regions: [region], wakeUps: false, globalTable: false })[0]
 const arnOf = (name: string) => `arn:aws:sqs:eu-west-1:1:${name}`
 const urlOf = (name: string) => `https://sqs.eu-west-1.amazonaws.com/1/${name}`
 
@@ -225,5 +226,46 @@ describe('checkDeployment', () => {
     const severities = findings.map(({ severity }) => severity)
     expect(severities).toEqual([...severities].sort())
     expect(severities[0]).toBe('error')
+  })
+})
+
+describe('with hints and replicas, doctor', () => {
+  const filtersOf = (wakeUps: boolean, globalTable: boolean) =>
+    streamFilters({ regions: ['eu-west-1', 'us-east-1'], wakeUps, globalTable }).map((one) => JSON.stringify(one))
+  const variables = { OUTBOX_HAND_OVER_QUEUE_URL: urlOf('over.fifo'), OUTBOX_WAKE_UP_QUEUE_URL: urlOf('wake') }
+  const stream = mapping({ filters: filtersOf(true, true) })
+  const over = mapping({ id: 'over', sourceArn: arnOf('over.fifo'), batchSize: 1 })
+  const wake = mapping({ id: 'wake', sourceArn: arnOf('wake'), batchSize: 10 })
+  const whole: Deployment = {
+    ...sound,
+    ...withTable({ hasReplicas: true, streamView: 'NEW_AND_OLD_IMAGES' }),
+    relay: fn('relay', variables),
+    sweeper: fn('sweeper', variables),
+    hintQueues: [queue('over.fifo'), queue('wake', { fifo: false })],
+    relayMappings: [over, wake, stream],
+    alarms: [...sound.alarms, alarm('OverdueTimerMs', 'orders'), alarm('ReplacedRows', 'orders')],
+  }
+  const filtered = (filters: string[]) => ({ relayMappings: [over, wake, { ...stream, filters }] })
+  const ALL = { FilterCriteria: { Filters: stream.filters.map((Pattern) => ({ Pattern })) } }
+
+  it('finds nothing wrong in a whole deployment', () => expect(checkDeployment(whole)).toEqual([]))
+
+  it.each<[string, Partial<Deployment>, object?]>([
+    ['queue for wake-ups is not set', { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
+    ['is not the same', { sweeper: fn('sweeper', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
+    ['queue for wake-ups does not exist', { hintQueues: [queue('over.fifo')] }],
+    ['is of the wrong kind', { hintQueues: [queue('over.fifo'), queue('wake')] }],
+    ['mapping for hand-overs does not exist', { relayMappings: [wake, stream] }],
+    ['mapping of the relay does not exist', { relayMappings: [over, wake] }],
+    ['(wake) is disabled', { relayMappings: [over, { ...wake, state: 'Disabled' }, stream] }, { Enabled: true }],
+    ['batch size above 1', { relayMappings: [{ ...over, batchSize: 10 }, wake, stream] }, { BatchSize: 1 }],
+    ['leaves out timers', filtered(filtersOf(false, true)), ALL],
+    ['no filter for rows that another Region replaces', filtered(filtersOf(true, false)), ALL],
+    ['a stream without old images', withTable({ hasReplicas: true })],
+    ['alarm on ReplacedRows', { alarms: whole.alarms.slice(0, -1) }],
+  ])('says "%s"', (text, drift, change) => {
+    const findings = checkDeployment({ ...whole, ...drift })
+    expect(findings.map(({ resource, wrong }) => `${resource} ${wrong}`)).toEqual([expect.stringContaining(text)])
+    expect(findings[0]?.fix).toEqual(change && expect.objectContaining({ change }))
   })
 })

@@ -6,7 +6,7 @@ import {
   on,
 } from '../../../../src/consumer/index.ts'
 import { type DocumentWrite, type Event, isOutboxError, type NewEvent, permanentError } from '../../../../src/index.ts'
-import { createRelay, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
+import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import { COMMITTING, EFFECTS_TABLE, type EventData, FUNCTION_MS, MAX_ATTEMPTS, QUEUES, TYPES } from '../plan.ts'
 import type { Station } from './station.ts'
@@ -26,7 +26,8 @@ export function functionOf(station: Station): AnyFunction | undefined {
     const routes = Object.entries(TYPES).map(([type, { to }]) => {
       return { type, to: publishers.filter((_, n) => to.some((name) => name === QUEUES[n])) }
     })
-    const options = { client: dynamo, tableName: outboxTable, routes, clock, logger }
+    const hints = createSqsHints({ client: sqs, ...station.hints })
+    const options = { client: dynamo, tableName: outboxTable, routes, hints, clock, logger }
     return role === 'relay' ? createRelay(options) : createSweeper(options)
   }
   const name = QUEUES.find((queue) => role === `consumer-${queue}`)

@@ -4,6 +4,7 @@ import { SQSClient } from '@aws-sdk/client-sqs'
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { createOutbox } from '../../../../src/index.ts'
 import { scaledClock, type TimeScale } from '../../../../src/testing/clocks.ts'
+import type { HintUrls } from '../../../../src/testing/local-hints.ts'
 import type { JournalLine } from '../audit/books.ts'
 import { randomFor } from '../faults/decide-fault.ts'
 import type { QueueName, Role } from '../plan.ts'
@@ -20,6 +21,7 @@ export type Assignment = {
   readonly outboxTable: string
   readonly ledgerTable: string
   readonly queues: Readonly<Record<QueueName, { readonly queueUrl: string; readonly deadLetterQueueUrl: string }>>
+  readonly hints: HintUrls
   /** Two files: one for what happens outside of AWS, and one that exists when every cause of failure is fixed. */
   readonly journal: string
   readonly fixed: string

@@ -25,6 +25,8 @@ const KINDS = { plain: 56, numbered: 22, keyed: 12, collected: 6, refused: 4, ti
 const ORDERED = { step: 42, pair: 8, ping: 30, both: 10, aside: 10 }
 const UNORDERED = { bell: 8, note: 2, both: 1 }
 const GROUPS = 120
+/** The share of transactions with so many events of one group that the relay hands them over. */
+const BURSTS = 0.02
 const TIMERS = 6
 const AGGREGATES = 16
 
@@ -76,7 +78,7 @@ function mixedEvents(random: Random, tx: string): NewEvent<EventData>[] {
     return random() < 0.2 ? `g${whole(random, 0, 2)}` : `g${whole(random, 3, GROUPS - 1)}`
   })
   const ordered = groups.flatMap((group, at) =>
-    Array.from({ length: whole(random, 2, 5) }, (_, n): NewEvent<EventData> => {
+    Array.from({ length: at === 0 && random() < BURSTS ? 27 : whole(random, 2, 5) }, (_, n): NewEvent<EventData> => {
       const type = pick(random, ORDERED)
       const key = random() < 0.3 ? { key: `own-${tx}-${at}-${n}` } : {}
       return { source: 'shop', type, group, ...key, data: dataOf(random, type, tx) }

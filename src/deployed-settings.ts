@@ -1,0 +1,27 @@
+/* How relay and sweeper are deployed. Constructs, `doctor` and the test kit all take these values from here. */
+
+export const RELAY = {
+  /** Two minutes after a row was written, the sweeper may send it too. So the relay needs no more time. */
+  timeoutSeconds: 120,
+  /** A batch is at most 6 MB and needs less than 256 MB of memory. The rest is for more CPU. */
+  memoryMb: 512,
+} as const
+
+export const SWEEPER = {
+  /** Longer than the minute between two runs, so that no moment is without a sweeper that has work. Two at once are safe. */
+  timeoutSeconds: 75,
+  /** A whole core, for backlogs. Without wake-ups it gets the relay's memory, because it then waits for timers. */
+  memoryMb: 1769,
+} as const
+
+/** The relay's own queues, by the setting that has their URL. */
+export const HINT_QUEUES = {
+  /** One message at a time, so that a group waits for no other. */
+  handOverQueueUrl: { name: 'hand-overs', fifo: true, batchSize: 1 },
+  wakeUpQueueUrl: { name: 'wake-ups', fifo: false, batchSize: 10 },
+} as const
+
+export type HintSetting = keyof typeof HINT_QUEUES
+
+/** A hint comes again only after a crash, and holds up its group until then. So this is little more than the relay's time. */
+export const HINT_VISIBILITY_SECONDS = RELAY.timeoutSeconds + 60

@@ -1,0 +1,55 @@
+import { HINT_QUEUES, type HintSetting } from '../../deployed-settings.ts'
+import { VARIABLES } from '../../settings.ts'
+import { checkHintMapping } from './check-mappings.ts'
+import { type Deployment, type Finding, missing } from './deployment.ts'
+
+const PROPERTY = 'hints: true of TransactionalOutbox'
+
+/** What happens without a queue, and if nothing reads it. */
+const EFFECTS = {
+  handOverQueueUrl: {
+    without: 'A busy group delays the other events of its stream shard.',
+    unread: 'Only the sweeper delivers busy groups, up to 3 minutes late.',
+  },
+  wakeUpQueueUrl: {
+    without:
+      'Timers that are set less than a minute ahead are late, and you pay for a sweeper that waits for the others.',
+    unread: 'Only the sweeper fires timers, up to a minute late.',
+  },
+} satisfies Record<HintSetting, object>
+
+/** Checks the relay's queues for hand-overs and wake-ups. */
+export function checkHints(deployment: Deployment): readonly Finding[] {
+  const { relay, hintQueues } = deployment
+  if (relay === undefined || relay.environmentError !== undefined || hintQueues === undefined) return []
+  return (Object.keys(HINT_QUEUES) as HintSetting[]).flatMap((setting) => checkQueue(deployment, setting))
+}
+
+function checkQueue(
+  { relay, sweeper, hintQueues, relayMappings }: Deployment,
+  setting: HintSetting,
+): readonly Finding[] {
+  const { name, fifo, batchSize } = HINT_QUEUES[setting]
+  const { without, unread } = EFFECTS[setting]
+  const variable = VARIABLES[setting]
+  const resource = `queue for ${name}`
+  const command = `deploy the stack with hints. Or create a ${fifo ? 'FIFO' : 'standard'} queue that invokes the relay, and set ${variable} of relay and sweeper: see docs/own-resources.md`
+  const found = (severity: Finding['severity'], wrong: string, effect: string): readonly Finding[] => [
+    { severity, resource, wrong, effect, property: PROPERTY, command },
+  ]
+  const url = relay?.environment[variable]
+  if (!url) return found('warning', 'is not set', without)
+  const queue = hintQueues?.find((one) => one.url === url)
+  if (queue === undefined) return [missing(resource, without, PROPERTY)]
+  if (queue.fifo !== fifo) return found('error', 'is of the wrong kind', 'The relay does not start.')
+  const mapping = relayMappings.find(({ sourceArn }) => sourceArn === queue.arn)
+  if (mapping === undefined) return [missing(`mapping for ${name}`, unread, PROPERTY)]
+  const isShared =
+    sweeper === undefined || sweeper.environmentError !== undefined || sweeper.environment[variable] === url
+  return [
+    ...checkHintMapping(`mapping for ${name}`, mapping, batchSize, unread),
+    ...(isShared
+      ? []
+      : found('warning', 'is not the same for relay and sweeper', 'The sweeper repeats work of the relay.')),
+  ]
+}

@@ -1,0 +1,61 @@
+import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, RELAY } from '../deployed-settings.ts'
+import type { HintQueues } from '../relay/hints/hint.ts'
+import { createSqsHints } from '../relay/hints/sqs-hints.ts'
+import type { Connections, FunctionCode } from './lambda/connect-sources.ts'
+import type { LocalAwsConnection } from './lambda/connection.ts'
+import type { SqsEvent } from './lambda/lambda-events.ts'
+import { createQueue } from './sqs/local-queue.ts'
+import type { Source } from './wait.ts'
+
+export type HintUrls = Readonly<Record<HintSetting, string>>
+
+/** Creates the relay's two queues. Their names begin with `prefix`. */
+export async function createHintQueues({ sqs }: Pick<LocalAwsConnection, 'sqs'>, prefix: string): Promise<HintUrls> {
+  const create = async (setting: HintSetting): Promise<string> => {
+    const { name, fifo } = HINT_QUEUES[setting]
+    return (await createQueue(sqs, `${prefix}-${name}`, { fifo, visibilityTimeoutSeconds: HINT_VISIBILITY_SECONDS }))
+      .url
+  }
+  return { handOverQueueUrl: await create('handOverQueueUrl'), wakeUpQueueUrl: await create('wakeUpQueueUrl') }
+}
+
+/** Lets both queues invoke a relay, as the constructs do. */
+export function connectHints(
+  { connectQueue }: Connections,
+  urls: HintUrls,
+  handler: FunctionCode<SqsEvent>,
+  timeoutMs = RELAY.timeoutSeconds * 1000,
+): readonly Source[] {
+  return (Object.keys(urls) as HintSetting[]).map((setting) => {
+    const { batchSize } = HINT_QUEUES[setting]
+    return connectQueue({ name: 'relay', queue: urls[setting], handler, batchSize, timeoutMs, awaitsDelayed: false })
+  })
+}
+
+/**
+ * The hints of a local sweeper: those of the relay that runs at this moment, or none. As a source, it lets `idle` wait
+ * for the timers that a sweep has found.
+ */
+export function createSweeperHints(
+  { sqs, clock }: LocalAwsConnection,
+  running: () => HintUrls | undefined,
+): Source & { readonly current: () => HintQueues } {
+  let lastWakeUp = 0
+  return {
+    current: () => {
+      const hints = createSqsHints({ client: sqs, ...running() })
+      const { wakeUp } = hints
+      if (wakeUp === undefined) return hints
+      return {
+        ...hints,
+        wakeUp: async (message, signal) => {
+          await wakeUp(message, signal)
+          lastWakeUp = Math.max(lastWakeUp, clock.now() + message.delaySeconds * 1000)
+        },
+      }
+    },
+    pending: () => (clock.now() < lastWakeUp ? ['timers that the sweeper has found'] : []),
+    catchUp: async () => {},
+    stop: async () => {},
+  }
+}

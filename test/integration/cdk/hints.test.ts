@@ -1,0 +1,60 @@
+import type { Stack } from 'aws-cdk-lib'
+import { Role } from 'aws-cdk-lib/aws-iam'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { expect, it } from 'vitest'
+import { SqsDestination, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
+import { resourceOf, resourcesOf, synthesise } from '../../support/cdk.ts'
+
+const MAPPING = 'AWS::Lambda::EventSourceMapping'
+
+function outboxWith(props: (stack: Stack) => TransactionalOutboxProps = () => ({}), type = ['order.placed']) {
+  const template = synthesise((stack) => {
+    const to = new SqsDestination(new Queue(stack, 'Events', { fifo: true }), { name: 'events' })
+    new TransactionalOutbox(stack, 'Outbox', { routes: [{ type, to }], ...props(stack) })
+  })
+  const sweeper = resourceOf(template, 'AWS::Lambda::Function', 'Sweeper').Properties
+  return {
+    batches: Object.values(resourcesOf(template, MAPPING)).map(({ Properties }) => Properties['BatchSize']),
+    filters: JSON.stringify(resourceOf(template, MAPPING, 'RelayMapping').Properties['FilterCriteria']),
+    memory: sweeper['MemorySize'],
+    urls: JSON.stringify(sweeper['Environment']).match(/OUTBOX_\w+_QUEUE_URL/g) ?? [],
+    alarms: Object.keys(resourcesOf(template, 'AWS::CloudWatch::Alarm')).join(),
+  }
+}
+
+it('an outbox has both queues, passes timers to its relay, and gives the sweeper a whole core', () => {
+  expect(outboxWith()).toMatchObject({
+    batches: [10, 1, 1000],
+    filters: expect.stringContaining('t#'),
+    memory: 1769,
+    urls: ['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL'],
+    alarms: expect.not.stringContaining('ReplacedRows'),
+  })
+})
+
+it.each([
+  ['hints: false', () => ({ hints: false })],
+  ['little concurrency', () => ({ reservedConcurrency: 2 })],
+  [
+    'a role that takes no permissions',
+    (stack: Stack) => ({ role: Role.fromRoleName(stack, 'Role', 'relay', { mutable: false }) }),
+  ],
+])('with %s, it has none of this', (_, props) => {
+  expect(outboxWith(props)).toMatchObject({
+    batches: [1000],
+    filters: expect.not.stringContaining('t#'),
+    memory: 512,
+    urls: [],
+  })
+})
+
+it('routes that leave no room for the URLs still synthesize', () => {
+  const types = Array.from({ length: 35 }, (_, n) => String(n).padEnd(100, 'x'))
+  expect(outboxWith(undefined, types).urls).toEqual([])
+})
+
+it('a global table gets a filter and an alarm for replaced rows', () => {
+  const { filters, alarms } = outboxWith(() => ({ globalTable: true }))
+  expect(filters).toMatch(/MODIFY.*OldImage.*anything-but/)
+  expect(alarms).toContain('ReplacedRows')
+})
