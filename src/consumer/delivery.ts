@@ -41,6 +41,9 @@ async function startJob(dependencies: DeliveryDependencies, delivery: Delivery, 
     dependencies.logger.error(reason, { eventId: message.id, handler: job.name })
     return (await runJob(dependencies, delivery, refusing(job.name, reason))).due
   }
+  // An event without a group has a message group of its own.
+  const hasNoGroup = message.groupId === message.id && message.content.ok && message.content.event.group === undefined
+  if (hasNoGroup) return (await runJob(dependencies, delivery, { ...job, holds: false })).due
   try {
     return await runHolding({ ...dependencies, letters }, delivery, job)
   } catch (error) {

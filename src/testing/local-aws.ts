@@ -10,6 +10,7 @@ import { WAITING } from '../table/row.ts'
 import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from './clocks.ts'
 import { type AppTables, createAppTables, tableVariables } from './dynamodb/app-tables.ts'
 import { type Engine, startDynamoEngine } from './dynamodb/dynamo-engine.ts'
+import { describeFailingHandlers } from './failing-handlers.ts'
 import { type Connections, createConnections } from './lambda/connect-sources.ts'
 import {
   connectionEnvironment,
@@ -68,7 +69,7 @@ export type LocalAws = AsyncDisposable &
     /**
      * Resolves when everything is done: the streams are read, connected queues are empty, no function is running and,
      * after `startRelay`, no row is pending. Does not wait for the next run of a schedule. Throws `TIMED_OUT` after the
-     * timeout, and says what is left.
+     * timeout, and says what is left, and which handler fails with which error.
      */
     readonly idle: (options?: WaitOptions) => Promise<void>
     /**
@@ -150,8 +151,9 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     onError: options.onFunctionError ?? reportFailure,
     keep,
   })
+  const explain = () => describeFailingHandlers({ client: dynamo, tableName: tables.ledgerTable, clock })
   const idle = (wait?: WaitOptions): Promise<void> =>
-    waitUntilIdle({ sources: () => sources, activity: () => activity }, wait)
+    waitUntilIdle({ sources: () => sources, activity: () => activity, explain }, wait)
   let relay: RelayOptions | undefined
   const skipToNextEvent = async (wait?: WaitOptions): Promise<boolean> => {
     await idle(wait)

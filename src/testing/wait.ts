@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { OutboxError } from '../errors.ts'
+import { isOutboxError, OutboxError } from '../errors.ts'
 import { checkOptions } from '../options.ts'
 
 export type WaitOptions = {
@@ -17,6 +17,8 @@ type Watched = {
   readonly sources: () => readonly Source[]
   /** A counter. It changes when a source has read something, or a function has ended. */
   readonly activity: () => number
+  /** Says why work is left, for the error after a timeout. */
+  readonly explain?: () => Promise<readonly string[]>
 }
 
 /**
@@ -43,7 +45,7 @@ export async function waitFor<Value>(
  * Resolves when all sources have read everything, their queues are empty, no function is running and no row is pending.
  * If something happens during this check, it starts again. So it also waits for follow-up events.
  */
-export async function waitUntilIdle({ sources, activity }: Watched, options: WaitOptions = {}): Promise<void> {
+export async function waitUntilIdle({ sources, activity, explain }: Watched, options: WaitOptions = {}): Promise<void> {
   checkOptions('idle', options, OPTIONS)
   const pending = (): string[] => sources().flatMap((source) => source.pending())
   let remaining: string[] = []
@@ -57,7 +59,13 @@ export async function waitUntilIdle({ sources, activity }: Watched, options: Wai
     return remaining.length === 0 && pending().length === 0 && activity() === before
   }
   const describe = (): string => [...pending(), ...remaining].join(', ') || 'the stream to be read'
-  await waitFor(isIdle, { ...options, describe })
+  try {
+    await waitFor(isIdle, { ...options, describe })
+  } catch (error) {
+    if (!isOutboxError(error, 'TIMED_OUT')) throw error
+    const reasons = (await explain?.().catch(() => undefined)) ?? []
+    throw new OutboxError('TIMED_OUT', [error.message, ...reasons].join('\n'))
+  }
 }
 
 /** An event source for which `idle` waits. */

@@ -1,0 +1,233 @@
+import { describe, expect, it, vi } from 'vitest'
+import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { firstInHold } from '../../../src/ledger/dynamo-reads.ts'
+import { tombstone, transact } from '../../../src/ledger/dynamo-transactions.ts'
+import { FOREVER } from '../../../src/ledger/ledger-row.ts'
+import { describeOnBoth } from '../../support/both-dynamos.ts'
+import { HELD_MS } from '../../support/consumer-kit.ts'
+import { createFailureKit, DAY } from '../../support/failure-kit.ts'
+
+const price = (n: number) => ({ group: 'tea', n })
+const upTo = (length: number) => Array.from({ length }, (_, n) => n + 1)
+
+/** Price 2 dies until it is fixed. */
+function setup(table?: Parameters<typeof createFailureKit>[1]) {
+  const prices: number[] = []
+  const broken = new Set([2])
+  const before = vi.fn<HandleFunction>()
+  const handle: HandleFunction = async (event, ctx) => {
+    await before(event, ctx)
+    if (broken.has(event.sequence ?? 0)) throw permanentError('no')
+    prices.push(event.sequence ?? 0)
+  }
+  const handler = on('order.placed', 'pay', handle, { onDeadLetter: 'hold', maxAttempts: 2 })
+  const kit = createFailureKit({ handlers: [handler] }, table)
+  const deliver = async (...numbers: number[]) => {
+    await kit.send(...numbers.map(price))
+    await kit.drain()
+  }
+  const fix = async (n = 2) => {
+    broken.delete(n)
+    await kit.redriveAll()
+    await kit.drain()
+  }
+  const states = async () => (await kit.list('dead')).map(({ event, state }) => `${event?.sequence} ${state}`)
+  const key = (n: number) => kit.key(price(n))
+  return { kit, prices, broken, before, handle, handler, deliver, fix, states, key }
+}
+
+describeOnBoth('a hold', 'ledgerTable', (open) => {
+  it('parks the rest of the batch and later events, until a redrive in the AWS console', async () => {
+    const { kit, prices, deliver, fix, states } = setup(await open())
+    await deliver(1, 2, 3)
+    await deliver(4, 3)
+    expect([prices, kit.left(), await states()]).toEqual([[1], 0, ['2 dead', '3 parked', '4 parked']])
+    await fix()
+    await deliver(5)
+    expect([prices, await states()]).toEqual([upTo(5), []])
+  })
+})
+
+describe('a held group', () => {
+  it('does not stop other groups or other handlers', async () => {
+    const { kit, prices, handler, deliver } = setup()
+    const mail = vi.fn()
+    kit.deploy({ handlers: [handler, on('order.placed', 'mail', mail)] })
+    await deliver(2, 3)
+    await kit.send({ group: 'milk', n: 7 })
+    await kit.drain()
+    expect([prices, mail.mock.calls.length]).toEqual([[7], 3])
+  })
+
+  it('is held again by a second death, and waits for a parked event that retries', async () => {
+    const { kit, prices, broken, before, deliver, fix, states } = setup()
+    broken.add(4)
+    await deliver(...upTo(5))
+    await fix(0)
+    expect(prices).toEqual([1])
+    before.mockResolvedValueOnce(0).mockRejectedValueOnce(retryLater()).mockRejectedValueOnce(new Error('once'))
+    await fix(2)
+    expect(await states()).toEqual(['4 dead', '5 parked'])
+    await fix(4)
+    expect(prices).toEqual(upTo(5))
+    expect(
+      kit.fake
+        .table('ledger')
+        .items()
+        .filter(({ expires }) => Number(expires?.N) === FOREVER),
+    ).toEqual([])
+  })
+
+  it('does not park a duplicate of a finished event, whose row may expire', async () => {
+    const { kit, prices, broken, deliver, key } = setup()
+    await deliver(1, 2, 1, 3)
+    await kit.clock.advance(40 * DAY)
+    broken.clear()
+    await kit.sendLetter(key(2), 1)
+    await kit.drain()
+    expect(prices).toEqual([1, 2, 3])
+  })
+
+  it('does not park a forgotten event', async () => {
+    const { kit, deliver, states, key } = setup()
+    await transact(kit.table, tombstone(key(3).id, kit.clock.now()))
+    await deliver(2, 3, 4)
+    expect(await states()).toEqual(['2 dead', '4 parked'])
+  })
+
+  it('lists its parked events after a discard, and goes on with the first of them', async () => {
+    const { kit, prices, deliver, states, key } = setup()
+    await deliver(1, 2, 3, 4)
+    const { hold = '' } = (await kit.rowOf(key(2))) ?? {}
+    await kit.discard(key(2))
+    expect(await states()).toEqual(['3 parked', '4 parked'])
+    expect(await firstInHold(kit.table, hold)).toMatchObject(key(3))
+    await kit.sendLetter(key(3), 0)
+    await kit.redriveAll()
+    await kit.drain()
+    expect([prices, await states()]).toEqual([[1, 3, 4], []])
+  })
+
+  it('runs a letter that has lost its row only when it is redriven, and still first', async () => {
+    const { kit, prices, broken, deliver, fix, states, key } = setup()
+    await deliver(2, 3)
+    kit.fake.table('ledger').delete(key(2).id, key(2).name)
+    broken.clear()
+    await deliver(4)
+    expect([prices, await states()]).toEqual([[], ['2 unknown', '3 parked', '4 parked']])
+    await fix()
+    expect(prices).toEqual([2, 3, 4])
+  })
+
+  it('can be redriven after the option is removed, and is free when the option comes back', async () => {
+    const { kit, prices, handle, deliver, fix, states, key } = setup()
+    await deliver(2, 3)
+    kit.deploy({ handlers: [on('order.placed', 'pay', handle)] })
+    await fix()
+    await kit.sendLetter(key(3), 0)
+    await kit.drain()
+    kit.deploy()
+    await deliver(4)
+    expect([prices, await states()]).toEqual([[2, 3, 4], []])
+  })
+
+  it('makes a parked event that crashes the process a dead letter', async () => {
+    const { kit, broken, before, deliver, states } = setup()
+    await deliver(2, 3, 4)
+    broken.clear()
+    await kit.redriveAll()
+    for (let n = 0; n < 10; n++) {
+      const crash = Promise.withResolvers<void>()
+      before.mockImplementation(({ sequence }) => sequence === 3 && new Promise(() => crash.resolve()))
+      await Promise.race([kit.invoke(), crash.promise])
+      await kit.clock.advance(HELD_MS)
+    }
+    expect([kit.left(), await states()]).toEqual([0, ['3 dead', '4 parked']])
+  })
+
+  it('keeps a copy in the dead-letter queue, for the alarm', async () => {
+    const { kit, deliver } = setup()
+    await deliver(2, 3)
+    await kit.clock.advance(15 * DAY)
+    kit.sqs.deadLetters.purge()
+    await deliver(4)
+    await kit.clock.advance(DAY)
+    await deliver(5)
+    expect(kit.deadLetters()).toMatchObject([{ rerun: { round: 1, reason: 'no' } }])
+  })
+
+  it.each(['before', 'after'])('keeps its order if the process stops %s any one request', async (when) => {
+    for (let at = 1, isReached = true; isReached; at++) {
+      const { kit, prices, broken, states } = setup()
+      const crash = Promise.withResolvers<'crash'>()
+      isReached = false
+      kit.wire.around = async (_, send) => {
+        if (kit.wire.requests.length !== at) return send()
+        if (when === 'after') await send()
+        return new Promise(() => crash.resolve('crash'))
+      }
+      const drain = async () => {
+        if (isReached) return kit.drain()
+        isReached = (await Promise.race([kit.drain(), crash.promise])) === 'crash'
+        kit.deploy()
+        await kit.drain()
+      }
+      await kit.send(...upTo(4).map(price))
+      await drain()
+      broken.clear()
+      await kit.redriveAll()
+      await drain()
+      // Without `ctx.commit`, a crash may repeat the run that it has interrupted.
+      expect([at, prices.filter((one, n) => one !== prices[n - 1]), await states()]).toEqual([at, upTo(4), []])
+    }
+  })
+
+  it('runs 5,000 parked events in order while new ones arrive, with requests in line with their number', {
+    timeout: 120_000,
+  }, async () => {
+    const requestsEach = async (parked: number) => {
+      const { kit, prices, broken, before, deliver } = setup()
+      let sent = 0
+      while (sent < parked) await deliver(...upTo(10).map(() => ++sent))
+      broken.clear()
+      before.mockImplementation(() => kit.clock.advance(200))
+      await kit.redriveAll()
+      const begun = kit.clock.now()
+      while (prices.length < parked) {
+        await kit.send(price(++sent))
+        expect((await kit.invoke()).received).toBeGreaterThan(0)
+      }
+      await kit.drain()
+      expect(prices).toEqual(upTo(sent))
+      expect(kit.clock.now() - begun).toBe((sent - 1) * 200)
+      return kit.wire.requests.length / sent
+    }
+    expect(await requestsEach(5000)).toBeLessThan(1.05 * (await requestsEach(200)))
+  })
+})
+
+describe("onDeadLetter: 'hold'", () => {
+  it('refuses another value, a ledger without letters, and a name that holds only for some types', () => {
+    const { kit, handle, handler } = setup()
+    const { letters: _, ...ledger } = kit.newLedger()
+    expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')
+    expect(() => kit.deploy({ ledger })).toThrow('createLedger')
+    expect(() => kit.deploy({ handlers: [handler, on('other', 'pay', handle)] })).toThrow('handlers[1] needs')
+  })
+
+  it('holds nothing behind an event without a group', async () => {
+    const { kit, before } = setup()
+    before.mockRejectedValue(permanentError('no'))
+    await kit.send({ n: 1 })
+    await kit.drain()
+    expect((await kit.list('dead')).map(({ row }) => row?.hold)).toEqual([undefined])
+  })
+
+  it('runs nothing from a standard queue, and says why', async () => {
+    const { handler, prices } = setup()
+    const kit = createFailureKit({ handlers: [handler], sqs: { queueName: 'plain' } })
+    await kit.send(price(1))
+    await kit.drain()
+    expect([prices, kit.deadLetters()[0]?.rerun?.reason]).toEqual([[], expect.stringContaining('needs a FIFO queue')])
+  })
+})

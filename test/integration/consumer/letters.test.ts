@@ -1,0 +1,216 @@
+import { randomBytes } from 'node:crypto'
+import { describe, expect, it, vi } from 'vitest'
+import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
+import { readLetter, readPartition } from '../../../src/ledger/dynamo-reads.ts'
+import { tombstone, transact } from '../../../src/ledger/dynamo-transactions.ts'
+import { FOREVER } from '../../../src/ledger/ledger-row.ts'
+import { isIndexMissing } from '../../../src/ledger/list-open.ts'
+import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { describeOnBoth } from '../../support/both-dynamos.ts'
+import { HELD_MS } from '../../support/consumer-kit.ts'
+import { createFailureKit, DAY } from '../../support/failure-kit.ts'
+
+const EVENT = { group: 'ada', n: 1 }
+
+function setup(table?: Parameters<typeof createFailureKit>[1], maxAttempts = 2) {
+  const state = { isBroken: true, effects: 0 }
+  const pay = vi.fn<HandleFunction>(async (_, ctx) => {
+    if (state.isBroken) throw new Error('no card for ada@example.com')
+    await ctx.commit([])
+    state.effects += 1
+  })
+  const kit = createFailureKit({ handlers: [on('order.placed', 'pay', pay, { maxAttempts })] }, table)
+  if (table !== undefined) kit.deploy({ outbox: kit.newLedger().committer })
+  return { kit, state, pay, key: kit.key(EVENT) }
+}
+
+describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
+  it('lists an event from its first failure until it is handled', async () => {
+    const { kit, pay, key } = setup(await open(), 8)
+    const since = kit.clock.now()
+    await kit.send(EVENT)
+    await kit.drain(20_000)
+    const event = { source: 'test', type: 'order.placed', group: 'ada', sequence: 1 }
+    expect(await kit.list('retrying')).toMatchObject([
+      { ...key, state: 'retrying', since, event, row: { attempts: 3 } },
+    ])
+    pay.mockResolvedValue(undefined)
+    await kit.drain()
+    expect(await kit.list('retrying')).toEqual([])
+    expect((await readPartition(kit.table, key.id))[0]).not.toHaveProperty('openShard')
+  })
+
+  it('keeps a dead letter for 60 days, and empties it when it is handled', async () => {
+    const { kit, state, key } = setup(await open())
+    await kit.send(EVENT)
+    await kit.drain()
+    await kit.clock.advance(60 * DAY)
+    kit.sqs.deadLetters.purge()
+    expect(await kit.list('dead')).toMatchObject([{ ...key, state: 'dead', parts: 1, row: { expires: FOREVER } }])
+    state.isBroken = false
+    await kit.sendLetter(key, 1)
+    await kit.sendLetter(key, 1)
+    await kit.drain()
+    expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
+    expect((await kit.rowOf(key))?.expires).toBe(Math.floor((kit.clock.now() + 30 * DAY) / 1000))
+  })
+
+  it('stores a foreign message of 1 MiB that does not compress', async () => {
+    const { kit } = setup(await open())
+    const body = Buffer.from(randomBytes(1_048_576).map((byte) => 32 + (byte % 95))).toString()
+    kit.sqs.queue.accept({ MessageBody: body, MessageGroupId: 'g' })
+    await kit.drain()
+    const key = { id: String(kit.lines.at(-1)?.fields.eventId), name: 'shop/-' }
+    expect(await kit.list('dead')).toMatchObject([{ ...key, parts: 3 }])
+    expect((await readLetter(kit.table, key))?.body === body).toBe(true)
+    await kit.discard(key)
+    expect(await kit.letters(key)).toEqual([])
+  })
+
+  it('stores no letter and no error text of a forgotten event, and sends no copy', async () => {
+    const { kit, key } = setup(await open())
+    await transact(kit.table, tombstone(key.id, kit.clock.now()))
+    await kit.send(EVENT)
+    await kit.invoke()
+    expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
+    await kit.drain()
+    expect([kit.left(), kit.deadLetters(), await kit.letters(key)]).toEqual([0, [], []])
+    expect(await kit.rowOf(key)).toMatchObject({ status: 'done', closed: 'forgotten' })
+  })
+
+  it('lists each group in order, by handler or group, from any cursor', async () => {
+    const fail = () => Promise.reject(permanentError('no'))
+    const kit = createFailureKit(
+      { handlers: ['pay', 'pay2'].map((name) => on('order.placed', name, fail)) },
+      await open(),
+    )
+    await kit.send(...['a', 'b', 'c'].flatMap((group) => [10, 9].map((n) => ({ group, n }))))
+    await kit.drain()
+    const all = await kit.list('dead', { handler: 'shop', pageSize: 3 })
+    expect(all.map(({ event }) => event?.sequence)).toEqual(Array(6).fill([9, 10]).flat())
+    expect(await kit.list('dead', { after: all[4]?.cursor })).toEqual(all.slice(5))
+    expect(await kit.list('dead', { handler: 'shop/pay' })).toEqual(all.filter(({ name }) => name === 'shop/pay'))
+    expect(await kit.list('dead', { group: { source: 'test', group: 'b' } })).toEqual(
+      all.filter(({ event }) => event?.group === 'b'),
+    )
+  })
+})
+
+describe('a dead letter', () => {
+  it('is not committed by a frozen last run that wakes up after the copy', async () => {
+    const { kit, state, pay } = setup(undefined, 1)
+    const wake = Promise.withResolvers<void>()
+    pay.mockImplementation(async (_, ctx) => {
+      await wake.promise
+      await ctx.commit([])
+      state.effects += 1
+    })
+    await kit.send(EVENT)
+    const frozen: Promise<unknown>[] = []
+    for (const runs of [1, 2]) {
+      frozen.push(kit.invoke().catch(() => {}))
+      await vi.waitFor(() => expect(pay).toHaveBeenCalledTimes(runs))
+      await kit.clock.advance(HELD_MS)
+    }
+    expect(await kit.list('retrying')).toMatchObject([{ row: { failure: expect.stringContaining('crashed') } }])
+    const { queue } = kit.options
+    const deadLetter: typeof queue.deadLetter = async (copy) => {
+      const sent = await queue.deadLetter(copy)
+      wake.resolve()
+      await Promise.all(frozen)
+      return sent
+    }
+    kit.deploy({ queue: { ...queue, deadLetter } })
+    await kit.drain()
+    expect(state.effects).toBe(0)
+    await kit.redriveAll()
+    await kit.drain()
+    expect(state.effects).toBe(1)
+  })
+
+  it('stays listed if the process stops after its commit, until the message comes back', async () => {
+    const { kit, state, key } = setup()
+    await kit.send(EVENT)
+    await kit.drain()
+    state.isBroken = false
+    kit.wire.around = (_, send) => (state.effects > 0 ? Promise.reject(new Error('gone')) : send())
+    await kit.redriveAll()
+    await kit.invoke()
+    expect(await kit.list('dead')).toMatchObject([{ state: 'done', row: { expires: FOREVER } }])
+    kit.wire.around = (_, send) => send()
+    await kit.drain()
+    expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
+  })
+
+  it('is not stored if the event is forgotten just before the transaction', async () => {
+    const { kit, key } = setup()
+    kit.wire.around = async (action, send) => {
+      if (action === 'TransactWriteItems') await transact(kit.table, tombstone(key.id, kit.clock.now()))
+      return send()
+    }
+    await kit.send(EVENT)
+    await kit.drain()
+    expect([kit.left(), kit.deadLetters(), await kit.letters(key)]).toEqual([0, [], []])
+    expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
+  })
+
+  it('does not run any more if it is discarded while its redrive is retried', async () => {
+    const { kit, state, key } = setup()
+    await kit.send(EVENT)
+    await kit.drain()
+    await kit.redriveAll()
+    await kit.invoke()
+    expect(await kit.list('dead')).toMatchObject([{ state: 'retrying' }])
+    await kit.discard(key)
+    state.isBroken = false
+    await kit.drain()
+    expect([state.effects, kit.left()]).toEqual([0, 0])
+  })
+
+  it('is closed when it has run under another id, after a redrive in the AWS console', async () => {
+    const { kit, state } = setup()
+    kit.sqs.queue.accept({ MessageBody: 'order 7', MessageGroupId: 'g' })
+    await kit.drain()
+    state.isBroken = false
+    kit.deploy({ decode: (id) => ({ id, source: 'old', type: 'order.placed', data: null }) })
+    await kit.redriveAll()
+    await kit.drain()
+    expect([state.effects, await kit.list('dead')]).toEqual([1, []])
+  })
+
+  it('that had no handler does not run again after a replay has brought it', async () => {
+    const { kit } = setup()
+    const event = { ...EVENT, type: 'order.paid' }
+    await kit.send(event)
+    await kit.drain()
+    const ship = vi.fn()
+    kit.deploy({ handlers: [on('order.paid', 'ship', ship)] })
+    await kit.send({ ...event, rerun: { round: 0, handlers: ['shop/ship'] } })
+    await kit.redriveAll()
+    await kit.drain()
+    expect([ship.mock.calls.length, await kit.list('dead')]).toEqual([1, []])
+  })
+
+  it.each(['the index', 'letters and pauses', 'permission for transactions'])(
+    'goes through the dead-letter queue with a ledger without %s',
+    async (lacks) => {
+      const fake = createFakeDynamo()
+      const { index: _, ...plain } = LEDGER_TABLE
+      fake.createTable(createTableInput('old', plain))
+      const { kit, pay } = setup({ client: fake.client, tableName: 'old' })
+      const { letters: _letters, pauses: _pauses, ...own } = kit.newLedger()
+      if (lacks === 'letters and pauses') kit.deploy({ ledger: own })
+      const denied = Object.assign(new Error('no'), { name: 'AccessDeniedException' })
+      if (lacks.startsWith('permission'))
+        kit.wire.around = (action, send) => (action === 'TransactWriteItems' ? Promise.reject(denied) : send())
+      await kit.send(EVENT)
+      await kit.drain()
+      pay.mockResolvedValue(undefined)
+      await kit.redriveAll()
+      await kit.drain()
+      expect([pay.mock.calls.length, kit.counts.get('handled'), kit.left()]).toEqual([3, 1, 0])
+      expect(await kit.list('dead').catch(isIndexMissing)).toBe(true)
+    },
+  )
+})

@@ -1,0 +1,40 @@
+import { join } from 'node:path'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { createConsumerKit, START } from '../../support/consumer-kit.ts'
+import { writePage } from './open-page.ts'
+
+const open = async (file: string) => import(join(await writePage('docs/outages-and-order.md'), file))
+
+it('a charge waits as long as the provider asks, and uses up no attempt', async () => {
+  const provider = vi
+    .fn(async () => new Response())
+    .mockRejectedValueOnce(new TypeError('fetch failed'))
+    .mockResolvedValueOnce(new Response('', { status: 429, headers: { 'Retry-After': '900' } }))
+    .mockResolvedValueOnce(new Response('', { status: 503 }))
+  vi.stubGlobal('fetch', provider)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  const kit = createConsumerKit({ handlers: [(await open('charge-card.ts')).chargeCard] })
+  await kit.send({ n: 1 })
+  await kit.drain()
+  expect(kit.row({ n: 1 }, 'charge-card')).toMatchObject({ status: 'done', runs: 4, attempts: 0 })
+  expect(kit.clock.now() - START).toBeGreaterThan(900_000)
+})
+
+it.each([
+  ['hold', [1, 3]],
+  ['continue', [3, 2]],
+])('with %s, the price before and after the redrive is %j', async (onDeadLetter, expected) => {
+  const { updatePrice } = await open('update-price.ts')
+  const kit = createConsumerKit({
+    handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
+    consumer: {
+      around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
+    },
+  })
+  await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
+  for (const price of expected) {
+    await kit.drain()
+    expect(kit.committer.requests.at(-1)?.writes).toMatchObject([{ Put: { Item: { pk: 'tea', price } } }])
+    await kit.redriveAll()
+  }
+})
