@@ -3,6 +3,7 @@
 - IAM knows no batch actions of SQS: `SendMessageBatch` needs `sqs:SendMessage`;
 - nor does it know `BatchExecuteStatement`: each statement needs its own action, as `dynamodb:PartiQLUpdate`;
 - what `DescribeEventBus` names is a bus, not a rule, and its ARN is a name as well;
+- `GetParametersByPath` is authorized against its path, not against `*`;
 - a PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names its item all the same: DynamoDB takes it;
 - an update of a `GlobalTable` lacks its logical id, so the table gets a new name: CloudFormation adds an index in place;
 - with TLS it would open port 443 too: only the port it was given.
@@ -59,6 +60,8 @@ def iam_resource(service, method, path, headers, body, query, region, account):
     if headers.get("x-amz-target", "").endswith(".DescribeEventBus"):
         name = json.loads(body).get("Name", "default")
         return name if name.startswith("arn:") else f"arn:aws:events:{region}:{account}:event-bus/{name}"
+    if headers.get("x-amz-target", "").endswith(".GetParametersByPath"):
+        return f"arn:aws:ssm:{region}:{account}:parameter{json.loads(body)['Path']}"
     return as_it_was["resource"](service, method, path, headers, body, query, region, account)
 
 
