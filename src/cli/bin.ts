@@ -13,8 +13,8 @@ const interrupt = (): void => {
   interrupted.abort()
 }
 for (const signal of SIGNALS) process.on(signal, interrupt)
-// `| head` closes the output early. That is not an error.
-process.stdout.on('error', () => process.exit(0))
+// `| head` closes the output early. That is not an error, but it must not turn a finding into a success.
+process.stdout.on('error', ({ code }) => process.exit(code === 'EPIPE' ? process.exitCode : 1))
 
 process.exitCode = await runCli(
   process.argv.slice(2),

@@ -8,6 +8,7 @@ import type { OutboxSystem } from '../ops/system.ts'
 import { given } from '../options.ts'
 import { explainError } from './explain-error.ts'
 import { EXIT, type ExitCode, type Io, usageError } from './io.ts'
+import { askCloudWatch } from './oldest-message.ts'
 
 type About = { readonly name: string; readonly summary: string; readonly examples: readonly string[] }
 
@@ -59,11 +60,14 @@ export function systemCommand<Options extends object>(about: About, io: Io, run:
     .addOption(byName('--relay <function>', 'the relay, for doctor'))
     .addOption(byName('--sweeper <function>', 'the sweeper, for doctor'))
     .addOption(byName('--worker-source <source...>', 'also look at events of these sources, which workers handle'))
+    .addOption(byName('--ledger-table <name...>', 'the ledger of your workers'))
 }
 
 function byName(flags: string, description: string): Option {
   return new Option(flags, description).helpGroup('Without the constructs, name your resources:')
 }
+
+export type ActFlags = { readonly yes?: boolean; readonly by?: string; readonly reason?: string }
 
 /** Adds the options of a command that changes data. */
 export function addActOptions(command: Command): Command {
@@ -97,6 +101,7 @@ type SystemOptions = {
   readonly relay?: string
   readonly sweeper?: string
   readonly region?: string
+  readonly ledgerTable?: readonly string[]
   readonly workerSource?: readonly string[]
 }
 
@@ -116,7 +121,12 @@ async function findSystem(options: SystemOptions, io: Io): Promise<FoundSystem> 
     choose(await readAll(new SSMClient(region)), options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM'])
   const { outboxTable } = entry
   const consumers = entry.consumers.map(({ handler: _, ...one }) => one)
-  const optional = given({ outboxTable, workerSources: options.workerSource })
+  // A shell with the environment of a worker knows its ledger.
+  const { OUTBOX_TABLE, LEDGER_TABLE } = io.env
+  const ledgerTables =
+    options.ledgerTable ?? (LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable ? [LEDGER_TABLE] : undefined)
+  const readOldestMessage = askCloudWatch(region, io.env)
+  const optional = given({ outboxTable, workerSources: options.workerSource, ledgerTables, readOldestMessage })
   return { system: { dynamo: new DynamoDBClient(region), sqs, consumers, ...optional }, entry }
 }
 

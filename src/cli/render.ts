@@ -1,43 +1,9 @@
 import Table from 'cli-table3'
 import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
+import type { MaybeUnchecked } from '../ops/unchecked.ts'
+import { count } from '../ops/words.ts'
+import { pagesOf } from '../pages.ts'
 import type { Io } from './io.ts'
-
-/** Tables show only the first two parts of a UUID. Commands accept them. */
-const SHOWN_ID = 13
-
-export function shortId(id: string): string {
-  return /^[0-9a-f-]{36,64}$/.test(id) ? id.slice(0, SHOWN_ID) : id
-}
-
-/** For example `2 d 3 h` or `12 s`. */
-export function duration(ms: number): string {
-  const seconds = Math.max(0, Math.floor(ms / 1000))
-  const parts: [number, string][] = [
-    [Math.floor(seconds / 86_400), 'd'],
-    [Math.floor(seconds / 3600) % 24, 'h'],
-    [Math.floor(seconds / 60) % 60, 'min'],
-    [seconds % 60, 's'],
-  ]
-  const first = parts.findIndex(([amount]) => amount > 0)
-  if (first < 0) return '0 s'
-  return parts
-    .slice(first, first + 2)
-    .filter(([amount]) => amount > 0)
-    .map(([amount, unit]) => `${amount} ${unit}`)
-    .join(' ')
-}
-
-/** For example `2026-11-30 20:15:00Z`. */
-export function time(ms: number): string {
-  return new Date(ms)
-    .toISOString()
-    .replace(/\.\d+Z$/, 'Z')
-    .replace('T', ' ')
-}
-
-export function count(amount: number, noun: string, plural = `${noun}s`): string {
-  return `${amount.toLocaleString('en')} ${amount === 1 ? noun : plural}`
-}
 
 /** Breaks text into lines between words. Cuts only words that are longer than a line. */
 export function wrap(text: string, width: number): string {
@@ -51,11 +17,42 @@ export function wrap(text: string, width: number): string {
   return lines.join('\n')
 }
 
+/** Prints each text as a paragraph. */
+export function renderLines(lines: readonly (string | false | undefined)[], width: number): string {
+  return lines.map((line) => (line ? `${wrap(line, width)}\n` : '')).join('')
+}
+
+export function renderUnchecked({ unchecked = [] }: MaybeUnchecked, width: number): string {
+  return renderLines(
+    unchecked.map((what) => `Not checked: ${what}.`),
+    width,
+  )
+}
+
+export function renderNext(next: string | undefined): string {
+  return next === undefined ? '' : `There are more. For the next page, add:\n  --after ${next}\n`
+}
+
+/** Prints the beginning of a long list. */
+export function renderFirst<Item>(
+  items: readonly Item[],
+  render: (first: readonly Item[]) => string,
+  most = 50,
+): string {
+  return (
+    render(items.slice(0, most)) + (items.length > most ? `… and ${items.length - most} more (--json lists all)\n` : '')
+  )
+}
+
+/** A field without a value is left out. An `exact` value is not wrapped, so that you can copy it. */
+export type Field = readonly [name: string, value: string | undefined, exact?: 'exact']
+
 /** Prints `name  value` lines. Long values are wrapped in their own column. */
-export function renderFields(fields: readonly (readonly [string, string])[], width: number): string {
+export function renderFields(all: readonly Field[], width: number): string {
+  const fields = all.filter(([, value]) => value !== undefined)
   const names = Math.max(...fields.map(([name]) => name.length)) + 2
-  const lines = ([name, value]: readonly [string, string]): string =>
-    `${name.padEnd(names)}${wrap(value, width - names).replaceAll('\n', `\n${' '.repeat(names)}`)}\n`
+  const lines = ([name, value = '', exact]: Field): string =>
+    `${name.padEnd(names)}${(exact ? value : wrap(value, Math.max(16, width - names))).replaceAll('\n', `\n${' '.repeat(names)}`)}\n`
   return fields.map(lines).join('')
 }
 
@@ -90,25 +87,36 @@ export function renderTable(columns: readonly Column[], rows: readonly Row[], wi
   return `${table.toString()}\n`
 }
 
-type TextEntry = { readonly cells: Row; readonly text: string }
+/** `exact` follows the text, and is not wrapped. */
+type TextEntry = { readonly cells: Row; readonly text: string; readonly exact?: string }
+
+/** The time that cli-table3 needs grows faster than a table. */
+const ENTRIES_PER_TABLE = 100
 
 /** The borders and padding around a text that spans all columns. */
 const FRAME = 4
 
 /**
  * Prints a table in which a text of any length follows each entry. Neighbors with the same text share it. The widest
- * column wraps if necessary.
+ * column wraps if necessary, but never the ids in the column `event`.
  */
 export function renderEntries(head: Row, entries: readonly TextEntry[], width: number): string {
+  return pagesOf(entries, ENTRIES_PER_TABLE)
+    .map((page) => renderEntryTable(head, page, width))
+    .join('')
+}
+
+function renderEntryTable(head: Row, entries: readonly TextEntry[], width: number): string {
   const cells = entries.map((entry) => entry.cells)
-  const natural = naturalWidths(head, cells)
+  const natural = naturalWidths(head, cells).map((size, n) => (head[n] === 'event' ? 0 : size))
   const rows = fitted(head, cells, { wide: natural.indexOf(Math.max(...natural)), width })
   const table = createTable(head)
   for (let at = 0; at < entries.length; ) {
-    const { text = '' } = entries[at] ?? {}
-    const others = entries.slice(at).findIndex((entry) => entry.text !== text)
+    const { text = '', exact } = entries[at] ?? {}
+    const others = entries.slice(at).findIndex((entry) => entry.text !== text || entry.exact !== exact)
     const end = others === -1 ? entries.length : at + others
-    table.push(together(rows.slice(at, end)), [{ content: wrap(text, width - FRAME), colSpan: head.length }])
+    const content = [wrap(text, width - FRAME), exact].filter(Boolean).join('\n')
+    table.push(together(rows.slice(at, end)), [{ content, colSpan: head.length }])
     at = end
   }
   return `${table.toString()}\n`

@@ -3,11 +3,13 @@ import { consoleCommand, devCommand } from './commands/console.ts'
 import { deadLettersCommand } from './commands/dead-letters.ts'
 import { demoCommand } from './commands/demo.ts'
 import { doctorCommand } from './commands/doctor.ts'
+import { forgetCommand } from './commands/forget.ts'
 import { installCommand } from './commands/install.ts'
 import { listCommand } from './commands/list.ts'
+import { pauseCommand, resumeCommand } from './commands/pause.ts'
 import { redriveCommand } from './commands/redrive.ts'
 import { replayCommand } from './commands/replay.ts'
-import { forgetCommand, showCommand } from './commands/show.ts'
+import { showCommand } from './commands/show.ts'
 import { statusCommand } from './commands/status.ts'
 import { templateCommand } from './commands/template.ts'
 import { EXIT, type ExitCode, type Io } from './io.ts'
@@ -54,6 +56,8 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     listCommand(io),
     redriveCommand(io, 'redrive'),
     redriveCommand(io, 'discard'),
+    pauseCommand(io),
+    resumeCommand(io),
     replayCommand(io),
     forgetCommand(io),
     doctorCommand(io),

@@ -1,7 +1,7 @@
 import { systemClock } from '../clock.ts'
+import { time } from '../ops/words.ts'
 import { readTypedTime } from '../time.ts'
 import type { Io } from './io.ts'
-import { time } from './render.ts'
 
 /**
  * Reads the value of an option such as `--from`, and says on standard error how it was read. Returns ms since 1970.

@@ -83,7 +83,9 @@ function outcomeOf(failed: BatchResultErrorEntry | undefined): VisibilityOutcome
 }
 
 /** Converts attributes from the form that Lambda uses to the form that SQS accepts. */
-function toAttributes(attributes: Readonly<Record<string, SqsAttribute>>): Record<string, MessageAttributeValue> {
+export function toAttributes(
+  attributes: Readonly<Record<string, SqsAttribute>>,
+): Record<string, MessageAttributeValue> {
   return Object.fromEntries(
     Object.entries(attributes).map(([name, { dataType, stringValue, binaryValue }]) => [
       name,

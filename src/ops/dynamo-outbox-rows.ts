@@ -10,8 +10,9 @@ import { plainItem } from '../aws/marshal.ts'
 import { given } from '../options.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../table/heartbeat.ts'
+import { type GroupRange, groupQuery } from '../table/queries.ts'
 import { bodyOf, identify, keyOf, numberOf } from '../table/read-row.ts'
-import { itemKey, type RowKey, rowKey } from '../table/row.ts'
+import { groupKey, itemKey, type RowKey, rowKey, rowNames, rowState } from '../table/row.ts'
 import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from './inspect/row-summary.ts'
 import type { CheckedSystem } from './system.ts'
 
@@ -22,6 +23,8 @@ export type IndexedRow = RowKey & {
   readonly due: number
   readonly created?: number
 }
+
+export type FoundRow = { readonly summary: RowSummary; readonly body: string | undefined }
 
 type Item = Record<string, AttributeValue>
 
@@ -38,9 +41,10 @@ const PROJECTION = {
 export async function* indexedRows(
   { dynamo, outboxTable }: CheckedSystem,
   shard: string,
+  { limit, after }: { readonly limit?: number; readonly after?: IndexedRow | undefined } = {},
 ): AsyncGenerator<readonly IndexedRow[]> {
   if (outboxTable === undefined) return
-  let from: Item | undefined
+  let from: Item | undefined = after && { ...itemKey(after), shard: { S: shard }, due: { N: String(after.due) } }
   do {
     const page = await dynamo.send(
       new QueryCommand({
@@ -49,6 +53,7 @@ export async function* indexedRows(
         KeyConditionExpression: '#shard = :shard',
         ExpressionAttributeNames: { '#shard': 'shard' },
         ExpressionAttributeValues: { ':shard': { S: shard } },
+        Limit: limit,
         ExclusiveStartKey: from,
       }),
     )
@@ -82,17 +87,52 @@ export async function readSummaries(system: CheckedSystem, keys: readonly RowKey
  * Reads one row with its body, with a consistent read. If the row only keeps the key of an ordered event, reads the
  * event's row.
  */
-export async function readRow(
-  system: CheckedSystem,
-  key: RowKey,
-): Promise<{ readonly summary: RowSummary; readonly body: string | undefined } | undefined> {
+export async function readRow(system: CheckedSystem, key: RowKey): Promise<FoundRow | undefined> {
   if (system.outboxTable === undefined) return undefined
   const command = new GetItemCommand({ TableName: system.outboxTable, Key: itemKey(key), ConsistentRead: true })
   const { Item } = await system.dynamo.send(command)
   const names = Item === undefined ? undefined : orderedNames(Item)
-  if (names !== undefined) return readRow(system, rowKey(names))
-  const [summary] = Item === undefined ? [] : summaryOf(Item)
-  return summary === undefined ? undefined : { summary, body: bodyOf(Item?.['body']) }
+  if (names === undefined) return foundRow(Item ?? {})[0]
+  // The event's row may have expired, and another event may have taken its sequence.
+  const found = await readRow(system, rowKey(names))
+  return found?.summary.id === Item?.['id']?.S ? found : undefined
+}
+
+/** The event in an item, if it is one. */
+export function foundRow(item: Item): FoundRow[] {
+  return summaryOf(item).map((summary) => ({ summary, body: bodyOf(item['body']) }))
+}
+
+/** Reads the rows of a group without their data, in order, and only as far as the caller goes. */
+export async function* groupRows(
+  { dynamo, outboxTable }: CheckedSystem,
+  group: { readonly source: string; readonly group: string },
+  range: Pick<GroupRange, 'from' | 'to' | 'descending'> = {},
+): AsyncGenerator<RowSummary> {
+  if (outboxTable === undefined) return
+  const query = { ...groupQuery(outboxTable, { ...range, pk: groupKey(group), limit: 50 }), ...PROJECTION }
+  let from: Item | undefined
+  do {
+    const page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: from }))
+    yield* (page.Items ?? []).flatMap(summaryOf)
+    from = page.LastEvaluatedKey
+  } while (from !== undefined)
+}
+
+/** Finds the sources whose rows wait for workers, in the first 1 MB of the index. `whole`: that was all of it. */
+export async function findWorkerSources({
+  dynamo,
+  outboxTable,
+}: CheckedSystem): Promise<{ readonly sources: readonly string[]; readonly whole: boolean }> {
+  if (outboxTable === undefined) return { sources: [], whole: true }
+  const { Items = [], LastEvaluatedKey } = await dynamo.send(
+    new ScanCommand({ TableName: outboxTable, IndexName: OUTBOX_TABLE.index?.name }),
+  )
+  const keys = Items.filter(({ shard }) => rowState(shard?.S) === 'worker').flatMap((item) => keyOf(item) ?? [])
+  return {
+    sources: [...new Set(keys.flatMap((key) => rowNames(key)?.source ?? []))],
+    whole: LastEvaluatedKey === undefined,
+  }
 }
 
 /** The id in the row that keeps the key of an ordered event. That row lives longer than the event's own row. */

@@ -1,8 +1,8 @@
 export type { DeployedOutbox } from '../deployed-names.ts'
-export { type ForgetOptions, type ForgetReport, forget } from './dead-letters/forget.ts'
+export type { DeadItem } from './dead-letters/dead-item.ts'
 export {
   type DeadGroup,
-  type DeadItem,
+  type DeadLetterOptions,
   type DeadLetters,
   listDeadLetters,
   type ProgressOptions,
@@ -13,8 +13,9 @@ export {
   type RedriveOutcome,
   type RedriveSummary,
   redrive,
-  type Selection,
 } from './dead-letters/redrive.ts'
+export type { Selection } from './dead-letters/selection.ts'
+export type { HeldGroup } from './dead-letters/stored-letters.ts'
 export { checkDeployment } from './doctor/check-deployment.ts'
 export type {
   AlarmFacts,
@@ -29,11 +30,26 @@ export type {
   TableFacts,
 } from './doctor/deployment.ts'
 export type { HandlerState } from './dynamo-ledger-rows.ts'
+export { type ForgetOptions, type ForgetReport, forget, type GroupRef } from './forget/forget.ts'
+export type { Remnant } from './forget/remains.ts'
+export type { Chain, ChainEvent } from './inspect/chain.ts'
+export type { Concern } from './inspect/concerns.ts'
+export type { HandlerStatus } from './inspect/failures.ts'
 export type { EventRef } from './inspect/find-event.ts'
+export { listRetries, type Retry, type RetryList, type RetryOptions } from './inspect/list-retries.ts'
 export { type ListOptions, listRows, type RowList, type ScanConsent, type ScanEstimate } from './inspect/list-rows.ts'
 export type { HistoryEntry, OperatorAction, RowSummary } from './inspect/row-summary.ts'
 export { type EventView, type ShowOptions, showEvent } from './inspect/show-event.ts'
 export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './inspect/status.ts'
+export {
+  type PauseOptions,
+  type PauseReport,
+  type PauseState,
+  pause,
+  type ResumeOptions,
+  type ResumeReport,
+  resume,
+} from './pause.ts'
 export { type ReplayOptions, type ReplaySummary, replay } from './replay/replay.ts'
 export type { QueueDepth } from './sqs-queues.ts'
 export type { ConsumerResources, OutboxSystem } from './system.ts'

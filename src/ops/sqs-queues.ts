@@ -10,7 +10,6 @@ import {
 import { errorName } from '../errors.ts'
 import { isFifo } from '../options.ts'
 import { pagesOf } from '../pages.ts'
-import { type Renamed, redriveEntry } from './dead-letters/read-copy.ts'
 
 /** A queue and its dead-letter queue, both FIFO or both standard. */
 export type DeadLetterQueue = {
@@ -44,21 +43,27 @@ export async function receive({ client, deadLetterQueueUrl }: DeadLetterQueue): 
   return Messages
 }
 
-/** Counts all messages in the dead-letter queue, approximately. 0 if the permission is missing. */
-export async function countMessages({ client, deadLetterQueueUrl }: DeadLetterQueue): Promise<number> {
-  const { visible, inFlight } = await readQueueDepth(client, deadLetterQueueUrl)
-  return visible + inFlight
+/** Counts all messages in the dead-letter queue, approximately. Undefined if that fails. */
+export async function countMessages({ client, deadLetterQueueUrl }: DeadLetterQueue): Promise<number | undefined> {
+  const { visible, inFlight, unread } = await readQueueDepth(client, deadLetterQueueUrl)
+  return unread === undefined ? visible + inFlight : undefined
 }
 
 /** Sends one request. Returns the messages that the queue has accepted. */
 export async function send(
   { client, queueUrl }: DeadLetterQueue,
   messages: readonly Message[],
-  as?: Renamed,
 ): Promise<readonly Message[]> {
   if (messages.length === 0) return []
   const fifo = isFifo(queueUrl)
-  const Entries = messages.map((message, index) => redriveEntry(message, { index, fifo, as }))
+  const Entries = messages.map(({ Body, MessageAttributes, Attributes }, index) => ({
+    Id: String(index),
+    MessageBody: Body,
+    MessageAttributes,
+    MessageGroupId: Attributes?.MessageGroupId,
+    // A standard queue can have groups, but no deduplication ids.
+    MessageDeduplicationId: fifo ? Attributes?.MessageDeduplicationId : undefined,
+  }))
   const { Successful = [] } = await client.send(new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries }))
   return listed(messages, Successful)
 }
@@ -120,4 +125,25 @@ export async function readQueueDepth(client: SQSClient, queueUrl: string): Promi
   } catch (error) {
     return { queueUrl, visible: 0, inFlight: 0, unread: errorName(error) }
   }
+}
+
+/** How long a queue keeps a message, and hides one that was received, in ms. */
+export type QueueTimes = { readonly retentionMs: number; readonly visibilityMs: number }
+
+export const LONGEST_RETENTION_MS = 14 * 86_400_000
+
+/** Undefined if the queue cannot be read. */
+export async function readQueueTimes(client: SQSClient, QueueUrl: string): Promise<QueueTimes | undefined> {
+  const command = new GetQueueAttributesCommand({
+    QueueUrl,
+    AttributeNames: ['MessageRetentionPeriod', 'VisibilityTimeout'],
+  })
+  const { MessageRetentionPeriod, VisibilityTimeout = 0 } =
+    (await client.send(command).catch(() => undefined))?.Attributes ?? {}
+  if (MessageRetentionPeriod === undefined) return undefined
+  return { retentionMs: Number(MessageRetentionPeriod) * 1000, visibilityMs: Number(VisibilityTimeout) * 1000 }
+}
+
+export function queueName(queueUrl: string): string {
+  return queueUrl.slice(queueUrl.lastIndexOf('/') + 1)
 }

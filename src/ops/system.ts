@@ -2,9 +2,10 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../clock.ts'
 import { checkName } from '../event/validate.ts'
+import type { LedgerTable } from '../ledger/items.ts'
 import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText } from '../options.ts'
 import { workerShards } from '../table/row.ts'
-import type { DeadLetterQueue } from './sqs-queues.ts'
+import { type DeadLetterQueue, queueName } from './sqs-queues.ts'
 
 /** The resources of a deployed consumer. Several consumers can share a ledger or a queue. */
 export type ConsumerResources = {
@@ -34,6 +35,13 @@ export type OutboxSystem = {
   readonly consumers: readonly ConsumerResources[]
   /** Sources whose events are handled by workers. Default: rows that wait for workers are not looked at. */
   readonly workerSources?: readonly string[]
+  /** The ledger tables of workers. Default: what their handlers did is not looked at. */
+  readonly ledgerTables?: readonly string[]
+  /**
+   * Returns the age of the oldest message of a queue in ms, or undefined if it is not known. SQS tells it only to
+   * CloudWatch, as `ApproximateAgeOfOldestMessage`. Default: the age is not looked at.
+   */
+  readonly readOldestMessage?: (queueUrl: string) => Promise<number | undefined>
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
 }
@@ -44,6 +52,8 @@ const SYSTEM = {
   outboxTable: true,
   consumers: true,
   workerSources: true,
+  ledgerTables: true,
+  readOldestMessage: true,
   clock: true,
 } satisfies Record<keyof OutboxSystem, true>
 
@@ -60,6 +70,11 @@ export function checkSystem(owner: string, system: OutboxSystem): CheckedSystem 
     throw invalidSetting('outboxTable', 'must be the name of the outbox table')
   if (!Array.isArray(consumers)) throw invalidSetting('consumers', 'must be a list. It may be empty')
   for (const source of system.workerSources ?? []) checkName('workerSources', source, 'source')
+  const { ledgerTables = [], readOldestMessage } = system
+  if (!Array.isArray(ledgerTables) || !ledgerTables.every(isText))
+    throw invalidSetting('ledgerTables', 'must be a list of table names')
+  if (readOldestMessage !== undefined && typeof readOldestMessage !== 'function')
+    throw invalidSetting('readOldestMessage', 'must be a function')
   for (const [n, consumer] of consumers.entries()) checkConsumer(`consumers[${n}]`, consumer)
   return { ...system, clock }
 }
@@ -83,10 +98,30 @@ export function knownWorkerShards({ workerSources = [] }: OutboxSystem): readonl
   return workerSources.flatMap(workerShards)
 }
 
-/** The ledger tables of all consumers, or only of those with this dead-letter queue, without duplicates. */
-export function ledgerTables({ consumers }: OutboxSystem, deadLetterQueueUrl?: string): readonly string[] {
-  const chosen = consumers.filter(
-    (consumer) => deadLetterQueueUrl === undefined || consumer.deadLetterQueueUrl === deadLetterQueueUrl,
+/** All ledger tables, without duplicates. */
+export function ledgers(system: CheckedSystem): readonly LedgerTable[] {
+  const names = new Set([...system.consumers.map(({ ledgerTable }) => ledgerTable), ...(system.ledgerTables ?? [])])
+  return [...names].map((name) => ledgerNamed(system, name))
+}
+
+export function ledgerNamed({ dynamo, clock }: CheckedSystem, tableName: string): LedgerTable {
+  return { client: dynamo, tableName, clock }
+}
+
+/** Whether `name` is this handler, or its consumer. */
+export function covers(name: string, handler: string): boolean {
+  return handler === name || handler.startsWith(`${name}/`)
+}
+
+/** The consumer that runs a handler. `queue`: the name of the queue that its message came from, if that is known. */
+export function consumerOf(
+  { consumers }: OutboxSystem,
+  { ledger, name, queue }: { readonly ledger: LedgerTable; readonly name: string; readonly queue?: string },
+): ConsumerResources | undefined {
+  const sharing = consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
+  return (
+    sharing.find(({ queueUrl }) => queueName(queueUrl) === queue) ??
+    sharing.find((consumer) => covers(consumer.name, name)) ??
+    (queue === undefined && sharing.length === 1 ? sharing[0] : undefined)
   )
-  return [...new Set(chosen.map(({ ledgerTable }) => ledgerTable))]
 }

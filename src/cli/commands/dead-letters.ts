@@ -1,67 +1,110 @@
 import type { Command } from 'commander'
-import { type DeadLetters, failureKind, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
+import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
+import type { Selection } from '../../ops/dead-letters/selection.ts'
+import { holdText } from '../../ops/inspect/concerns.ts'
+import { count, shellWord, time } from '../../ops/words.ts'
+import { given } from '../../options.ts'
 import { systemCommand } from '../command.ts'
+import { wholeNumber } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress } from '../io.ts'
-import { count, renderEntries, shortId, time, wrap } from '../render.ts'
+import { renderEntries, renderFirst, renderLines, renderNext, renderUnchecked } from '../render.ts'
 
-type Options = { readonly each?: boolean; readonly handler?: string; readonly failure?: string }
+export type FilterFlags = Omit<Selection, 'ids' | 'all'>
+
+type Options = FilterFlags & { readonly each?: boolean; readonly limit?: string; readonly after?: string }
 
 export function deadLettersCommand(io: Io): Command {
-  return systemCommand<Options>(
-    {
-      name: 'dead-letters',
-      summary: 'list the dead letters by cause',
-      examples: ['dead-letters', 'dead-letters --each --handler shop/send-mail', 'dead-letters --json'],
-    },
-    io,
-    async ({ system, options }) => {
-      const progress = showProgress(io, 'dead letters seen')
-      const found = await listDeadLetters(system, { signal: io.signal, onProgress: progress.seen }).finally(
-        progress.end,
-      )
-      const chosen = choose(found, options)
-      if (options.json)
-        printJson(
-          io,
-          options.each ? chosen : { groups: chosen.groups, total: chosen.items.length, hidden: chosen.hidden },
-        )
-      else io.out(options.each ? renderEach(chosen, io.columns) : renderGroups(chosen, io.columns))
-      return chosen.items.length === 0 ? EXIT.ok : EXIT.incomplete
-    },
-  )
-    .option('--each', 'show each dead letter, not only each cause')
-    .option('--handler <consumer/handler>', HANDLER_HELP)
-    .option('--failure <text>', 'only those with this text in the failure')
-}
-
-function choose({ items, groups, hidden }: DeadLetters, { handler, failure }: Options): DeadLetters {
-  const fits = (one: { readonly handler: string }, kind: string): boolean =>
-    (handler === undefined || one.handler === handler) && (failure === undefined || kind.includes(failure))
-  return {
-    items: items.filter((item) => fits(item, failureKind(item.reason))),
-    groups: groups.filter((group) => fits(group, group.failure)),
-    hidden,
+  const about = {
+    name: 'dead-letters',
+    summary: 'list the dead letters by cause',
+    examples: ['dead-letters', 'dead-letters --each --handler shop/send-mail', 'dead-letters --limit 20 --json'],
   }
+  const command = systemCommand<Options>(about, io, async ({ system, options }) => {
+    const limit = options.limit === undefined ? undefined : wholeNumber('--limit', options.limit, 1)
+    const { after, each = (limit ?? after) !== undefined } = options
+    const progress = showProgress(io, 'dead letters seen')
+    const found = await listDeadLetters(system, {
+      select: { all: true, ...filterOf(options) },
+      ...given({ limit, after }),
+      signal: io.signal,
+      onProgress: progress.seen,
+    }).finally(progress.end)
+    const { items, ...rest } = found
+    if (options.json) printJson(io, each ? found : { ...rest, total: items.length })
+    else io.out((each ? renderEach : renderGroups)(found, io.columns) + renderSummary(found, each, io.columns))
+    return items.length + found.hidden === 0 ? EXIT.ok : EXIT.incomplete
+  })
+  return addFilter(command.option('--each', 'show each dead letter, not only each cause'))
+    .option('--limit <number>', 'show a page of so many dead letters')
+    .option('--after <cursor>', 'show the next page')
 }
 
-export const HANDLER_HELP = 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS'
+/** Adds the options that select dead letters. */
+export function addFilter(command: Command): Command {
+  return command
+    .option('--handler <consumer/handler>', 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS')
+    .option('--failure <text>', 'only those with this text in the failure')
+    .option('--source <source>', 'only events of this source')
+    .option('--group <group>', 'only events of this group')
+}
 
-function renderGroups({ items, groups, hidden }: DeadLetters, width: number): string {
-  if (groups.length === 0) return 'No dead letters.\n'
+export function filterOf({ handler, failure, source, group }: FilterFlags): FilterFlags {
+  return given({ handler, failure, source, group })
+}
+
+function renderGroups({ groups }: DeadLetters, width: number): string {
   const entries = groups.map(({ handler, failure, count: amount, firstSince, example }) => ({
-    cells: [String(amount), handler, time(firstSince), shortId(example)],
+    cells: [String(amount), handler, time(firstSince)],
     text: failure,
+    exact: `example: ${shellWord(example)}`,
   }))
-  const more = hidden > 0 ? ` ${hidden} more are hidden, because SQS shows only ten of each group.` : ''
-  const summary = `${count(items.length, 'dead letter')} with ${count(groups.length, 'cause')}.${more}`
-  const table = renderEntries(['count', 'handler', 'first seen', 'example'], entries, width)
-  return `${table}${wrap(summary, width)}\nNext: dynamodb-outbox show <example>\n`
+  return renderEntries(['count', 'handler', 'first seen'], entries, width)
 }
 
 function renderEach({ items }: DeadLetters, width: number): string {
-  if (items.length === 0) return 'No dead letters.\n'
-  const entries = [...items]
-    .sort((a, b) => a.since - b.since)
-    .map(({ id, handler, reason, since }) => ({ cells: [shortId(id), handler, time(since)], text: reason }))
-  return renderEntries(['event', 'handler', 'since'], entries, width)
+  const entries = items
+    .toSorted((a, b) => a.since - b.since)
+    .map(({ id, handler, reason, since, state = 'dead' }) => ({
+      cells: [shellWord(id), time(since), state],
+      text: `${handler}: ${reason}`,
+    }))
+  return renderEntries(['event', 'since', 'state'], entries, width)
+}
+
+function renderSummary(found: DeadLetters, each: boolean, width: number): string {
+  const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
+  const parked = items.filter(({ state }) => state === 'parked').length
+  const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
+  const none =
+    hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : 'No dead letters.'
+  const some = `${count(items.length - parked, 'dead letter')} with ${count(groups.length, 'cause')}${parked > 0 ? `, and ${count(parked, 'parked event')}` : ''}.`
+  return [
+    renderLines(
+      [items.length === 0 ? none : some, retried > 0 && `${count(retried, 'is', 'are')} being tried again.`],
+      width,
+    ),
+    renderFirst(holds, (first) =>
+      renderLines(
+        first.map((hold) => `! ${holdText(hold)}`),
+        width,
+      ),
+    ),
+    renderLines(queueNotes(found), width),
+    renderUnchecked(found, width),
+    renderNext(next),
+    each || groups.length === 0 ? '' : 'Next: dynamodb-outbox show <example>\n',
+  ].join('')
+}
+
+/** What the dead-letter queues have besides the copies of listed dead letters. */
+export function queueNotes({
+  hidden,
+  leftover = 0,
+}: Pick<DeadLetters, 'hidden' | 'leftover'>): readonly (string | false)[] {
+  return [
+    hidden > 0 &&
+      `! ${count(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten of each group, and none that somebody else is reading. Resolve those in front, or try again in 2 minutes.`,
+    leftover > 0 &&
+      `${count(leftover, 'copy', 'copies')} of resolved dead letters stayed in the dead-letter queues. The next redrive or discard that sees a copy deletes it.`,
+  ]
 }

@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
+import { count } from '../../ops/words.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import type { DemoFigures } from '../demo/run-demo.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { count, createTable } from '../render.ts'
+import { createTable } from '../render.ts'
 
 type Options = { readonly orders: string; readonly seed: string; readonly json?: boolean }
 

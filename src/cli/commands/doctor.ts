@@ -3,12 +3,13 @@ import type { DeployedOutbox } from '../../deployed-names.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
 import { upgradeAdvice } from '../../ops/doctor/check-tables.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
+import { count } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
 import { systemCommand } from '../command.ts'
 import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { count, wrap } from '../render.ts'
+import { wrap } from '../render.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean }
 

@@ -1,108 +1,149 @@
 import type { Command } from 'commander'
-import {
-  discard,
-  type RedriveOutcome,
-  type RedriveSummary,
-  redrive,
-  type Selection,
-} from '../../ops/dead-letters/redrive.ts'
-import { resolveIds } from '../../ops/inspect/find-event.ts'
-import type { OutboxSystem } from '../../ops/system.ts'
-import { given } from '../../options.ts'
-import { addActOptions, systemCommand, whoActs } from '../command.ts'
+import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
+import { resolveIds } from '../../ops/inspect/resolve-ids.ts'
+import { count, groupText, shellWord } from '../../ops/words.ts'
+import { given, HANDLER } from '../../options.ts'
+import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { SCAN_HELP, searchOptions } from '../event-name.ts'
+import { explainError } from '../explain-error.ts'
+import { perSecondOf } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { count, renderEntries, shortId, wrap } from '../render.ts'
-import { HANDLER_HELP } from './dead-letters.ts'
+import { renderEntries, renderFirst, renderLines, renderUnchecked } from '../render.ts'
+import { addFilter, type FilterFlags, filterOf, queueNotes } from './dead-letters.ts'
 
-type Options = {
-  readonly handler?: string
-  readonly as?: string
-  readonly failure?: string
-  readonly all?: boolean
-  readonly yes?: boolean
-  readonly by?: string
-  readonly reason?: string
-}
+type Options = FilterFlags &
+  ActFlags & {
+    readonly all?: true
+    readonly as?: string
+    readonly perSecond?: string
+    readonly retrying?: boolean
+    readonly scan?: boolean
+  }
 
-const WORDS = {
-  redrive: { act: redrive, done: 'redriven', plan: 'would be redriven' },
-  discard: { act: discard, done: 'discarded', plan: 'would be discarded' },
+const COMMANDS = {
+  redrive: {
+    act: redrive,
+    done: 'redriven',
+    summary: 'send dead letters again (needs --yes)',
+    examples: [
+      'redrive 3fa9c1',
+      'redrive --handler shop/mail --per-second 20 --yes',
+      'redrive --group customer-9 --yes',
+    ],
+  },
+  discard: {
+    act: discard,
+    done: 'discarded',
+    summary: 'give dead letters up, with a reason (needs --yes)',
+    examples: ['discard 3fa9c1 --reason "a test"', 'discard --handler shop/mail --reason "a test" --yes'],
+  },
 } as const
 
 /** Creates the command `redrive` or `discard`. */
-export function redriveCommand(io: Io, name: keyof typeof WORDS): Command {
-  const { act, done, plan } = WORDS[name]
-  const summary = `${name === 'redrive' ? 'send dead letters again' : 'give dead letters up, with a reason'} (needs --yes)`
-  const reason = name === 'discard' ? ' --reason "a test"' : ''
-  const examples = [
-    `${name} 3fa9c1${reason}`,
-    `${name} --handler shop/mail --yes${reason}`,
-    `${name} --all --yes${reason}`,
-  ]
-  const command = systemCommand<Options>({ name, summary, examples }, io, async ({ system, options, args }) => {
-    const select = await selectionOf(system, options, args)
-    if (name === 'discard' && options.reason === undefined)
+export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
+  const { act, done, ...about } = COMMANDS[name]
+  const command = systemCommand<Options>({ name, ...about }, io, async ({ system, options, args }) => {
+    const { all, as, retrying, reason, yes = false } = options
+    const filter = filterOf(options)
+    const isNarrowed = args.length + Object.keys(filter).length > 0
+    if (!isNarrowed && !all)
+      throw usageError(
+        'Select dead letters by id, --handler, --failure, --group or --all. To see them: `dynamodb-outbox dead-letters`.',
+      )
+    if (name === 'discard' && reason === undefined)
       throw usageError('discard needs --reason. Say why you give these events up. The reason is recorded.')
+    const perSecond = perSecondOf(options.perSecond)
+    const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
     const outcomes: RedriveOutcome[] = []
     const progress = showProgress(io, 'dead letters read')
-    const request: Parameters<typeof redrive>[1] = {
-      select,
+    const summary = await act(system, {
+      select: { ...filter, ...given({ ids, all }) },
       by: whoActs(options.by, io),
-      ...given({ reason: options.reason, as: options.as }),
-      dryRun: options.yes !== true,
+      ...given({ reason, as, retrying, perSecond }),
+      dryRun: !yes,
       signal: io.signal,
       onProgress: progress.seen,
       onOutcome: (outcome) => outcomes.push(outcome),
-    }
-    const summary = await act(system, request).finally(progress.end)
+    })
+      .finally(progress.end)
+      .catch((error: unknown) => reportPart(io, error, outcomes, done))
+    if (summary === undefined) return EXIT.incomplete
+    const left = name === 'redrive' && !isNarrowed ? 'failed again, and came back' : 'not selected'
+    const text = [
+      renderFirst(outcomes, (first) => renderOutcomes(first, io.columns)),
+      name === 'redrive' ? renderWarnings(outcomes, as, io.columns) : '',
+      renderLines([sentence(summary, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
+      renderLines(
+        summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`) ?? [],
+        io.columns,
+      ),
+      renderUnchecked(summary, io.columns),
+    ]
     if (options.json) printJson(io, { ...summary, outcomes })
-    else
-      io.out(
-        renderOutcomes(outcomes, io.columns) +
-          `${wrap(sentence(summary, options.yes ? done : plan, options.all), io.columns)}\n`,
-      )
-    return summary.kept > 0 || (args.length > 0 && summary.done + summary.planned === 0) ? EXIT.incomplete : EXIT.ok
+    else io.out(text.join(''))
+    const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
+    return isWhole && summary.kept === 0 ? EXIT.ok : EXIT.incomplete
   })
-    .argument('[id...]', 'event ids, or their first characters')
-    .option('--handler <consumer/handler>', HANDLER_HELP)
-    .option('--failure <text>', 'only those with this text in the failure, as dead-letters shows it')
+  addFilter(command.argument('[id...]', 'event ids, or their first characters'))
     .option('--all', 'all dead letters')
-  if (name === 'redrive') command.option('--as <consumer/handler>', 'the new name of --handler, if it was renamed')
+    .option('--scan', SCAN_HELP)
+  if (name === 'discard') return addActOptions(command.option('--retrying', 'also events that are still being retried'))
+  command
+    .option('--as <consumer/handler>', 'the new name of --handler, if it was renamed')
+    .option('--per-second <events>', 'at most this many events per second')
   return addActOptions(command)
 }
 
-async function selectionOf(
-  system: OutboxSystem,
-  { handler, failure, all }: Options,
-  args: readonly string[],
-): Promise<Selection> {
-  if (args.length === 0 && handler === undefined && failure === undefined && all !== true)
-    throw usageError(
-      'Select dead letters by id, --handler, --failure or --all. To see them: `dynamodb-outbox dead-letters`.',
-    )
-  const ids = args.length === 0 ? undefined : await resolveIds(system, args)
-  return given({ ids, handler, failure, all: all || undefined })
+/** Exit code 2 means that nothing was done. So after the first change, an error is reported here. */
+function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[], done: string): undefined {
+  const { length } = outcomes.filter(({ outcome }) => outcome === 'done')
+  if (length === 0) throw error
+  io.err(`error: ${explainError(error)} Before that: ${count(length, 'dead letter')} ${done}.\n`)
 }
-
-/** Longer tables are cut. */
-const SHOWN = 50
 
 function renderOutcomes(outcomes: readonly RedriveOutcome[], width: number): string {
-  if (outcomes.length === 0) return ''
-  const entries = outcomes.slice(0, SHOWN).map(({ id, handler, reason, outcome }) => ({
-    cells: [shortId(id), handler, outcome],
-    text: reason,
+  const entries = outcomes.map(({ id, handler, reason, outcome, note }) => ({
+    cells: [shellWord(id), handler, outcome],
+    text: note ?? reason,
   }))
-  const more = outcomes.length > SHOWN ? `… and ${outcomes.length - SHOWN} more (--json lists all)\n` : ''
-  return renderEntries(['event', 'handler', 'outcome'], entries, width) + more
+  return renderEntries(['event', 'handler', 'outcome'], entries, width)
 }
 
-function sentence({ done, planned, kept, left, hidden }: RedriveSummary, word: string, all = false): string {
+const NAMED_GROUPS = 5
+
+function renderWarnings(outcomes: readonly RedriveOutcome[], as: string | undefined, width: number): string {
+  const late = outcomes.filter(({ overtaken }) => overtaken !== undefined)
+  const groups = new Map(late.toReversed().map((one) => [JSON.stringify([one.handler, one.source, one.group]), one]))
+  const sent = new Set(outcomes.map(({ id }) => id))
+  const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
+  const stillParked = (id: string): string =>
+    `! Parked events do not run before ${shellWord(id)}. Redrive or discard that one.`
+  return (
+    renderFirst(
+      [...groups.values()],
+      (first) => first.map((one) => renderOvertaken(one, as, width)).join(''),
+      NAMED_GROUPS,
+    ) + renderFirst([...heads], (first) => renderLines(first.map(stillParked), width), NAMED_GROUPS)
+  )
+}
+
+function renderOvertaken(outcome: RedriveOutcome, as: string | undefined, width: number): string {
+  const { source = '', group = '', overtaken } = outcome
+  const handler = as ?? outcome.handler
+  const what = `! Later events of ${groupText(outcome)} ${overtaken === 'yes' ? 'were' : 'may have been'} handled, so this redrive can overwrite a newer state.`
+  const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
+  if (overtaken === 'unknown' || handler === 'worker')
+    return renderLines([`${what} ${advice}, or write that state again afterwards.`], width)
+  const repair = `replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER'} --again --yes`
+  return `${renderLines([`${what} ${advice}, or repair the group afterwards:`], width)}  dynamodb-outbox ${repair}\n`
+}
+
+function sentence({ done, planned, kept, left, aborted }: RedriveSummary, word: string, leftWord: string): string {
   const parts = [
     `${count(done + planned, 'dead letter')} ${word}`,
-    ...(kept > 0 ? [`${kept} failed: run it again`] : []),
-    ...(left > 0 ? [all ? `${left} failed again, and came back` : `${left} not selected`] : []),
-    ...(hidden > 0 ? [`${hidden} hidden, because SQS shows only ten of each group`] : []),
+    kept > 0 && `${kept} kept`,
+    left > 0 && `${left} ${leftWord}`,
+    aborted && 'stopped before the end',
   ]
-  return `${parts.join('; ')}.${planned > 0 ? ' Add --yes to do it.' : ''}`
+  return `${parts.filter(Boolean).join('; ')}.${planned > 0 ? ' Add --yes to do it.' : ''}`
 }

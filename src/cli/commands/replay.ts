@@ -1,11 +1,12 @@
 import type { Command } from 'commander'
 import type { ScanEstimate } from '../../ops/inspect/list-rows.ts'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../ops/replay/replay.ts'
+import { count, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { addActOptions, systemCommand, whoActs } from '../command.ts'
 import { perSecondOf } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress } from '../io.ts'
-import { consentToScan, count, scanText, time, wrap } from '../render.ts'
+import { consentToScan, scanText, wrap } from '../render.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = {

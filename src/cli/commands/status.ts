@@ -1,30 +1,34 @@
 import type { Command } from 'commander'
 import { systemClock } from '../../clock.ts'
+import type { Concern } from '../../ops/inspect/concerns.ts'
 import { type OutboxStatus, type RowCount, readStatus } from '../../ops/inspect/status.ts'
 import type { QueueDepth } from '../../ops/sqs-queues.ts'
+import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
 import { systemCommand } from '../command.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { count, duration, renderFields, renderTable, time, wrap } from '../render.ts'
-
-/** The sweeper runs every minute. After three missed runs, something is wrong. */
-const SWEEPER_LATE_MS = 180_000
+import { renderEntries, renderFields, renderLines, renderTable, renderUnchecked, wrap } from '../render.ts'
 
 export function statusCommand(io: Io): Command {
   return systemCommand<{ readonly watch?: string | true }>(
     {
       name: 'status',
-      summary: 'show how many events wait or are dead',
+      summary: 'show what waits, is retried, paused or dead',
       examples: ['status', 'status --watch', 'status --json'],
     },
     io,
     async ({ system, options }) => {
       const every = options.watch === undefined ? undefined : interval(options.watch)
       for (;;) {
-        const status = await readStatus(system)
+        const read = await readStatus(system)
+        // `dev` runs no sweeper.
+        const status = {
+          ...read,
+          concerns: read.concerns.filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE]),
+        }
         if (options.json) printJson(io, status)
         else io.out(renderStatus(status, system.outboxTable, io.columns))
-        if (every === undefined) return concerns(status, system.outboxTable).length === 0 ? EXIT.ok : EXIT.incomplete
+        if (every === undefined) return status.concerns.length === 0 ? EXIT.ok : EXIT.incomplete
         await systemClock.sleep(every, io.signal).catch(() => {})
         if (io.signal.aborted) return EXIT.interrupted
       }
@@ -36,24 +40,6 @@ function interval(given: string | true): number {
   const seconds = given === true ? 5 : Number(given)
   if (Number.isFinite(seconds) && seconds >= 1) return seconds * 1000
   throw usageError('--watch must be a number of seconds, at least 1.')
-}
-
-/** Describes everything that needs attention. */
-export function concerns({ dead, sweepers, consumers }: OutboxStatus, outboxTable?: string): readonly string[] {
-  const late = sweepers.filter(({ agoMs }) => agoMs > SWEEPER_LATE_MS)
-  const letters = consumers.reduce((sum, { deadLetters }) => sum + deadLetters.visible + deadLetters.inFlight, 0)
-  const unread = consumers.flatMap(({ queue, deadLetters }) => [queue, deadLetters]).filter((depth) => depth.unread)
-  return [
-    ...(sweepers.length === 0 && outboxTable !== undefined && !process.env[DEV_VARIABLE]
-      ? ['the sweeper has never run: see `dynamodb-outbox doctor`']
-      : []),
-    ...late.map(
-      ({ region, agoMs }) => `the sweeper of ${region} last ran ${duration(agoMs)} ago: see \`dynamodb-outbox doctor\``,
-    ),
-    ...(dead.count > 0 ? [`${count(dead.count, 'dead row')}: see \`dynamodb-outbox dead-letters\``] : []),
-    ...(letters > 0 ? [`${count(letters, 'dead letter')}: see \`dynamodb-outbox dead-letters\``] : []),
-    ...unread.map(({ queueUrl, unread = '' }) => `${nameOf(queueUrl)} cannot be read (${whyUnread(unread)})`),
-  ]
 }
 
 export function renderStatus(status: OutboxStatus, outboxTable: string | undefined, width: number): string {
@@ -72,15 +58,17 @@ export function renderStatus(status: OutboxStatus, outboxTable: string | undefin
     ]),
   ]
   const fields = [['at', time(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
-  const queues = consumers.map(({ name, queue, deadLetters }) => [name, ...depth(queue), ...depth(deadLetters)])
+  const queues = consumers.map(({ name, queue, deadLetters }) => [
+    name,
+    ...depth(queue),
+    deadLetters.unread ? '?' : String(deadLetters.visible + deadLetters.inFlight),
+  ])
   const columns = [
     { head: 'consumer', wide: true as const },
-    ...['waiting', 'in flight', 'dead', 'held'].map((head) => ({ head, right: true as const })),
+    ...['waiting', 'in flight', 'dead-letter queue'].map((head) => ({ head, right: true as const })),
   ]
-  const wrong = concerns(status, outboxTable)
-  const words =
-    wrong.length === 0 ? 'Nothing needs attention.\n' : wrong.map((line) => `${wrap(`! ${line}`, width)}\n`).join('')
-  return `${renderFields(fields, width)}${queues.length === 0 ? '' : renderTable(columns, queues, width)}${words}`
+  const tables = (queues.length === 0 ? '' : renderTable(columns, queues, width)) + renderHandlers(status, width)
+  return renderFields(fields, width) + tables + renderVerdict(status, width)
 }
 
 function rows({ count: amount, capped, oldestMs }: RowCount): string {
@@ -92,10 +80,30 @@ function depth({ visible, inFlight, unread }: QueueDepth): string[] {
   return unread === undefined ? [String(visible), String(inFlight)] : ['?', '?']
 }
 
-function whyUnread(name: string): string {
-  return /AccessDenied/.test(name) ? 'missing permission: sqs:GetQueueAttributes' : name
+function renderHandlers({ handlers, at }: OutboxStatus, width: number): string {
+  const entries = handlers.map(({ name, retrying, waiting, dead, parked, since, failure, example }) => ({
+    cells: [name, ...[retrying, waiting, dead, parked].map(String)],
+    text: `since ${time(since)} (${duration(at - since)}): ${failure}`,
+    exact: `example: ${shellWord(example)}`,
+  }))
+  return renderEntries(['handler', 'retrying', 'waiting', 'dead', 'parked'], entries, width)
 }
 
-function nameOf(queueUrl: string): string {
-  return queueUrl.split('/').at(-1) ?? queueUrl
+function renderVerdict(status: OutboxStatus, width: number): string {
+  const { concerns, notes, handlers, unchecked } = status
+  const calm =
+    handlers.length > 0
+      ? 'Events are being retried. None is overdue yet.'
+      : unchecked
+        ? 'Nothing that was checked needs attention.'
+        : 'Nothing needs attention.'
+  const verdict = concerns.map((concern) => renderConcern(concern, width)).join('') || `${calm}\n`
+  return verdict + renderLines(notes, width) + renderUnchecked(status, width)
+}
+
+/** A command is never wrapped, so that you can copy it. */
+function renderConcern({ text, command }: Concern, width: number): string {
+  if (command === undefined) return `${wrap(`! ${text}`, width)}\n`
+  const line = `! ${text}: see \`dynamodb-outbox ${command}\``
+  return line.length <= width ? `${line}\n` : `${wrap(`! ${text}:`, width)}\n  dynamodb-outbox ${command}\n`
 }

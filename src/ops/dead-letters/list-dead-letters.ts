@@ -1,14 +1,15 @@
-import type { Message } from '@aws-sdk/client-sqs'
-import { KEYS_PER_READ } from '../../aws/batch-read.ts'
-import { given } from '../../options.ts'
-import { pagesOf } from '../../pages.ts'
-import { eachAtOnce } from '../../pool.ts'
-import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
-import { indexedRows, readSummaries } from '../dynamo-outbox-rows.ts'
-import type { RowSummary } from '../inspect/row-summary.ts'
-import { type CheckedSystem, checkSystem, deadLetterQueues, type OutboxSystem } from '../system.ts'
-import { readDeadLetter } from './read-copy.ts'
-import { walkDeadLetters } from './walk-queue.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import { checkOptions, given } from '../../options.ts'
+import { ALL_DEAD_SHARDS } from '../../table/row.ts'
+import { openEntries } from '../ledger/open-lists.ts'
+import { type ListPart, type PageOptions, readPage } from '../paging.ts'
+import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
+import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { type DeadItem, failureKind, rowItem } from './dead-item.ts'
+import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
+import { eachCopy } from './each-copy.ts'
+import { checkSelection, isSelected, type Selection, selectsRowsOnly } from './selection.ts'
+import { type HeldGroup, heldGroups, readStored, storedLetter } from './stored-letters.ts'
 
 export type ProgressOptions = {
   /** Stops the work between two requests. What was done stays done. */
@@ -17,108 +18,135 @@ export type ProgressOptions = {
   readonly onProgress?: (seen: number) => void
 }
 
-export type DeadLetters = {
+export type DeadLetterOptions = ProgressOptions &
+  PageOptions & {
+    /** Which dead letters. Default: all. */
+    readonly select?: Selection
+  }
+
+const OPTIONS = { select: true, limit: true, after: true, signal: true, onProgress: true } satisfies Record<
+  keyof DeadLetterOptions,
+  true
+>
+
+export type DeadLetters = MaybeUnchecked & {
   readonly items: readonly DeadItem[]
+  /** The causes of `items`, without parked events. */
   readonly groups: readonly DeadGroup[]
-  /** The number of messages that SQS does not show, because ten older ones of their group come first. */
+  /**
+   * Messages in the dead-letter queues that no stored dead letter accounts for, and that SQS did not show: ten older ones
+   * of their group come first, or somebody else is reading them.
+   */
   readonly hidden: number
+  /** Copies in the dead-letter queues whose dead letters are resolved. The next redrive or discard deletes those it sees. */
+  readonly leftover?: number
+  /** The groups that a handler holds. Not with `limit`. */
+  readonly holds?: readonly HeldGroup[]
+  /** There are more items. Pass this as `after`. */
+  readonly next?: string
+  /** The signal has ended the listing early. */
+  readonly aborted?: true
 }
 
-const SHARDS_AT_ONCE = 4
+const DEFAULT_PAGE = 100
 
 /**
- * Lists all dead rows and all messages in the dead-letter queues, and groups them by handler and kind of failure. It
- * changes nothing. But while it runs, nobody else can receive these messages (for at most 120 s).
+ * Lists dead rows, the dead letters and parked events that the ledgers store, and messages that are only in a
+ * dead-letter queue. It changes nothing. But while it reads a queue, nobody else can receive these messages (for at most
+ * 120 s).
  *
- * It costs one query for each of 8 shards, one read for each dead row, and three requests for ten messages. Throws
- * `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ * Without `limit`, it lists everything, and needs two requests for ten messages in a queue. With `limit`, it reads about
+ * one page, and the queues only after the last stored dead letter. Throws `INVALID_SETTING`, and errors of the AWS SDK
+ * unchanged.
  */
-export async function listDeadLetters(system: OutboxSystem, watch: ProgressOptions = {}): Promise<DeadLetters> {
+export async function listDeadLetters(system: OutboxSystem, options: DeadLetterOptions = {}): Promise<DeadLetters> {
   const checked = checkSystem('listDeadLetters', system)
-  const items: DeadItem[] = []
-  let hidden = 0
-  const found = (more: readonly DeadItem[]): void => {
-    items.push(...more)
-    watch.onProgress?.(items.length)
+  checkOptions('listDeadLetters', options, OPTIONS)
+  const { select = { all: true }, limit, after, signal, onProgress } = options
+  checkSelection('listDeadLetters.select', select)
+  let seen = 0
+  const wants = (item: DeadItem): boolean => {
+    seen += 1
+    onProgress?.(seen)
+    return isSelected(select, item)
   }
-  await eachDeadRow(checked, async (rows) => found(rows.map(rowItem)), watch.signal)
-  for (const queue of deadLetterQueues(checked)) {
-    const visit = async (messages: readonly Message[]): Promise<readonly Message[]> => {
-      found(messages.flatMap((message) => messageItems(message, queue.deadLetterQueueUrl)))
-      return []
-    }
-    hidden += (await walkDeadLetters(queue, visit, watch.signal)).hidden
+  const listing: Listing = {
+    system: selectsRowsOnly(select) ? { ...checked, consumers: [], ledgerTables: [] } : checked,
+    wants,
+    signal,
+    unchecked: new Set(),
   }
-  return { items, groups: groupDeadLetters(items), hidden }
+  const isPaged = limit !== undefined || after !== undefined
+  const { leftover, ...found } = await (isPaged ? listPage(listing, options) : listAll(listing))
+  return {
+    ...found,
+    groups: groupDeadLetters(found.items.filter(({ state }) => state !== 'parked')),
+    ...given({
+      leftover: leftover || undefined,
+      unchecked: ifAny(listing.unchecked),
+      aborted: signal?.aborted || undefined,
+    }),
+  }
 }
 
-/** Reads the dead rows, 100 at a time, ordered by group and sequence. */
-export async function eachDeadRow(
-  system: CheckedSystem,
-  visit: (rows: readonly RowSummary[]) => Promise<void>,
-  signal?: AbortSignal,
-): Promise<void> {
-  // All keys are read first, because `visit` may remove rows from the index.
-  const keys: RowKey[] = []
-  await eachAtOnce(ALL_DEAD_SHARDS, SHARDS_AT_ONCE, async (shard) => {
-    for await (const rows of indexedRows(system, shard)) {
-      keys.push(...rows.map(({ pk, sk }) => ({ pk, sk })))
-      if (signal?.aborted) return
+type Listing = {
+  readonly system: CheckedSystem
+  readonly wants: (item: DeadItem) => boolean
+  readonly signal: AbortSignal | undefined
+  readonly unchecked: Unchecked
+}
+
+type Found = Omit<DeadLetters, 'groups'>
+
+async function listAll(listing: Listing): Promise<Found> {
+  const { system, wants, signal } = listing
+  const rows: DeadItem[] = []
+  await eachDeadRow(system, async (page) => void rows.push(...page.map(rowItem).filter(wants)), signal)
+  const stored = await readStored(system, listing)
+  const chosen = stored.letters.filter(({ item }) => wants(item))
+  const held = new Set(chosen.map(({ hold }) => hold))
+  const holds = ifAny(heldGroups(stored.letters.filter(({ hold }) => held.has(hold))))
+  const copies = await listCopies(listing, stored)
+  return { ...copies, items: [...rows, ...chosen.map(({ item }) => item), ...copies.items], ...given({ holds }) }
+}
+
+/** Lists what the dead-letter queues have besides the copies of stored letters. */
+async function listCopies(listing: Listing, { letters }: Awaited<ReturnType<typeof readStored>>): Promise<Found> {
+  const listed = new Set(letters.map(({ tag }) => tag))
+  const items: DeadItem[] = []
+  const { hidden, leftover } = await eachCopy(listing.system, letters, listing, async (copies) => {
+    for (const copy of copies) {
+      if (copy.kind === 'resolved' || listed.has(copy.letter.tag)) continue
+      listed.add(copy.letter.tag)
+      items.push(...copy.items.filter(listing.wants))
     }
   })
-  keys.sort(byGroupAndNumber)
-  for (const page of pagesOf(keys, KEYS_PER_READ)) {
-    if (signal?.aborted) return
-    const rows = await readSummaries(system, page)
-    await visit(rows.filter(({ state }) => state === 'dead').sort(byGroupAndNumber))
+  return { items, hidden, leftover }
+}
+
+async function listPage(listing: Listing, { limit = DEFAULT_PAGE, after, select }: DeadLetterOptions): Promise<Found> {
+  const { system, wants, signal, unchecked } = listing
+  let queues: Found = { items: [], hidden: 0 }
+  const rowsOf = (shard: string): ListPart<DeadItem> =>
+    async function* (start) {
+      for await (const [row, position] of deadRowsOf(system, shard, limit + 1, start))
+        if (wants(rowItem(row))) yield [rowItem(row), position]
+    }
+  const lettersOf = (ledger: LedgerTable): ListPart<DeadItem> =>
+    async function* (start) {
+      const range = { list: 'dead', handler: select?.handler, after: start, pageSize: 2 * (limit + 1), signal } as const
+      for await (const entry of openEntries(ledger, range, unchecked)) {
+        const { item } = storedLetter(system, { ...entry, ledger })
+        if (entry.parts > 0 && entry.state !== 'done' && wants(item)) yield [item, entry.cursor]
+      }
+    }
+  const copies: ListPart<DeadItem> = async function* (start = '') {
+    queues = await listCopies(listing, await readStored(system, listing))
+    const placed = queues.items.map((item) => [item, `${item.since} ${item.id} ${item.handler}`] as const)
+    yield* placed.filter(([, position]) => position > start).sort(([, a], [, b]) => (a < b ? -1 : 1))
   }
-}
-
-function byGroupAndNumber(a: RowKey, b: RowKey): number {
-  if (a.pk === b.pk) return a.sk < b.sk ? -1 : Number(a.sk > b.sk)
-  return a.pk < b.pk ? -1 : 1
-}
-
-export function rowItem(row: RowSummary): DeadItem {
-  const { id, failure = 'no reason stored', created = 0, type } = row
-  return {
-    where: 'row',
-    id,
-    handler: row.origin === undefined ? 'relay' : 'worker',
-    reason: failure,
-    since: created,
-    ...given({ type }),
-  }
-}
-
-/** One item for each handler that the message names. */
-export function messageItems(message: Message, queueUrl: string): DeadItem[] {
-  const { id, handlers, reason, since = 0, attempts, type } = readDeadLetter(message)
-  const names = handlers.length === 0 ? ['sqs'] : handlers
-  return names.map((handler) => ({
-    where: 'message',
-    id,
-    handler,
-    reason: reason ?? 'moved by SQS after too many receives',
-    since,
-    queueUrl,
-    ...given({ attempts, type }),
-  }))
-}
-
-/** A dead row in the outbox, or a message in a dead-letter queue. */
-export type DeadItem = {
-  readonly where: 'row' | 'message'
-  readonly id: string
-  /** `consumer/handler`. For a row: `relay` or `worker`. For a message that SQS moved after 1,000 receives: `sqs`. */
-  readonly handler: string
-  readonly reason: string
-  /** When it became a dead letter, in ms. For a row, which does not store that: when it was created. */
-  readonly since: number
-  readonly type?: string
-  readonly attempts?: number
-  /** The dead-letter queue of a message. */
-  readonly queueUrl?: string
+  const page = await readPage([...ALL_DEAD_SHARDS.map(rowsOf), ...ledgers(system).map(lettersOf), copies], limit, after)
+  return { ...queues, ...page }
 }
 
 /** Dead letters with the same handler and the same kind of failure. */
@@ -132,26 +160,6 @@ export type DeadGroup = {
   /** The id of the oldest one. */
   readonly example: string
 }
-
-/**
- * The reason of a failure without ids, numbers, quoted names and addresses. So a thousand dead letters with one cause
- * are one group. HTTP statuses (400–599) stay, because they show different causes.
- */
-export function failureKind(reason: string): string {
-  return reason
-    .replace(/(["'`]).*?\1/g, '…')
-    .replace(/\S+@\S+/g, '…')
-    .replace(/[\w:./#-]*\d[\w:./#-]*/g, (word, at: number, text: string) =>
-      /^[45]\d\d[.:]?$/.test(word) && SAYS_STATUS.test(text.slice(0, at)) ? word : '#',
-    )
-    .trim()
-}
-
-/**
- * Text before an HTTP status: nothing, punctuation or a word like these. So the number in "order 450" is not a status.
- */
-const SAYS_STATUS =
-  /(?:^|[:(=,]|\b(?:http|https|status|code|answer|answered|returned|response|responded|with|got))\s*$/i
 
 /** Returns the groups, the largest first. */
 export function groupDeadLetters(items: readonly DeadItem[]): readonly DeadGroup[] {

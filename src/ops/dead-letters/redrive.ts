@@ -1,65 +1,22 @@
-import type { Message } from '@aws-sdk/client-sqs'
-import { checkOptions, HANDLER, invalidSetting, isText } from '../../options.ts'
+import { openState } from '../../ledger/ledger-row.ts'
+import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
-import { recordAct } from '../dynamo-ledger-rows.ts'
+import { readRow } from '../dynamo-outbox-rows.ts'
 import { discardDeadRow, type RowChange, redriveDeadRow } from '../dynamo-row-changes.ts'
-import { type HistoryEntry, historyEntry, type OperatorAction, type RowSummary } from '../inspect/row-summary.ts'
-import { type DeadLetterQueue, remove } from '../sqs-queues.ts'
-import { type CheckedSystem, checkSystem, deadLetterQueues, ledgerTables, type OutboxSystem } from '../system.ts'
-import {
-  type DeadItem,
-  eachDeadRow,
-  failureKind,
-  messageItems,
-  type ProgressOptions,
-  rowItem,
-} from './list-dead-letters.ts'
-import { readDeadLetter } from './read-copy.ts'
-import { createMover, createReturns, walkDeadLetters } from './walk-queue.ts'
-
-/**
- * Sends the selected dead letters again. Only handlers that have not finished run again.
- *
- * You can stop it at any time, run it again for the rest, and run it twice at the same time. A message is deleted from
- * the dead-letter queue only after its queue has accepted it. Events that fail again during the redrive stay dead
- * letters.
- *
- * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged. What was sent before the error stays sent.
- */
-export async function redrive(system: OutboxSystem, options: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
-  const { as, ...others } = options
-  const checked = checkAct('redrive', system, others)
-  const onMessages = createMover(as === undefined ? undefined : { from: renamedHandler(options), to: as })
-  return actOnDeadLetters(checked, options, { onMessages, onRow: redriveDeadRow })
-}
-
-type RenameOptions = {
-  /** The new name of `select.handler`, if that handler was renamed: `consumer/handler`. */
-  readonly as?: string
-}
-
-function renamedHandler({ as = '', select: { handler = '' } }: RedriveOptions & RenameOptions): string {
-  if (!HANDLER.test(as)) throw invalidSetting('as', 'must be the new name of a handler, as "consumer/handler"')
-  if (HANDLER.test(handler)) return handler
-  throw invalidSetting('select.handler', 'must be the old name of the handler, as "consumer/handler", if you set `as`')
-}
-
-/**
- * Gives up the selected dead letters, for a `reason` that is recorded. Messages are deleted from the dead-letter queue.
- * Rows are marked as relayed without being sent, and expire like relayed rows. You can stop it at any time and run it
- * again. Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
- */
-export async function discard(system: OutboxSystem, options: RedriveOptions): Promise<RedriveSummary> {
-  const checked = checkAct('discard', system, options)
-  if (options.reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
-  return actOnDeadLetters(checked, options, { onMessages: remove, onRow: discardDeadRow })
-}
-
-/**
- * `planned`: a dry run selected it. `kept`: it was selected and has not moved, because its queue refused it, somebody
- * else changed it, or an earlier event of its group was kept. You can try again.
- */
-export type RedriveOutcome = DeadItem & { readonly outcome: 'done' | 'kept' | 'planned' }
+import { eventIdOf, mayHaveOtherId } from '../inspect/find-event.ts'
+import { type HistoryEntry, historyEntry, type RowSummary } from '../inspect/row-summary.ts'
+import { close } from '../ledger/change-row.ts'
+import { readEverywhere } from '../ledger/read-event.ts'
+import { createPace, PER_SECOND } from '../pace.ts'
+import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
+import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { actOnLetters, type Pass, type Result } from './act-on-letters.ts'
+import { type DeadItem, rowItem } from './dead-item.ts'
+import { eachDeadRow } from './dead-rows.ts'
+import type { ProgressOptions } from './list-dead-letters.ts'
+import { createOrderCheck } from './overtaken.ts'
+import { createDiscard, createRedrive } from './resolve-letters.ts'
+import { checkSelection, isSelected, type Selection, selectsRowsOnly } from './selection.ts'
 
 export type RedriveOptions = ProgressOptions & {
   /** Which dead letters. */
@@ -70,93 +27,10 @@ export type RedriveOptions = ProgressOptions & {
   readonly reason?: string
   /** Reports what would be done, and changes nothing. Default: false. */
   readonly dryRun?: boolean
+  /** Most events per second, 1–1000. Default: as fast as possible. */
+  readonly perSecond?: number
   /** Called for each selected dead letter, as soon as its outcome is known. */
   readonly onOutcome?: (outcome: RedriveOutcome) => void
-}
-
-/** The numbers of messages and rows. A message that names several handlers counts once. */
-export type RedriveSummary = {
-  readonly done: number
-  readonly kept: number
-  readonly planned: number
-  /** Read, but not selected. */
-  readonly left: number
-  /** Messages that SQS did not show, because ten older ones of their group stayed in the queue. */
-  readonly hidden: number
-}
-
-type Act = {
-  /** Returns the messages that were deleted from the dead-letter queue. */
-  readonly onMessages: (queue: DeadLetterQueue, messages: readonly Message[]) => Promise<readonly Message[]>
-  readonly onRow: (system: CheckedSystem, row: RowSummary, entry: HistoryEntry) => Promise<RowChange>
-}
-
-const GROUPS_AT_ONCE = 8
-
-/** Acts on each selected dead letter: first on messages, then on rows, and in the order of each group. */
-async function actOnDeadLetters(
-  { system, entry }: CheckedAct,
-  options: RedriveOptions,
-  act: Act,
-): Promise<RedriveSummary> {
-  const tally = createTally(options)
-  // Does not read the queues without need, because that hides their messages from others.
-  const queues = selectsRowsOnly(options.select) ? [] : deadLetterQueues(system)
-  for (const queue of queues) {
-    const returns = createReturns()
-    const visit = async (fresh: readonly Message[]): Promise<readonly Message[]> => {
-      const isChosen = (message: Message): boolean =>
-        !returns.has(message) && itemsOf(queue, message).some((item) => isSelected(options.select, item))
-      const chosen = fresh.filter(isChosen)
-      tally.leave(fresh.length - chosen.length)
-      chosen.forEach(returns.add)
-      if (!options.dryRun) await recordOnMessages(system, queue, { messages: chosen, entry })
-      const gone = options.dryRun ? [] : await act.onMessages(queue, chosen)
-      for (const message of chosen) tally.count(itemsOf(queue, message), gone.includes(message))
-      return gone
-    }
-    tally.hide((await walkDeadLetters(queue, visit, options.signal)).hidden)
-  }
-  const doGroup = async (rows: readonly RowSummary[]): Promise<void> => {
-    for (const row of rows) {
-      if (options.signal?.aborted) return
-      tally.count([rowItem(row)], !options.dryRun && (await act.onRow(system, row, entry)) === 'written')
-    }
-  }
-  const visitRows = async (rows: readonly RowSummary[]): Promise<void> => {
-    const chosen = rows.filter((row) => isSelected(options.select, rowItem(row)))
-    tally.leave(rows.length - chosen.length)
-    await eachAtOnce(Map.groupBy(chosen, ({ pk }) => pk).values(), GROUPS_AT_ONCE, doGroup)
-  }
-  await eachDeadRow(system, visitRows, options.signal)
-  return tally.summary()
-}
-
-function itemsOf({ deadLetterQueueUrl }: DeadLetterQueue, message: Message): readonly DeadItem[] {
-  return messageItems(message, deadLetterQueueUrl)
-}
-
-function createTally({ select, dryRun, onOutcome, onProgress }: RedriveOptions) {
-  const counts = { done: 0, kept: 0, planned: 0 }
-  let left = 0
-  let hidden = 0
-  const seen = (): void => onProgress?.(counts.done + counts.kept + counts.planned + left)
-  return {
-    hide: (more: number): void => {
-      hidden += more
-    },
-    leave: (more: number): void => {
-      left += more
-      seen()
-    },
-    count: (items: readonly DeadItem[], isDone: boolean): void => {
-      const outcome = dryRun ? 'planned' : isDone ? 'done' : 'kept'
-      counts[outcome] += 1
-      for (const item of items) if (isSelected(select, item)) onOutcome?.({ ...item, outcome })
-      seen()
-    },
-    summary: (): RedriveSummary => ({ ...counts, left, hidden }),
-  }
 }
 
 const OPTIONS = {
@@ -164,77 +38,165 @@ const OPTIONS = {
   by: true,
   reason: true,
   dryRun: true,
+  perSecond: true,
   onOutcome: true,
   signal: true,
   onProgress: true,
 } satisfies Record<keyof RedriveOptions, true>
 
-/** `entry` records the act. */
-type CheckedAct = { readonly system: CheckedSystem; readonly entry: HistoryEntry }
-
-/** Throws `INVALID_SETTING` for wrong options, before anything is done. */
-function checkAct(action: OperatorAction, system: OutboxSystem, options: RedriveOptions): CheckedAct {
-  const checked = checkSystem(action, system)
-  checkOptions(action, options, OPTIONS)
-  checkSelection(`${action}.select`, options.select)
-  const { by, reason } = options
-  return { system: checked, entry: historyEntry(action, { by, reason, at: checked.clock.now() }) }
+type RenameOptions = {
+  /** The new name of `select.handler`, if that handler was renamed: `consumer/handler`. */
+  readonly as?: string
 }
 
-/** Selects the dead letters that match all of these. Set at least one. */
-export type Selection = {
-  /** Whole event ids. */
-  readonly ids?: readonly string[]
-  /** `consumer/handler`. For dead rows: `relay` or `worker`. For messages that SQS moved: `sqs`. */
-  readonly handler?: string
-  /** A part of `failure` in the groups of `listDeadLetters`. */
-  readonly failure?: string
-  /** Selects every dead letter. */
-  readonly all?: true
+type DiscardOptions = {
+  /** Also gives up selected events that are still being retried. Default: false. */
+  readonly retrying?: boolean
 }
 
-const SELECTION = { ids: true, handler: true, failure: true, all: true } satisfies Record<keyof Selection, true>
-
-/** Throws `INVALID_SETTING` for an empty selection, so that an empty variable does not select everything. */
-function checkSelection(owner: string, selection: Selection): void {
-  checkOptions(owner, selection, SELECTION)
-  const { ids, handler, failure, all } = selection
-  if (ids !== undefined && !(Array.isArray(ids) && ids.length > 0 && ids.every(isText)))
-    throw invalidSetting(`${owner}.ids`, 'must be a list with at least one event id')
-  if (handler !== undefined && !isText(handler))
-    throw invalidSetting(`${owner}.handler`, 'must be the name of a handler, as "consumer/handler"')
-  if (failure !== undefined && !isText(failure))
-    throw invalidSetting(`${owner}.failure`, 'must be a part of the failure text')
-  if (all !== undefined && all !== true) throw invalidSetting(`${owner}.all`, 'must be true, or left out')
-  if (ids === undefined && handler === undefined && failure === undefined && all === undefined)
-    throw invalidSetting(owner, 'must have ids, a handler, a failure, or all: true')
+export type RedriveOutcome = DeadItem & {
+  /** `planned`: a dry run selected it. `kept`: it was selected and has not moved. */
+  readonly outcome: 'done' | 'kept' | 'planned'
+  /** Why it was kept. */
+  readonly note?: string
+  /**
+   * In a redrive: later events of its group were handled before it, so it may overwrite a newer state. `unknown`: that
+   * could not be checked, for example because their rows have expired.
+   */
+  readonly overtaken?: 'yes' | 'unknown'
 }
 
-function isSelected({ ids, handler, failure }: Selection, item: DeadItem): boolean {
-  if (ids !== undefined && !ids.includes(item.id)) return false
-  if (handler !== undefined && item.handler !== handler) return false
-  return failure === undefined || failureKind(item.reason).includes(failure)
-}
-
-/** Messages never name `relay` or `worker`. */
-function selectsRowsOnly({ handler }: Selection): boolean {
-  return handler === 'relay' || handler === 'worker'
+/** The numbers of messages and rows. A message that names several handlers counts once. */
+export type RedriveSummary = MaybeUnchecked & {
+  readonly done: number
+  readonly kept: number
+  readonly planned: number
+  /** Read, but not selected, or dead again. */
+  readonly left: number
+  /** Messages without a stored letter that SQS did not show. Some of them may match the selection. */
+  readonly hidden: number
+  /** Copies of resolved dead letters that are still in a dead-letter queue. */
+  readonly leftover?: number
+  /** The ids in `select` that matched no dead letter. */
+  readonly missing?: readonly string[]
+  /** The signal has ended the call early. */
+  readonly aborted?: true
 }
 
 /**
- * Records an act in the ledger row of each handler that a message names. For a message that SQS moved, nothing is
- * recorded, because it names no handler.
+ * Sends the selected dead letters and parked events again, each group in order. Only handlers that have not finished
+ * run again. A stored dead letter stays listed until its handler is done.
+ *
+ * You can stop it at any time, run it again for the rest, and run it twice at the same time. A message is deleted from
+ * the dead-letter queue only after its queue has accepted it. Events that fail again during the redrive stay dead
+ * letters.
+ *
+ * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged. What was sent before the error stays sent.
  */
-async function recordOnMessages(
-  system: CheckedSystem,
-  { deadLetterQueueUrl }: DeadLetterQueue,
-  { messages, entry }: { readonly messages: readonly Message[]; readonly entry: HistoryEntry },
+export async function redrive(system: OutboxSystem, options: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
+  checkOptions('redrive', options, { ...OPTIONS, as: true })
+  const { as, ...others } = options
+  if (as === undefined) return act('redrive', system, others)
+  if (!HANDLER.test(as)) throw invalidSetting('as', 'must be the new name of a handler, as "consumer/handler"')
+  if (!HANDLER.test(options.select?.handler ?? ''))
+    throw invalidSetting(
+      'select.handler',
+      'must be the old name of the handler, as "consumer/handler", if you set `as`',
+    )
+  return act('redrive', system, as === options.select.handler ? others : options)
+}
+
+/**
+ * Gives up the selected dead letters, for a `reason` that is recorded. Their stored messages and copies are deleted, and
+ * a held group goes on with its next event. Parked events are given up only if `select.ids` names them. Rows are marked
+ * as relayed without being sent, and expire like relayed rows.
+ *
+ * You can stop it at any time and run it again. Throws `INVALID_SETTING`, `UNAVAILABLE`, and errors of the AWS SDK
+ * unchanged.
+ */
+export async function discard(system: OutboxSystem, options: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
+  checkOptions('discard', options, { ...OPTIONS, retrying: true })
+  if (options.reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
+  return act('discard', system, options)
+}
+
+/** Acts first on messages, then on rows. */
+async function act(
+  action: Pass['action'],
+  outbox: OutboxSystem,
+  options: RedriveOptions & RenameOptions & DiscardOptions,
+): Promise<RedriveSummary> {
+  const system = checkSystem(action, outbox)
+  const { select, by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
+  checkSelection(`${action}.select`, select)
+  inRange('perSecond', perSecond, PER_SECOND)
+  const entry = historyEntry(action, { by, reason, at: system.clock.now() })
+  const counts = { done: 0, kept: 0, planned: 0, left: 0 }
+  const missing = new Set(select.ids)
+  const report: Pass['report'] = (items, { outcome, ...more }) => {
+    counts[outcome] += 1
+    for (const item of items) {
+      if (outcome === 'left' || !isSelected(select, item)) continue
+      missing.delete(item.id)
+      onOutcome?.({ ...item, ...more, outcome })
+    }
+    onProgress?.(counts.done + counts.kept + counts.planned + counts.left)
+  }
+  const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
+  const pass: Pass = { ...options, system, action, pace, report, unchecked: new Set() }
+  const resolve = action === 'redrive' ? createRedrive(system, entry, options.as) : createDiscard(system, entry)
+  // Does not read the queues without need, because that hides their messages from others.
+  const { hidden, leftover } = selectsRowsOnly(select) ? { hidden: 0, leftover: 0 } : await actOnLetters(pass, resolve)
+  await actOnRows(pass, entry)
+  return {
+    ...counts,
+    hidden,
+    ...given({ leftover: leftover || undefined, missing: ifAny(missing), unchecked: ifAny(pass.unchecked) }),
+    ...(signal?.aborted && { aborted: true }),
+  }
+}
+
+const GROUPS_AT_ONCE = 8
+const CHANGED: Result = { outcome: 'kept', note: 'somebody else has changed it' }
+
+async function actOnRows(
+  { system, action, select, dryRun, signal, pace, report }: Pass,
+  entry: HistoryEntry,
 ): Promise<void> {
-  const { dynamo } = system
-  const keys = messages.flatMap((message) => {
-    const { id, handlers } = readDeadLetter(message)
-    return handlers.map((name) => ({ id, name }))
-  })
-  const tables = ledgerTables(system, deadLetterQueueUrl)
-  await Promise.all(tables.flatMap((tableName) => keys.map((key) => recordAct({ dynamo, tableName }, key, entry))))
+  const change = action === 'redrive' ? redriveDeadRow : discardRow
+  const checkOrder = createOrderCheck(system, [])
+  const doRow = async (row: RowSummary): Promise<void> => {
+    const item = await namedItem(system, row, select)
+    if (!isSelected(select, item)) return report([item], { outcome: 'left' })
+    const warning = given({ overtaken: action === 'redrive' ? await checkOrder(item) : undefined })
+    await pace()
+    if (signal?.aborted) return
+    if (dryRun) return report([item], { outcome: 'planned', ...warning })
+    report([item], (await change(system, row, entry)) === 'written' ? { outcome: 'done', ...warning } : CHANGED)
+  }
+  const doGroup = async (rows: readonly RowSummary[]): Promise<void> => {
+    for (const row of rows) await doRow(row)
+  }
+  await eachDeadRow(
+    system,
+    (rows) => eachAtOnce(Map.groupBy(rows, ({ pk }) => pk).values(), GROUPS_AT_ONCE, doGroup),
+    signal,
+  )
+}
+
+/** A foreign row has two ids: its own, and that of the event in its body. Either selects it. */
+async function namedItem(system: CheckedSystem, row: RowSummary, { ids }: Selection): Promise<DeadItem> {
+  const item = rowItem(row)
+  if (ids === undefined || ids.includes(row.id) || !mayHaveOtherId(row)) return item
+  const found = await readRow(system, row)
+  return found === undefined ? item : { ...item, id: eventIdOf(found) }
+}
+
+/** The dead row of a worker stands for the dead ledger rows of its handlers, which end with it. */
+async function discardRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
+  const change = await discardDeadRow(system, row, entry)
+  const found = change === 'written' && row.origin !== undefined ? await readRow(system, row) : undefined
+  for (const one of found === undefined ? [] : (await readEverywhere(system, eventIdOf(found))).handlings)
+    if (one.row !== undefined && one.parts === 0 && openState(one.row) === 'dead') await close(one, 'discarded', entry)
+  return change
 }

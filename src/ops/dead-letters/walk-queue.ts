@@ -1,8 +1,7 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { sha256 } from '../../event/event.ts'
 import { isFifo } from '../../options.ts'
-import { countMessages, type DeadLetterQueue, receive, release, remove, send } from '../sqs-queues.ts'
-import { groupOf, planRedrive, type Renamed, readDeadLetter } from './read-copy.ts'
+import { countMessages, type DeadLetterQueue, receive, release } from '../sqs-queues.ts'
+import { groupOf } from './read-copy.ts'
 
 /** Gets messages that were not seen before. Returns those that it has deleted from the queue. */
 type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
@@ -12,142 +11,110 @@ const SHOWN_OF_GROUP = 10
 /** After this many groups in a row without a message, the search ends: somebody else is reading the queue. */
 const SILENT_GROUPS = 3
 
+type WalkOptions = {
+  readonly signal?: AbortSignal | undefined
+  /** How many messages of a group are expected, and were not seen yet. That spares asking all other groups. */
+  readonly expected?: (group: string) => number
+  /** Does not search for other messages that the first pass has missed. */
+  readonly onlyExpected?: boolean | undefined
+}
+
 /**
  * Reads a whole dead-letter queue, the messages of each group in order. At the end, the remaining messages are visible
  * to others again.
  *
  * In a FIFO queue, SQS returns no more messages of a group while some of them are in flight. So the first pass may see
  * only a part of each group. If the queue has more messages than were seen, each group is released and read again, by
- * itself. That shows the first ten messages of a group. `hidden` counts the messages behind them, by SQS's approximate
- * count.
+ * itself. That shows the first ten messages of a group. `hidden` counts the messages behind them, and those that somebody
+ * else is reading, by SQS's approximate count.
  *
  * An abort ends it after the current page. Throws errors of `visit` and of the AWS SDK unchanged.
  */
 export async function walkDeadLetters(
   queue: DeadLetterQueue,
   visit: Visit,
-  signal?: AbortSignal,
+  { signal, expected = () => 0, onlyExpected }: WalkOptions = {},
 ): Promise<{ readonly hidden: number }> {
-  const hold = createHold()
-  try {
-    while (!signal?.aborted) {
-      const page = hold.take(await receive(queue))
-      if (!page.goOn) break
-      hold.drop(await visit(page.fresh))
-    }
-    return { hidden: isFifo(queue.queueUrl) ? await askByGroup(queue, { hold, visit, signal }) : 0 }
-  } finally {
-    await release(queue, hold.handles())
+  const inHand = createHand()
+  let seen = 0
+  const readPage = async (): Promise<{ readonly received: number; readonly fresh: number }> => {
+    const page = await receive(queue)
+    const fresh = inHand.take(page)
+    seen += fresh.length
+    if (fresh.length > 0) inHand.drop(await visit(fresh))
+    return { received: page.length, fresh: fresh.length }
   }
-}
-
-type Asked = { readonly hold: Hold; readonly visit: Visit; readonly signal: AbortSignal | undefined }
-
-/** Returns the number of messages that are in the queue and were not seen. */
-async function askByGroup(queue: DeadLetterQueue, { hold, visit, signal }: Asked): Promise<number> {
-  let missing = (await countMessages(queue)) - hold.handles().length
+  const isFull = (group: string): boolean => inHand.handles(group).length >= SHOWN_OF_GROUP
   let silent = 0
-  for (const group of hold.groups()) {
-    if (missing <= 0 || silent === SILENT_GROUPS || signal?.aborted) break
-    await release(queue, hold.handles(group))
-    const messages = await receive(queue)
-    silent = messages.length === 0 ? silent + 1 : 0
-    const { fresh } = hold.take(messages)
-    if (fresh.length > 0) hold.drop(await visit(fresh))
-    missing -= fresh.length
+  const readGroup = async (group: string): Promise<void> => {
+    while (!isFull(group) && silent < SILENT_GROUPS && !signal?.aborted) {
+      const handles = inHand.handles(group)
+      await release(queue, handles)
+      const { received, fresh } = await readPage()
+      silent = received === 0 && handles.length > 0 ? silent + 1 : 0
+      if (fresh === 0) return
+    }
   }
-  return Math.max(0, missing)
+
+  try {
+    const before = await countMessages(queue)
+    // In a long pass, messages become visible and come again. After a whole round of known ones, there are no new ones.
+    for (let known = 0; known <= inHand.size() && !signal?.aborted; ) {
+      const { received, fresh } = await readPage()
+      if (received === 0) break
+      known = fresh > 0 ? 0 : known + received
+    }
+    if (signal?.aborted) return { hidden: 0 }
+    const groups = isFifo(queue.queueUrl) ? inHand.groups() : []
+    const total = seen - inHand.size() + ((await countMessages(queue)) ?? Number.POSITIVE_INFINITY)
+    for (const group of groups) if (seen < total && expected(group) > 0) await readGroup(group)
+    const explained = groups.reduce((sum, group) => sum + expected(group), 0)
+    for (const group of groups) if (!onlyExpected && seen + explained < total) await readGroup(group)
+    const full = groups.filter(isFull).length
+    if (!Number.isFinite(total)) return { hidden: full === 0 ? 0 : explained + full }
+    // SQS may still count what was just deleted. If no group hides anything, the count from before limits that error.
+    return { hidden: Math.max(0, (full > 0 ? total : Math.min(total, before ?? total)) - seen) }
+  } finally {
+    await release(queue, inHand.groups().flatMap(inHand.handles))
+  }
 }
 
-type Hold = {
-  /** Adds a page of messages. `goOn`: the queue may have more. */
-  readonly take: (page: readonly Message[]) => { readonly fresh: readonly Message[]; readonly goOn: boolean }
+type Hand = {
+  /** Adds a page of messages, and returns the new ones. */
+  readonly take: (page: readonly Message[]) => readonly Message[]
   readonly drop: (messages: readonly Message[]) => void
-  /** The receipt handles of one group, or of all. */
-  readonly handles: (group?: string) => readonly string[]
-  /** The groups that may have more messages, the largest first. */
+  readonly handles: (group: string) => readonly string[]
+  /** The groups that have messages in hand, the largest first. */
   readonly groups: () => readonly string[]
+  readonly size: () => number
 }
 
-/**
- * The messages that this pass has received and not deleted. It keeps only their handles, because a message can have 1
- * MiB. In a long pass, they become visible and are received again. After a whole round of known messages, the queue has
- * no new ones.
- */
-function createHold(): Hold {
-  const held = new Map<string, { readonly handle: string; readonly group: string }>()
-  let known = 0
+/** The messages that this pass has received and not deleted. It keeps only their handles, because one can have 1 MiB. */
+function createHand(): Hand {
+  const groups = new Map<string, Map<string | undefined, string>>()
+  let size = 0
+  const groupFor = (message: Message): Map<string | undefined, string> => {
+    const name = groupOf(message) ?? ''
+    const group = groups.get(name) ?? new Map()
+    groups.set(name, group)
+    return group
+  }
   return {
     take: (page) => {
-      const fresh = page.filter(({ MessageId = '' }) => !held.has(MessageId))
-      for (const message of page) {
-        const { MessageId = '', ReceiptHandle: handle = '' } = message
-        held.set(MessageId, { handle, group: groupOf(message) ?? '' })
-      }
-      known = fresh.length > 0 ? 0 : known + page.length
-      return { fresh, goOn: page.length > 0 && known <= held.size }
+      const fresh = page.filter((message) => !groupFor(message).has(message.MessageId))
+      for (const message of page) groupFor(message).set(message.MessageId, message.ReceiptHandle ?? '')
+      size += fresh.length
+      return fresh
     },
     drop: (messages) => {
-      for (const { MessageId = '' } of messages) held.delete(MessageId)
+      for (const message of messages) if (groupFor(message).delete(message.MessageId)) size -= 1
     },
-    handles: (group) =>
-      [...held.values()].flatMap((one) => (group === undefined || one.group === group ? [one.handle] : [])),
-    groups: () => {
-      const sizes = new Map<string, number>()
-      for (const { group } of held.values()) sizes.set(group, (sizes.get(group) ?? 0) + 1)
-      const open = [...sizes].filter(([, size]) => size < SHOWN_OF_GROUP)
-      return open.sort(([, a], [, b]) => b - a).map(([group]) => group)
-    },
-  }
-}
-
-/** The messages that this pass has sent back to their queue, and that became dead letters again. */
-type Returns = { readonly has: (message: Message) => boolean; readonly add: (message: Message) => void }
-
-/**
- * If a handler still fails, its message comes back at once. Without this check, a pass would redrive it again and
- * again. A message has come back if it has the same body and handlers as one that was sent, and is newer by SQS's
- * clock.
- */
-export function createReturns(): Returns {
-  const received = new Map<string, number>()
-  const nameOf = (handlers: readonly string[], { Body }: Message): string => sha256(`${handlers.join()} ${Body}`)
-  // A message that SQS moved names no handler. It comes back as one message for each handler that fails.
-  const namesOf = (message: Message): string[] =>
-    [readDeadLetter(message).handlers, []].map((handlers) => nameOf(handlers, message))
-  return {
-    has: (message) => {
-      const sent = Number(message.Attributes?.SentTimestamp)
-      return namesOf(message).some((name) => sent >= (received.get(name) ?? Number.POSITIVE_INFINITY))
-    },
-    add: (message) =>
-      received.set(
-        nameOf(readDeadLetter(message).handlers, message),
-        Number(message.Attributes?.ApproximateFirstReceiveTimestamp),
-      ),
-  }
-}
-
-/** Sends messages back to their queue. Returns those that it has deleted from the dead-letter queue. */
-type Mover = (queue: DeadLetterQueue, messages: readonly Message[]) => Promise<readonly Message[]>
-
-/**
- * Creates the mover for one pass. After its queue refuses a message, the rest of that group stays, also on later pages.
- * A message is deleted only after its queue has accepted it. If the process crashes in between, it is in both queues.
- * If it is then sent again, SQS drops it within five minutes, and the ledger recognizes it later. `as`: see {@link
- * redriveEntry}.
- */
-export function createMover(as?: Renamed): Mover {
-  const stuck = new Set<string>()
-  return async (queue, messages) => {
-    const groupIn = (message: Message): string => `${queue.queueUrl} ${groupOf(message) ?? message.MessageId}`
-    const moved: Message[] = []
-    for (const request of planRedrive(messages)) {
-      const free = request.filter((message) => !stuck.has(groupIn(message)))
-      const accepted = await send(queue, free, as)
-      for (const message of free) if (!accepted.includes(message)) stuck.add(groupIn(message))
-      moved.push(...(await remove(queue, accepted)))
-    }
-    return moved
+    handles: (group) => [...(groups.get(group)?.values() ?? [])],
+    groups: () =>
+      [...groups]
+        .filter(([, group]) => group.size > 0)
+        .sort(([, a], [, b]) => b.size - a.size)
+        .map(([name]) => name),
+    size: () => size,
   }
 }

@@ -1,182 +1,212 @@
-import type { Message } from '@aws-sdk/client-sqs'
 import { readContent } from '../../consumer/message.ts'
 import { OutboxError } from '../../errors.ts'
-import { decodeBody } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'
+import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
 import { checkOptions, invalidSetting, isText } from '../../options.ts'
-import { eachAtOnce } from '../../pool.ts'
-import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, type RowNames, rowKey } from '../../table/row.ts'
-import { listDeadLetters, type ProgressOptions } from '../dead-letters/list-dead-letters.ts'
+import { type RowKey, type RowNames, rowKey } from '../../table/row.ts'
+import type { Copy } from '../dead-letters/judge-copy.ts'
 import { readDeadLetter } from '../dead-letters/read-copy.ts'
-import { walkDeadLetters } from '../dead-letters/walk-queue.ts'
-import { indexedRows, readKeptId, readRow, readSummaries } from '../dynamo-outbox-rows.ts'
-import { type CheckedSystem, checkSystem, deadLetterQueues, knownWorkerShards, type OutboxSystem } from '../system.ts'
-import { listRows, type ScanConsent, scanFor } from './list-rows.ts'
+import { type FoundRow, readKeptId, readRow } from '../dynamo-outbox-rows.ts'
+import { type LedgerEvent, readEverywhere, readNamed } from '../ledger/read-event.ts'
+import type { CheckedSystem } from '../system.ts'
+import { shellWord } from '../words.ts'
 import type { RowSummary } from './row-summary.ts'
+import {
+  type Known,
+  type Search,
+  type SearchOptions,
+  searchIndex,
+  searchLedgers,
+  searchOutbox,
+  searchQueues,
+} from './search.ts'
 
 /**
- * Names an event by its id, or by its source and key. For an event in a group, the key can also be "group sequence".
+ * Names an event by its id, by its source and key, or by its place in a group. Unless `exact` is set, the key can also
+ * be "group sequence". That short form is refused if it fits two events.
  */
-export type EventRef = { readonly id: string } | { readonly source: string; readonly key: string }
+export type EventRef =
+  | { readonly id: string }
+  | { readonly source: string; readonly key: string; readonly exact?: boolean }
+  | { readonly source: string; readonly group: string; readonly sequence: number }
 
-const BY_ID = { id: true } satisfies Record<keyof Extract<EventRef, { id: string }>, true>
-const BY_NAMES = { source: true, key: true } satisfies Record<keyof Extract<EventRef, { key: string }>, true>
+type NamedRef = Exclude<EventRef, { readonly id: string }>
 
-export type FoundRow = { readonly summary: RowSummary; readonly body: string | undefined }
+/** All that the tables have about one event. */
+export type FoundEvent = LedgerEvent & {
+  /** Its id in the ledgers. */
+  readonly id: string
+  readonly names: EventNames | undefined
+  readonly row: FoundRow | undefined
+  /** Whether the outbox may have a row of it that only a scan would find. */
+  readonly needsScan: boolean
+  /** Its messages in the dead-letter queues, if those were read. */
+  readonly copies?: readonly Copy[] | undefined
+}
 
-/**
- * The id of the event in the ledger and in the dead-letter queues. A row that another program wrote may have a
- * different id.
- */
+/** Throws `INVALID_SETTING` if the reference is incomplete. */
+export function checkRef(owner: string, ref: EventRef): void {
+  const { id, source, key, group, sequence } = Object(ref)
+  const named =
+    group === undefined
+      ? ({ source: true, key: true, exact: true } as const)
+      : ({ source: true, group: true, sequence: true } as const)
+  checkOptions(owner, ref, id === undefined ? named : { id: true })
+  const isPlace = isText(group) && Number.isSafeInteger(sequence) && sequence >= 0
+  if (!isText(id) && !(isText(source) && (isText(key) || isPlace)))
+    throw invalidSetting(owner, 'must be an event id, a source and a key, or a source, a group and a sequence')
+  if (Buffer.byteLength(`${source}${key ?? group}`) > MAX_NAME_BYTES)
+    throw invalidSetting(owner, 'must name an event with a shorter source, key or group')
+}
+
+/** Longer names do not fit into the key of a row. */
+const MAX_NAME_BYTES = 1536
+
+/** The id of the event in the ledger and in the dead-letter queues. A foreign row may have a different id. */
 export function eventIdOf({
   summary,
   body = '',
 }: Pick<FoundRow, 'body'> & { readonly summary: Pick<RowSummary, 'id'> }): string {
-  const decoded = decodeBody(body)
+  const decoded = readContent(body)
   return decoded.ok ? uniqueId(decoded.event) : summary.id
 }
 
-const SHARDS_AT_ONCE = 8
-
-/** Throws `INVALID_SETTING` if the reference is incomplete. */
-export function checkRef(owner: string, ref: EventRef): void {
-  checkOptions(owner, ref, 'id' in ref ? BY_ID : BY_NAMES)
-  const texts: readonly unknown[] = 'id' in ref ? [ref.id] : [ref.source, ref.key]
-  if (!texts.every(isText)) throw invalidSetting(owner, 'must be an event id, or the source and key of an event')
+/** A UUID is the same in every table. The ledger puts the source before any other id. */
+export function mayHaveOtherId({ id = '' }: { readonly id?: string }): boolean {
+  return !/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id)
 }
 
-/**
- * Finds the row of an event. By source and key, that takes one or two reads. By id, it searches all rows that are not
- * relayed yet, and then the whole table if `onEstimate` agrees. Undefined if it is not found.
- */
-export async function findRow(
-  system: CheckedSystem,
-  ref: EventRef,
-  how: ProgressOptions & ScanConsent,
-): Promise<FoundRow | undefined> {
-  if (!('id' in ref)) return readRow(system, rowKey(namesFrom(ref)))
-  const { id } = ref
-  const shards = [...ALL_DEAD_SHARDS, ...ALL_PENDING_SHARDS, ...ALL_WAITING_SHARDS, ...knownWorkerShards(system)]
-  const key = await findInIndex(system, shards, id)
-  if (key !== undefined) return readRow(system, key)
-  if (how.onEstimate === undefined) return undefined
-  const { rows } = await scanFor(system, { ...how, isWanted: (row) => row.id === id, limit: 1 })
-  return rows[0] === undefined ? undefined : readRow(system, rows[0])
-}
-
-/**
- * Finds the id of an event whose row has expired: in the row that keeps the key of an ordered event, or in a dead
- * letter.
- */
-export async function findExpired(
-  system: CheckedSystem,
-  ref: EventRef,
-  watch: ProgressOptions,
-): Promise<string | undefined> {
-  if ('id' in ref) return ref.id
-  const kept = await readKeptId(system, rowKey(namesFrom(ref)))
-  if (kept !== undefined) return kept
-  const [letter] = await findLetters(system, ref, watch)
-  return letter && readDeadLetter(letter.message).id
-}
-
-export type Letter = { readonly message: Message; readonly queueUrl: string }
-
-/** Finds the event's messages in the dead-letter queues. Each contains the whole event. */
-export async function findLetters(
-  system: CheckedSystem,
-  ref: EventRef,
-  { signal, onProgress }: ProgressOptions,
-): Promise<readonly Letter[]> {
-  const found: Letter[] = []
-  let seen = 0
-  for (const queue of deadLetterQueues(system)) {
-    const visit = async (messages: readonly Message[]): Promise<readonly Message[]> => {
-      const mine = messages.filter((message) => isLetterOf(message, ref))
-      found.push(...mine.map((message) => ({ message, queueUrl: queue.deadLetterQueueUrl })))
-      seen += messages.length
-      onProgress?.(seen)
-      return []
-    }
-    await walkDeadLetters(queue, visit, signal)
-  }
-  return found
-}
-
-function isLetterOf(message: Message, ref: EventRef): boolean {
-  if ('id' in ref) return readDeadLetter(message).id === ref.id
-  const content = readContent(message.Body ?? '')
-  if (!content.ok || content.event.source !== ref.source) return false
-  const { key, group, sequence } = content.event
-  return [key, `${group} ${sequence}`].includes(ref.key)
-}
-
-/** `orders 7`, with a space, is sequence 7 in the group `orders`. */
-function namesFrom({ source, key }: { readonly source: string; readonly key: string }): RowNames {
-  const space = key.lastIndexOf(' ')
-  if (space < 0) return { source, key }
-  const sequence = Number(key.slice(space + 1))
-  if (Number.isSafeInteger(sequence) && sequence >= 0) return { source, group: key.slice(0, space), sequence }
-  throw invalidSetting('key', 'with a space must be "group sequence", such as "customer-9 42"')
-}
-
-/** Finds a row by its id in these shards of the index. */
-async function findInIndex(
-  system: CheckedSystem,
-  shards: readonly string[],
-  id: string,
-): Promise<RowSummary | undefined> {
-  let found: RowSummary | undefined
-  const readShard = async (shard: string): Promise<void> => {
-    for await (const page of indexedRows(system, shard)) {
-      if (found !== undefined) return
-      const fitting = page.filter((row) => (row.id ?? id) === id)
-      if (fitting.length > 0) found = (await readSummaries(system, fitting)).find((row) => row.id === id)
-    }
-  }
-  await eachAtOnce(shards, SHARDS_AT_ONCE, readShard)
-  return found
-}
-
-const BEGINNING = /^[0-9a-f][0-9a-f-]{5,34}$/
-const PENDING_LOOKED_AT = 10_000
 const NAMED = 5
 
-/**
- * Completes event ids from their first characters, at least 6. It finds events that are dead, pending or waiting. Text
- * that does not look like the start of a UUID is returned unchanged, because other programs may use other ids. Throws
- * `INVALID_SETTING` if no event fits, or more than one, and errors of the AWS SDK unchanged.
- */
-export async function resolveIds(system: OutboxSystem, typed: readonly string[]): Promise<readonly string[]> {
-  checkSystem('resolveIds', system)
-  if (!Array.isArray(typed) || !typed.every(isText))
-    throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')
-  if (!typed.some((text) => BEGINNING.test(text))) return typed
-  const { items } = await listDeadLetters(system)
-  const dead = items.map(({ id }) => id)
-  let known: ReadonlySet<string> = new Set(dead)
-  if (typed.some((text) => BEGINNING.test(text) && !dead.some((id) => id.startsWith(text)))) {
-    const limit = PENDING_LOOKED_AT
-    const lists = await Promise.all([
-      listRows(system, { state: 'pending', limit }),
-      listRows(system, { state: 'waiting', limit }),
-    ])
-    known = new Set([...dead, ...lists.flatMap(({ rows }) => rows.map(({ id }) => id))])
-  }
-  return typed.map((text) => (BEGINNING.test(text) ? only(text, known) : text))
+/** The id that all candidates have. Throws `INVALID_SETTING` if they are several events. */
+export function onlyId(candidates: readonly Known[], what: string, advice: string): string | undefined {
+  const ids = [...new Set(candidates.map(({ id }) => id))]
+  if (ids.length <= 1) return ids[0]
+  const list = `${ids.slice(0, NAMED).map(shellWord).join(', ')}${ids.length > NAMED ? ', …' : ''}`
+  throw new OutboxError('INVALID_SETTING', `${ids.length} events ${what}: ${list}. ${advice}.`)
 }
 
-function only(text: string, known: ReadonlySet<string>): string {
-  const fitting = [...known].filter((id) => id.startsWith(text))
-  const [id] = fitting
-  if (id !== undefined && fitting.length === 1) return id
-  throw new OutboxError(
-    'INVALID_SETTING',
-    fitting.length === 0
-      ? `No dead, pending or waiting event has an id that starts with ${text}. For a delivered event, use its source and key, or its whole id.`
-      : `${fitting.length} events have an id that starts with ${text}: ${fitting
-          .slice(0, NAMED)
-          .map((one) => one.slice(0, 16))
-          .join(', ')}${fitting.length > NAMED ? ', …' : ''}. Use more characters.`,
+/** Finds only the row of an event. By its names, that takes a few reads. */
+export async function findRow(system: CheckedSystem, ref: EventRef, how: SearchOptions): Promise<FoundRow | undefined> {
+  if ('id' in ref) return (await findEvent(system, ref, { ...how, unchecked: new Set() }))?.row
+  const rows = await Promise.all(readingsOf(ref).map((names) => readRow(system, rowKey(names))))
+  onlyId(
+    rows.flatMap((row) => row?.summary ?? []),
+    ...AMBIGUOUS,
   )
+  return rows.find((row) => row !== undefined)
+}
+
+const AMBIGUOUS = ['have this name', 'Use an id, or --key, or --group with --sequence'] as const
+
+/**
+ * Finds an event. A ledger row leads to the outbox row, and the other way round. Only what neither has is searched.
+ * Undefined if names lead to no id. An id is returned even if nothing is known about it.
+ */
+export async function findEvent(system: CheckedSystem, ref: EventRef, search: Search): Promise<FoundEvent | undefined> {
+  if ('id' in ref) return findById(system, ref.id, search)
+  const readings = readingsOf(ref)
+  const found = (await Promise.all(readings.map((names) => findByNames(system, names, search)))).flat()
+  if (found.length === 0) {
+    const copies = await searchQueues(system, (known) => readings.some((names) => hasNames(known, names)), search)
+    const id = onlyId(
+      copies.map(({ letter }) => letter),
+      ...AMBIGUOUS,
+    )
+    return id === undefined ? undefined : { ...(await readKnown(system, id, namesIn(copies))), copies }
+  }
+  onlyId(found, ...AMBIGUOUS)
+  const [event] = found
+  return event?.needsScan ? findById(system, event.id, search) : event
+}
+
+/** `orders 7` is a key, or sequence 7 in the group `orders`. */
+function readingsOf(ref: NamedRef): readonly RowNames[] {
+  if (!('key' in ref)) return [ref]
+  const { source, key, exact } = ref
+  const [, group, digits] = /^(.+) (\d+)$/s.exec(key) ?? []
+  const sequence = Number(digits)
+  const isPlace = !exact && group !== undefined && Number.isSafeInteger(sequence)
+  return [{ source, key }, ...(isPlace ? [{ source, group, sequence }] : [])]
+}
+
+export function hasNames({ event = {} }: Known, names: Partial<EventNames>): boolean {
+  return Object.entries(names).every(([field, value]) => event[field as keyof EventNames] === value)
+}
+
+async function findByNames(system: CheckedSystem, names: RowNames, search: Search): Promise<readonly FoundEvent[]> {
+  const row = await readRow(system, rowKey(names))
+  if (row !== undefined) return [await eventOfRow(system, row)]
+  const kept = await readKeptId(system, rowKey(names))
+  if (kept !== undefined) return [await readKnown(system, kept, { type: '', ...names })]
+  const { found } = await searchLedgers(system, (known) => hasNames(known, names), search)
+  return Promise.all(found.slice(0, NAMED + 1).map(({ id }) => readKnown(system, id)))
+}
+
+export async function eventOfRow(system: CheckedSystem, row: FoundRow): Promise<FoundEvent> {
+  const decoded = readContent(row.body ?? '')
+  const own = decoded.ok ? nameEvent(decoded.event) : undefined
+  const found = await readNamed(system, eventIdOf(row), own)
+  return { ...found, names: own ?? ledgerNames(found), row, needsScan: false }
+}
+
+const ledgerNames = ({ handlings }: LedgerEvent): EventNames | undefined => handlings.find(({ event }) => event)?.event
+const namesIn = ([copy]: readonly Copy[]): EventNames | undefined => copy && readDeadLetter(copy.message).event
+
+/** Reads an event by its ledger id, and its row where its names lead. It searches nothing. */
+export async function readKnown(system: CheckedSystem, id: string, known?: EventNames): Promise<FoundEvent> {
+  const found = await readEverywhere(system, id)
+  const names = ledgerNames(found) ?? known
+  const there = names && (await readRow(system, rowKeyOf(id, names)))
+  // A key can be used again after its row has expired, and a foreign event can have the names of one of ours.
+  const row = there !== undefined && isRowOf(there, id, names) ? there : undefined
+  return { ...found, id, names, row, needsScan: row === undefined && (names?.id ?? id) !== id }
+}
+
+/** The id that the writer gave an event. */
+function ownId(id: string, names: EventNames | undefined): string {
+  return names?.id ?? id.replace(/@[0-9a-f]{16}$/, '')
+}
+
+function rowKeyOf(id: string, names: EventNames): RowKey {
+  const { source, key = ownId(id, names), group, sequence } = names
+  return rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
+}
+
+function isRowOf(row: FoundRow, id: string, names: EventNames | undefined): boolean {
+  const decoded = readContent(row.body ?? '')
+  const { source, id: own } = decoded.ok ? decoded.event : row.summary
+  if (names === undefined) return row.summary.id === id || eventIdOf(row) === id
+  return own === ownId(id, names) && (source ?? names.source) === names.source
+}
+
+async function findById(system: CheckedSystem, id: string, search: Search): Promise<FoundEvent> {
+  let event = await readKnown(system, id)
+  if (event.row !== undefined) return event
+  const fits = (row: FoundRow | undefined): row is FoundRow => row !== undefined && isRowOf(row, id, event.names)
+  const mayFit = (row: { readonly id?: string }): boolean =>
+    row.id === undefined || row.id === id || id.endsWith(`/${row.id}`)
+  const indexed = await searchIndex(system, mayFit)
+  let rows: readonly FoundRow[] | undefined = (
+    await Promise.all(indexed.filter(mayFit).map((key) => readRow(system, key)))
+  ).filter(fits)
+  // Rows of older versions do not name their event, but a copy does.
+  const mayHaveCopy =
+    event.handlings.length === 0 || event.handlings.some(({ row, parts }) => row?.status === 'dead' && parts === 0)
+  if (rows.length === 0 && event.names === undefined && mayHaveCopy) {
+    const copies = await searchQueues(system, (known) => known.id === id, search, event.handlings)
+    event = { ...(await readKnown(system, id, namesIn(copies))), copies }
+    if (event.row !== undefined) return event
+  }
+  if (rows.length === 0) rows = await searchOutbox(system, fits, search)
+  const found = await Promise.all((rows ?? []).map((row) => eventOfRow(system, row)))
+  onlyId(
+    found.map(({ row }) => ({ id: `${row?.summary.pk} ${row?.summary.sk}` })),
+    'have this id',
+    'Use source and key',
+  )
+  if (found[0] === undefined) return { ...event, needsScan: rows === undefined }
+  return event.handlings.length === 0
+    ? found[0]
+    : { ...event, names: event.names ?? found[0].names, row: found[0].row, needsScan: false }
 }

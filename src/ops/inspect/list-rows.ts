@@ -12,6 +12,7 @@ import {
 import type { ProgressOptions } from '../dead-letters/list-dead-letters.ts'
 import { indexedRows, readSummaries, readTableSize, scanRows } from '../dynamo-outbox-rows.ts'
 import { type CheckedSystem, checkSystem, knownWorkerShards, type OutboxSystem } from '../system.ts'
+import type { MaybeUnchecked } from '../unchecked.ts'
 import type { RowSummary } from './row-summary.ts'
 
 export type ListOptions = ProgressOptions &
@@ -30,7 +31,7 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof ListOptions, true>
 
-export type RowList = {
+export type RowList = MaybeUnchecked & {
   readonly rows: readonly RowSummary[]
   /** Whether there may be more rows: the limit was reached, or the call was aborted. */
   readonly more: boolean
@@ -54,6 +55,8 @@ export async function listRows(system: OutboxSystem, options: ListOptions): Prom
   if (!ROW_STATES.includes(state)) throw invalidSetting('state', `must be one of ${ROW_STATES.join(', ')}`)
   if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
   const checked = checkSystem('listRows', system)
+  if (checked.outboxTable === undefined)
+    return { rows: [], more: false, unchecked: ['rows: the system has no `outboxTable`'] }
   const shards = shardsOf(checked, state)
   if (shards.length > 0) return listShards(checked, { ...options, shards, limit })
   const { rows, more } = await scanFor(checked, { ...options, limit, isWanted: (row) => row.state === state })
@@ -77,7 +80,7 @@ async function listShards(system: CheckedSystem, list: ShardList): Promise<RowLi
   const readShard = async (shard: string): Promise<void> => {
     if (signal?.aborted) return
     let mine = 0
-    for await (const page of indexedRows(system, shard)) {
+    for await (const page of indexedRows(system, shard, { limit: limit + 1 })) {
       found.push(...page)
       mine += page.length
       onProgress?.(found.length)

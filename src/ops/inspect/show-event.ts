@@ -1,54 +1,68 @@
-import { readContent } from '../../consumer/message.ts'
-import { checkOptions, given } from '../../options.ts'
-import { eventRowKey } from '../../table/row.ts'
-import { type DeadItem, messageItems, type ProgressOptions } from '../dead-letters/list-dead-letters.ts'
-import { type HandlerState, readHandlerStates } from '../dynamo-ledger-rows.ts'
-import { readRow } from '../dynamo-outbox-rows.ts'
-import { type CheckedSystem, checkSystem, ledgerTables, type OutboxSystem } from '../system.ts'
-import {
-  checkRef,
-  type EventRef,
-  eventIdOf,
-  type FoundRow,
-  findExpired,
-  findLetters,
-  findRow,
-  type Letter,
-} from './find-event.ts'
-import type { ScanConsent } from './list-rows.ts'
+import type { EventNames } from '../../ledger/ledger-row.ts'
+import { checkOptions, given, inRange } from '../../options.ts'
+import type { DeadItem } from '../dead-letters/dead-item.ts'
+import type { Copy } from '../dead-letters/judge-copy.ts'
+import { storedLetter } from '../dead-letters/stored-letters.ts'
+import type { HandlerState } from '../dynamo-ledger-rows.ts'
+import { type PauseState, readPauses } from '../pause.ts'
+import { countMessages } from '../sqs-queues.ts'
+import { type CheckedSystem, checkSystem, covers, deadLetterQueues, ledgers, type OutboxSystem } from '../system.ts'
+import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { type Chain, readChain } from './chain.ts'
+import { checkRef, type EventRef, type FoundEvent, findEvent } from './find-event.ts'
+import { NO_LEDGER } from './list-retries.ts'
 import type { RowSummary } from './row-summary.ts'
+import { type Search, type SearchOptions, searchQueues } from './search.ts'
+import { type Blocker, findBlockers } from './waits-behind.ts'
 
-export type ShowOptions = ProgressOptions &
-  ScanConsent & {
-    /** Also returns the body, which contains the event's data. Default: false. */
-    readonly data?: boolean
-  }
+export type ShowOptions = SearchOptions & {
+  /** Also returns the body, which contains the event's data. Default: false. */
+  readonly data?: boolean
+  /** The page of `chain`, from 1. Default: 1. */
+  readonly page?: number
+  /** Events on a page of `chain`, 1–1000. Default: 50. */
+  readonly pageSize?: number
+}
 
 const OPTIONS = {
   data: true,
+  page: true,
+  pageSize: true,
+  scanLedgers: true,
   onEstimate: true,
   signal: true,
   onProgress: true,
 } satisfies Record<keyof ShowOptions, true>
 
-export type EventView = {
+const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
+const PAGE_SIZE = { min: 1, max: 1000, default: 50, unit: 'events' }
+
+export type EventView = MaybeUnchecked & {
   readonly id: string
+  /** Its source, type, key and group. Absent if the message is not an event. */
+  readonly event?: EventNames
   /** Absent if the row has expired, was never written, or cannot be found by its id without a scan. */
   readonly row?: RowSummary
   /** The event as CloudEvents JSON. Only with `data`. */
   readonly body?: string
   /** What each handler has done with the event. */
   readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
-  /** The event's messages in the dead-letter queues. */
+  /** Its dead letters, also parked ones. */
   readonly deadLetters: readonly DeadItem[]
+  readonly waitsBehind?: readonly Blocker[]
+  /** Pauses of handlers that have not finished it. They matter if these handlers take its type. */
+  readonly pauses?: readonly PauseState[]
+  /** What caused it, and what it caused. */
+  readonly chain?: Chain
+  readonly forgotten?: true
 }
 
 /**
- * Shows one event: its row, what each handler and each operator has done, and its dead letters. Undefined if it finds
- * nothing.
+ * Shows one event: its row, what each handler and each operator has done, its dead letters, what it waits for, and its
+ * causes and effects. Undefined if it finds nothing.
  *
- * It reads the dead-letter queues only if a handler has given up, or if neither table knows the event. That takes three
- * requests per ten messages. Nobody else can receive these messages in the meantime.
+ * It reads the dead-letter queues only if the tables cannot say where the event is. Nobody else can receive these
+ * messages in the meantime.
  *
  * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
  */
@@ -60,43 +74,60 @@ export async function showEvent(
   checkOptions('showEvent', options, OPTIONS)
   checkRef('showEvent', ref)
   const checked = checkSystem('showEvent', system)
-  const { onEstimate: _, ...withoutScan } = options
-  const indexed = await findRow(checked, ref, withoutScan)
-  const id = indexed === undefined ? await findExpired(checked, ref, withoutScan) : eventIdOf(indexed)
-  if (id === undefined) return undefined
-  const handlers = await readHandlers(checked, id)
-  const isDead = handlers.some(({ status }) => status === 'dead')
-  const letters =
-    isDead || (handlers.length === 0 && indexed === undefined) ? await findLetters(checked, { id }, options) : []
-  const found = indexed ?? (await rowOfLetter(checked, letters)) ?? (await findRow(checked, ref, options))
-  if (found === undefined && handlers.length === 0 && letters.length === 0) return undefined
+  const paging = {
+    page: inRange('page', options.page, PAGE),
+    pageSize: inRange('pageSize', options.pageSize, PAGE_SIZE),
+  }
+  const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
+  const event = await findEvent(checked, ref, { ...options, unchecked })
+  if (event === undefined) return undefined
+  const { id, names, row, handlings, forgotten } = event
+  const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
+  if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return undefined
+  const [chain, blockers, pauses] = await Promise.all([
+    readChain(checked, event, { ...options, ...paging }),
+    findBlockers(checked, event, unchecked),
+    readPauses(checked, unchecked),
+  ])
+  const letters = handlings.filter(({ parts }) => parts > 0)
+  const isWaitedFor = ({ name }: PauseState): boolean => {
+    const paused = handlings.filter((one) => covers(name, one.name))
+    return paused.length === 0 || paused.some((one) => one.row?.status !== 'done')
+  }
   return {
     id,
-    ...given({ row: found?.summary }),
-    ...bodyOf(options, found, letters),
-    handlers,
-    deadLetters: letters.flatMap(({ message, queueUrl }) => messageItems(message, queueUrl)),
+    ...given({ event: names, row: row?.summary }),
+    ...given({ body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined }),
+    handlers: handlings.flatMap((one) =>
+      one.row === undefined ? [] : [{ ...one.row, ledgerTable: one.ledger.tableName }],
+    ),
+    deadLetters: [
+      ...letters.map((one) => storedLetter(checked, one).item).filter(({ state }) => state !== 'done'),
+      ...copies.flatMap(({ kind, items }) => (kind === 'only' ? items : [])),
+    ],
+    ...given({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain }),
+    ...given({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
   }
 }
 
-async function readHandlers(system: CheckedSystem, id: string) {
-  const { dynamo } = system
-  const read = async (tableName: string) =>
-    (await readHandlerStates({ dynamo, tableName }, id)).map((entry) => ({ ...entry, ledgerTable: tableName }))
-  return (await Promise.all(ledgerTables(system).map(read))).flat()
-}
+/** On a mere suspicion, longer dead-letter queues are not read. */
+const SHORT_QUEUES = 1000
 
-/** A dead letter contains the whole event, which names its row. */
-async function rowOfLetter(system: CheckedSystem, letters: readonly Letter[]): Promise<FoundRow | undefined> {
-  const decoded = readContent(letters[0]?.message.Body ?? '')
-  return decoded.ok ? readRow(system, eventRowKey(decoded.event)) : undefined
-}
-
-function bodyOf(
-  { data }: ShowOptions,
-  found: FoundRow | undefined,
-  letters: readonly Letter[],
-): { readonly body?: string } {
-  const body = found?.body ?? letters[0]?.message.Body
-  return data && body !== undefined ? { body } : {}
+/** Finds messages without a letter: the copies of an older version, and what SQS has moved. */
+async function findCopies(
+  system: CheckedSystem,
+  { id, row, handlings }: FoundEvent,
+  search: Search,
+): Promise<readonly Copy[]> {
+  const open = handlings.flatMap((one) => (one.parts === 0 && one.row?.status !== 'done' ? (one.row ?? []) : []))
+  if (!open.some(({ status }) => status === 'dead')) {
+    const isUnseen = handlings.length === 0 && (row?.summary.state ?? 'relayed') === 'relayed'
+    const isLate = open.some(({ status, due, lease }) => (status === 'failed' ? due : lease) < system.clock.now())
+    const counts = isUnseen || isLate ? await Promise.all(deadLetterQueues(system).map(countMessages)) : []
+    const messages = counts.reduce((sum: number, one = Number.POSITIVE_INFINITY) => sum + one, 0)
+    if (messages > SHORT_QUEUES)
+      search.unchecked.add('whether SQS has moved it to a dead-letter queue: `dead-letters --handler sqs` says')
+    if (messages === 0 || messages > SHORT_QUEUES) return []
+  }
+  return searchQueues(system, (known) => known.id === id, search, handlings)
 }

@@ -1,66 +1,57 @@
 import { given } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
-import type { Heartbeat } from '../../table/heartbeat.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
-import { type IndexedRow, indexedRows, readHeartbeats } from '../dynamo-outbox-rows.ts'
-import { type QueueDepth, readQueueDepth } from '../sqs-queues.ts'
+import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../dynamo-outbox-rows.ts'
+import { readPauses } from '../pause.ts'
+import { readQueueDepth } from '../sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
+import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
+import { readFailures } from './failures.ts'
+import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
 
-export type RowCount = {
-  readonly count: number
-  /** Whether there are more rows than `count`. */
-  readonly capped: boolean
-  /** The age of the oldest row, in ms. Absent if there are no rows. */
-  readonly oldestMs?: number
-}
+export type { Pulse, RowCount } from './status-facts.ts'
 
-/** The part of the status that is cheap enough to read every few seconds. */
-export type Pulse = {
-  /** When it was read, in ms since 1970. */
-  readonly at: number
-  /** The last run of the sweeper in each Region, `agoMs` ago. Empty if no sweeper has ever run. */
-  readonly sweepers: readonly (Heartbeat & { readonly region: string; readonly agoMs: number })[]
-  readonly consumers: readonly {
-    readonly name: string
-    readonly queue: QueueDepth
-    readonly deadLetters: QueueDepth
-  }[]
-}
-
-export type OutboxStatus = Pulse & {
-  readonly pending: RowCount
-  /** Rows whose `deliverAt` is in the future. `nextAt`: the earliest one, in ms since 1970. */
-  readonly waiting: Omit<RowCount, 'oldestMs'> & { readonly nextAt?: number }
-  /** Rows that wait for workers, for each of `workerSources`. */
-  readonly workers: readonly (RowCount & { readonly source: string })[]
-  readonly dead: RowCount
-}
+export type OutboxStatus = StatusFacts & Verdict & MaybeUnchecked
 
 /** At most this many pages of a shard are counted: about 5 MB, or 25,000 rows. */
 const PAGES_PER_SHARD = 5
+/** The sweeper runs every minute, so it should have sent a row this long after its `due`. */
+const OVERDUE_MS = 90_000
 const SHARDS_AT_ONCE = 16
 
 /**
- * Counts pending, waiting and dead rows, and the messages in each queue (approximately, as SQS does).
+ * Counts pending, waiting and dead rows, the open failures of each handler, and the messages in each queue
+ * (approximately, as SQS does). `concerns` says what needs attention.
  *
- * It costs one query for each of 80 shards, 8 more for each source of workers, and two requests per consumer. Throws
- * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
+ * It costs one query for each of 80 shards, 8 more for each source of workers, 17 for each ledger, and about two requests
+ * per consumer. Throws `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry
+ * says so.
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus> {
   const checked = checkSystem('readStatus', system)
-  const [pulse, pending, waiting, workers, dead] = await Promise.all([
+  const unchecked: Unchecked = new Set()
+  const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses] = await Promise.all([
     readPulse(system),
     countShards(checked, ALL_PENDING_SHARDS),
     countWaiting(checked),
-    Promise.all(
-      (system.workerSources ?? []).map(async (source) => ({
-        source,
-        ...(await countShards(checked, workerShards(source))),
-      })),
-    ),
+    countWorkers(checked, unchecked),
     countShards(checked, ALL_DEAD_SHARDS),
+    readFailures(checked, unchecked),
+    readPauses(checked, unchecked),
   ])
-  return { ...pulse, pending, waiting, workers, dead }
+  const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses }
+  const verdict = judgeStatus(facts, await readBacklogs(checked, facts, unchecked), checked)
+  return { ...facts, ...verdict, ...given({ unchecked: ifAny(unchecked) }) }
+}
+
+async function countWorkers(system: CheckedSystem, unchecked: Unchecked): Promise<OutboxStatus['workers']> {
+  const unknown = 'events for workers: if you have workers, name their sources with --worker-source'
+  const found =
+    system.workerSources === undefined ? await ifAllowed(findWorkerSources(system), unknown, unchecked) : undefined
+  if (found?.whole === false) unchecked.add(unknown)
+  const sources = system.workerSources ?? found?.sources ?? []
+  return Promise.all(sources.map(async (source) => ({ source, ...(await countShards(system, workerShards(source))) })))
 }
 
 /** Reads only the sweepers and the queues: one query, and two requests per consumer. Throws like {@link readStatus}. */
@@ -96,6 +87,7 @@ async function readShards(system: CheckedSystem, shards: readonly string[], time
   let count = 0
   let capped = false
   let first: number | undefined
+  let due = Number.POSITIVE_INFINITY
   const countShard = async (shard: string): Promise<void> => {
     let pages = 0
     for await (const rows of indexedRows(system, shard)) {
@@ -105,11 +97,13 @@ async function readShards(system: CheckedSystem, shards: readonly string[], time
       }
       pages += 1
       count += rows.length
+      due = Math.min(due, rows[0]?.due ?? due)
       if (rows.length > 0) first = Math.min(first ?? Number.POSITIVE_INFINITY, ...rows.map(timeOf))
     }
   }
   await eachAtOnce(shards, SHARDS_AT_ONCE, countShard)
-  return { count, capped, first }
+  const overdueMs = system.clock.now() - due
+  return { count, capped, first, ...(overdueMs > OVERDUE_MS && { overdueMs }) }
 }
 
 function createdAt({ created, due }: IndexedRow): number {

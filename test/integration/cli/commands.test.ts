@@ -204,7 +204,8 @@ describe('commands that change something', () => {
     const event = { source: 'test', key: 'k1' }
     expect((await run('forget', 'test', 'k1')).out).toContain('Add --yes to do it.')
     expect(await world.row(event)).toHaveProperty('body')
-    const done = { code: EXIT.ok, out: expect.stringContaining('Deleted the data in the row') }
+    // The event was redriven, and no consumer has taken its message.
+    const done = { code: EXIT.incomplete, out: expect.stringMatching(/Deleted the data in the row.*remain in queue/s) }
     expect(await run('forget', 'test', 'k1', '--yes')).toMatchObject(done)
     expect(await world.row(event)).not.toHaveProperty('body')
     expect(await json('forget', 'test', 'k1', '--yes')).toMatchObject({ row: 'forgotten' })

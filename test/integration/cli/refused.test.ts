@@ -5,6 +5,7 @@ import { renderStatus } from '../../../src/cli/commands/status.ts'
 import { explainError } from '../../../src/cli/explain-error.ts'
 import { EXIT } from '../../../src/cli/io.ts'
 import { SYSTEMS_PATH } from '../../../src/deployed-names.ts'
+import { judgeStatus } from '../../../src/ops/inspect/concerns.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { awsError, networkError } from '../../support/faults.ts'
 import { freePort } from '../../support/free-port.ts'
@@ -142,14 +143,17 @@ it('status shows which queue it cannot read, and the missing permission', () => 
     workers: [],
     dead: none,
     sweepers: [],
+    handlers: [],
+    holds: [],
+    pauses: [],
     consumers: [{ name: 'shop', ...queues }],
   }
-  const text = renderStatus(status, 'outbox', 80)
+  const text = renderStatus({ ...status, ...judgeStatus(status, [], {}) }, 'outbox', 80)
   expect(Math.max(...text.split('\n').map(({ length }) => length))).toBeLessThanOrEqual(80)
   const words = text.replaceAll(/\s+/g, ' ')
   expect(words).toMatch(/orders\.fifo cannot be read \(missing permission: sqs:GetQueueAttributes\)/)
   expect(words).toMatch(/dead\.fifo cannot be read \(QueueDoesNotExist\)/)
-  expect(words).toMatch(/shop │ \? │ \? │ \? │ \? │/)
+  expect(words).toMatch(/shop │ \? │ \? │ \? │/)
 })
 
 it('says which Node.js it needs', async () => {

@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { forget } from '../../../src/ops/dead-letters/forget.ts'
 import { discard, redrive } from '../../../src/ops/dead-letters/redrive.ts'
-import { recordAct } from '../../../src/ops/dynamo-ledger-rows.ts'
+import { forget } from '../../../src/ops/forget/forget.ts'
 import { showEvent } from '../../../src/ops/inspect/show-event.ts'
+import { recordAct } from '../../../src/ops/ledger/change-row.ts'
+import { readHandling } from '../../../src/ops/ledger/read-event.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { proves } from '../../support/cases.ts'
 import { bodyOf, rowNames } from '../../support/consumer-kit.ts'
@@ -89,9 +90,12 @@ describe('redrive', () => {
 
   it('keeps only the last five acts, so that the cost of a delivery does not grow with each redrive', async () => {
     await world.die({ n: 1 }, 'shop/mail', 'no')
-    const { dynamo, ledgerTable: tableName } = world.aws
+    const { dynamo: client, ledgerTable: tableName, clock } = world.aws
     const act = (at: number) => ({ at, action: 'redrive', by: 'ann' }) as const
-    const record = (at: number, id = idOf(1)) => recordAct({ dynamo, tableName }, { id, name: 'shop/mail' }, act(at))
+    const found =
+      (await readHandling({ client, tableName, clock }, { id: idOf(1), name: 'shop/mail' })) ?? expect.fail()
+    const record = (at: number, id = idOf(1)) =>
+      recordAct({ ...found, id, row: found.row && { ...found.row, id } }, act(at))
     for (const at of [1, 2, 3, 4, 5, 6]) await record(at)
     await Promise.all([7, 8].map((at) => record(at)))
     const { history } = (await world.entry({ n: 1 }, 'shop/mail')) ?? {}
@@ -154,7 +158,7 @@ describe('forget', () => {
     const history = [{ action: 'forget', ...act }]
     const row = { forgotten: expect.any(Number), expires: 2_000_000_000, history }
     expect(await world.row(event4)).toMatchObject(row)
-    expect(await world.entry({ n: 4 }, 'shop/mail')).toMatchObject({ status: 'dead', history })
+    expect(await world.entry({ n: 4 }, 'shop/mail')).toMatchObject({ status: 'done', closed: 'forgotten', history })
     expect(world.depths().deadLetters).toMatchObject({ visible: 1 })
     expect(await forget(world.system, event4, act)).toMatchObject({ row: 'forgotten', messages: 0 })
   })

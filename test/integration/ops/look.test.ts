@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { listDeadLetters } from '../../../src/ops/dead-letters/list-dead-letters.ts'
-import { resolveIds } from '../../../src/ops/inspect/find-event.ts'
 import { listRows } from '../../../src/ops/inspect/list-rows.ts'
+import { resolveIds } from '../../../src/ops/inspect/resolve-ids.ts'
 import { showEvent } from '../../../src/ops/inspect/show-event.ts'
 import { readStatus } from '../../../src/ops/inspect/status.ts'
 import { bodyOf } from '../../support/consumer-kit.ts'
@@ -129,7 +129,7 @@ describe('showEvent', () => {
   })
 
   it('refuses an incomplete name of an event', async () => {
-    for (const ref of [{ id: '' }, { source: 'test' }, { source: 'test', key: 'a b' }, { id: 'x', key: 'y' }])
+    for (const ref of [{ id: '' }, { source: 'test' }, { source: 'test', group: 'a' }, { id: 'x', key: 'y' }])
       await expect(showEvent(world.system, ref as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 })

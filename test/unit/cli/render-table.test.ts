@@ -54,9 +54,9 @@ it('wraps long names and texts, and cuts nothing', () => {
 it('lists each row in one line, or with its names below if they do not fit', () => {
   const row = (key: string, type = 'order.placed') => {
     const stored = { pk: `K#shop/${key}`, sk: '-', state: 'pending', created: 0, redrives: 0 } as const
-    return { ...stored, id: 'a'.repeat(64), source: 'shop', key, type, accepted: [], history: [] }
+    return { ...stored, id: 'a'.repeat(36), source: 'shop', key, type, accepted: [], history: [] }
   }
-  expect(renderRows({ rows: [row('k1'), row('k2')], more: false }, 80).match(/\n/g)).toHaveLength(7)
+  expect(renderRows({ rows: [row('k1'), row('k2')], more: false }, 100).match(/\n/g)).toHaveLength(7)
   const long = renderRows({ rows: [row('k1'), row('k'.repeat(128), 't'.repeat(100))], more: true }, 80)
   expect(widthOf(long)).toBeLessThanOrEqual(80)
   expect(long).toContain('type order.placed, source shop, key k1')

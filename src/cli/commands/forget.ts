@@ -1,0 +1,103 @@
+import type { Command } from 'commander'
+import { type ForgetReport, forget, isGroup } from '../../ops/forget/forget.ts'
+import type { Remnant } from '../../ops/forget/remains.ts'
+import { showEvent } from '../../ops/inspect/show-event.ts'
+import { count, shellWord, time } from '../../ops/words.ts'
+import { given } from '../../options.ts'
+import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { addEventName, type NameFlags, NOT_FOUND, readEventName, searchOptions } from '../event-name.ts'
+import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
+import { renderFirst, renderLines, renderUnchecked } from '../render.ts'
+import { namesText, renderEvent } from '../render-event.ts'
+
+type Options = NameFlags & ActFlags & { readonly undelivered?: boolean; readonly related?: boolean }
+
+export function forgetCommand(io: Io): Command {
+  const about = {
+    name: 'forget',
+    summary: 'delete the data of an event or a group (needs --yes)',
+    examples: [
+      'forget shop order/17',
+      'forget 3fa9c1d2 --reason "request 204" --yes',
+      'forget shop --group customer-9 --related --yes',
+    ],
+  }
+  const command = systemCommand<Options>(about, io, async ({ system, options, args }) => {
+    const { yes = false, reason, undelivered, related } = options
+    const search = searchOptions(io, options)
+    const ref = await readEventName(system, args, options, search)
+    const progress = showProgress(io, 'events and messages read')
+    const request = { ...search, ...given({ reason, undelivered, related }), by: whoActs(options.by, io), dryRun: !yes }
+    const report = await forget(system, ref, { ...request, onProgress: progress.seen }).finally(progress.end)
+    if (yes) {
+      if (options.json) printJson(io, report)
+      else io.out(renderDone(report, io.columns))
+      return isFound(report) && (report.remains ?? report.unchecked) === undefined ? EXIT.ok : EXIT.incomplete
+    }
+    if (report.events?.length === 0) throw usageError(NOT_FOUND)
+    const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
+    if (options.json)
+      printJson(io, { planned, events: report.events, related: report.related, unchecked: report.unchecked })
+    else
+      io.out(
+        (planned === undefined ? '' : `${renderEvent(planned, io.columns)}\n`) +
+          renderPlan(report, options, io.columns),
+      )
+    return EXIT.ok
+  })
+  addEventName(command)
+    .option('--related', 'also the events that it caused, and theirs')
+    .option('--undelivered', 'even if it was not handled yet. It never will be')
+  return addActOptions(command)
+}
+
+const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === 'forgotten' || entries + messages > 0
+
+function renderPlan(report: ForgetReport, { undelivered }: Options, width: number): string {
+  const { events = [] } = report
+  const open = events.filter((event) => event.undelivered).length
+  const warning = `! ${count(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
+  return (
+    renderEvents(`The data of ${count(events.length, 'event')} would be deleted for good:`, events) +
+    renderRelated(report) +
+    renderUnchecked(report, width) +
+    renderLines([open > 0 && warning, 'Add --yes to do it.'], width)
+  )
+}
+
+function renderDone(report: ForgetReport, width: number): string {
+  const { events, entries, messages, remains = [] } = report
+  const row = report.row === 'forgotten' ? 'Deleted the data in the row' : 'No row was found'
+  const what = events === undefined ? row : `Deleted the data of ${count(events.length, 'event')}`
+  const others = `${count(entries, 'ledger row')} and ${count(messages, 'message')} in dead-letter queues`
+  const lines = isFound(report)
+    ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH]
+    : [`Nothing was deleted. ${NOT_FOUND}`]
+  return (
+    renderLines(lines, width) +
+    renderRelated(report) +
+    renderFirst(remains, (some) => renderLines(some.map(remnantText), width)) +
+    renderUnchecked(report, width)
+  )
+}
+
+const OUT_OF_REACH =
+  'Source, type, key and group stay until the rows expire. The stream keeps a row for 24 hours after each change. Backups are not changed.'
+
+function remnantText({ where, name, id, text, until }: Remnant): string {
+  const end = until === undefined ? '' : `, until ${time(until)} at the latest`
+  return `! Data${id === undefined ? '' : ` of ${shellWord(id)}`} may remain in ${where} ${name}${end}: ${text}.`
+}
+
+function renderRelated({ related = [] }: ForgetReport): string {
+  const { cause = [], effect = [] } = Object.groupBy(related, ({ relation }) => relation)
+  return (
+    renderEvents('These effects may have the same data. Add --related to delete it too:', effect) +
+    renderEvents('These causes may have the same data. To delete it, forget each by its id:', cause)
+  )
+}
+
+function renderEvents(title: string, events: NonNullable<ForgetReport['events']>): string {
+  if (events.length === 0) return ''
+  return `${title}\n${renderFirst(events, (some) => some.map((event) => `  ${shellWord(event.id)}  ${namesText(event)}\n`).join(''))}`
+}

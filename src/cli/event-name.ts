@@ -1,0 +1,66 @@
+import type { Command } from 'commander'
+import type { GroupRef } from '../ops/forget/forget.ts'
+import type { EventRef } from '../ops/inspect/find-event.ts'
+import { resolveIds } from '../ops/inspect/resolve-ids.ts'
+import type { SearchOptions } from '../ops/inspect/search.ts'
+import type { OutboxSystem } from '../ops/system.ts'
+import { ID_HELP, KEY_HELP } from './command.ts'
+import { wholeNumber } from './flags.ts'
+import { type Io, usageError } from './io.ts'
+import { consentToScan } from './render.ts'
+
+export type NameFlags = {
+  readonly key?: string
+  readonly group?: string
+  readonly sequence?: string
+  readonly scan?: boolean
+}
+
+export const SCAN_HELP = 'search whole tables, if nothing else leads to the event'
+
+export const NOT_FOUND =
+  'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
+
+/** Adds the arguments and options that name an event. */
+export function addEventName(command: Command): Command {
+  return command
+    .argument('<id or source>', ID_HELP)
+    .argument('[key]', KEY_HELP)
+    .option('--key <key>', 'after a source: exactly this key')
+    .option('--group <group>', 'after a source: the group')
+    .option('--sequence <number>', 'with --group: the number of the event')
+    .option('--scan', SCAN_HELP)
+}
+
+/** A lone argument is an id. Before a key or a group, it is the source. */
+export async function readEventName(
+  system: OutboxSystem,
+  [first = '', short]: readonly string[],
+  { key, group, sequence }: NameFlags,
+  search: SearchOptions,
+): Promise<EventRef | GroupRef> {
+  if ([short, key, group].filter((name) => name !== undefined).length > 1)
+    throw usageError('Name the event in one way: by a second argument, by --key, or by --group.')
+  if ([first, short, key, group].includes('')) throw usageError('An id, source, key or group cannot be empty.')
+  if (sequence !== undefined && group === undefined) throw usageError('--sequence needs --group.')
+  if (group !== undefined)
+    return sequence === undefined
+      ? { source: first, group }
+      : { source: first, group, sequence: wholeNumber('--sequence', sequence, 0) }
+  if (key !== undefined) return { source: first, key, exact: true }
+  if (short !== undefined) return { source: first, key: short }
+  const [id = first] = await resolveIds(system, [first], search)
+  return { id }
+}
+
+/** Reading this much costs about 2,000 read units, and takes a second or two. */
+const SMALL_TABLE_BYTES = 16 * 1024 ** 2
+
+/** How far a command searches if no key leads to an event: a small outbox table always, and any table with `--scan`. */
+export function searchOptions(io: Io, { scan = false }: Pick<NameFlags, 'scan'>): SearchOptions {
+  return {
+    signal: io.signal,
+    scanLedgers: scan,
+    onEstimate: scan ? consentToScan(io) : ({ bytes }) => bytes <= SMALL_TABLE_BYTES,
+  }
+}

@@ -1,0 +1,170 @@
+import { type FailedAttempt, openState } from '../ledger/ledger-row.ts'
+import type { DeadItem, Names } from '../ops/dead-letters/dead-item.ts'
+import type { HandlerState } from '../ops/dynamo-ledger-rows.ts'
+import type { Chain, ChainEvent } from '../ops/inspect/chain.ts'
+import { pauseText } from '../ops/inspect/concerns.ts'
+import type { HistoryEntry, RowSummary } from '../ops/inspect/row-summary.ts'
+import type { EventView } from '../ops/inspect/show-event.ts'
+import type { Blocker } from '../ops/inspect/waits-behind.ts'
+import { count, shellWord, time } from '../ops/words.ts'
+import { rowNames } from '../table/row.ts'
+import { type Field, renderFields, renderLines, renderUnchecked } from './render.ts'
+
+export function renderEvent(view: EventView, width: number): string {
+  const { id, row, event, body, handlers, deadLetters, chain, waitsBehind = [], pauses = [] } = view
+  const { source, key, group, sequence, type }: Names = event ?? { ...(row && rowNames(row)) }
+  const head: readonly Field[] = [
+    ['event', shellWord(id), 'exact'],
+    ['state', stateText(view)],
+    ...Object.entries({ source, key, group }).map(([name, value]): Field => [name, value && shellWord(value), 'exact']),
+    ['sequence', sequence?.toString()],
+    ['type', type || row?.type],
+    ...(row === undefined ? [] : rowFields(row)),
+    ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),
+    ...pauses.map((pause): Field => ['pause', pauseText(pause)]),
+  ]
+  const isUnseen = handlers.length + deadLetters.length + waitsBehind.length === 0 && row?.state === 'relayed'
+  const unexplained = deadLetters.filter(
+    ({ handler }) => !handlers.some(({ name, status }) => name === handler && status !== 'done'),
+  )
+  const parts = [
+    ...[head, ...handlers.map(handlerFields), ...unexplained.map(letterFields)].map((fields) =>
+      renderFields(fields, width),
+    ),
+    isUnseen ? 'No known handler has started it.\n' : '',
+    chain === undefined ? '' : renderChain(chain, id, width),
+    renderUnchecked(view, width),
+    body === undefined ? '' : `${body}\n`,
+  ]
+  return parts.filter(Boolean).join('\n')
+}
+
+/** For example `order.placed shop order/17`. What follows the type names the event in a command. */
+export function namesText({ type, source, key, group, sequence }: Names): string {
+  const place =
+    group === undefined ? '' : `--group ${shellWord(group)}${sequence === undefined ? '' : ` --sequence ${sequence}`}`
+  return [...[type, source, key].map((name) => name && shellWord(name)), key === undefined && place]
+    .filter(Boolean)
+    .join(' ')
+}
+
+function stateText({ row, forgotten }: EventView): string {
+  if (row === undefined)
+    return `no row found: it has expired, is in another outbox, or needs --scan${forgotten ? '. The event was forgotten' : ''}`
+  const state = row.state === 'relayed' && row.history.at(-1)?.action === 'discard' ? 'discarded' : row.state
+  return row.forgotten === undefined ? state : `${state}, data deleted ${time(row.forgotten)}`
+}
+
+function rowFields({
+  state,
+  created,
+  due,
+  expires,
+  redrives,
+  accepted,
+  failure,
+  history,
+}: RowSummary): readonly Field[] {
+  return [
+    ['created', created === undefined ? undefined : time(created)],
+    ['due', state === 'waiting' && due !== undefined ? time(due) : undefined],
+    ['expires', expires === undefined ? undefined : time(expires * 1000)],
+    ['sent again', redrives > 0 ? count(redrives, 'time') : undefined],
+    ['accepted by', accepted.join(', ') || undefined],
+    ['failure', failure],
+    ...history.map((act): Field => [act.action, actText(act)]),
+  ]
+}
+
+function blockerText(blocker: Blocker): string {
+  const { id, handler, state, reason } = blocker
+  return `${shellWord(id)} (${namesText(blocker)}), ${state} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
+}
+
+/** A row that an operator has closed is stored as done, but its handler has not finished. */
+function handlerState(row: HandlerState): string {
+  return row.status === 'done' ? (row.closed ?? 'done') : openState(row)
+}
+
+function handlerFields(row: HandlerState): readonly Field[] {
+  const { name, attempts, runs, changed, since, failure, due, lease, history, errors = [] } = row
+  const state = handlerState(row)
+  const isRetried = state === 'retrying' || state === 'waiting'
+  return [
+    ['handler', name],
+    ['  status', `${state} since ${time(isRetried ? (since ?? changed) : changed)}`],
+    ['  runs', `${runs}, and ${attempts} of them used up an attempt`],
+    ['  next try', isRetried ? time(due) : undefined],
+    ['  lease ends', state === 'running' ? time(lease) : undefined],
+    ['  reason', failure],
+    ...errors.flatMap((error, n) => attemptFields(error, errors[n - 1])),
+    ...history.map((act): Field => [`  ${act.action}`, actText(act)]),
+  ]
+}
+
+function attemptFields(error: FailedAttempt, before: FailedAttempt | undefined): readonly Field[] {
+  const linesOf = (one: FailedAttempt): readonly Field[] =>
+    [one, ...one.causes].flatMap(({ name, message, code, frames }, n): Field[] => [
+      ['', `${n === 0 ? '' : 'caused by '}${name}${code === undefined ? '' : ` [${code}]`}: ${message}`],
+      ...frames.map((frame): Field => ['', `  at ${frame}`, 'exact']),
+    ])
+  const isSame = before !== undefined && String(linesOf(before)) === String(linesOf(error))
+  return [
+    [`  attempt ${error.attempt}`, `${time(error.at)}${isSame ? ', the same error' : ''}`],
+    ...(isSame ? [] : linesOf(error)),
+  ]
+}
+
+function letterFields({ handler, since, reason }: DeadItem): readonly Field[] {
+  return [
+    ['dead letter', handler],
+    ['  since', time(since)],
+    ['  failure', reason],
+  ]
+}
+
+function actText({ at, by, reason }: HistoryEntry): string {
+  return `${time(at)} by ${by}${reason === undefined ? '' : `: ${reason}`}`
+}
+
+/** Deeper events show their depth as a number. */
+const MAX_INDENT = 6
+
+function renderChain({ events, page, more, earlier }: Chain, own: string, width: number): string {
+  const base = Math.min(...events.map(({ depth }) => depth))
+  const renderOne = (event: ChainEvent): string => {
+    const { id, depth, handlers, state, forgotten } = event
+    const indent = '  '.repeat(Math.min(depth - base, MAX_INDENT))
+    const marks = [depth > MAX_INDENT && `depth ${depth}`, id === own && 'this event', forgotten && 'forgotten'].filter(
+      Boolean,
+    )
+    const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}\n`
+    const where = state === 'relayed' && handlers.length > 0 ? '' : `  ${state ?? 'no row'}`
+    const states = handlers.map(
+      (row): Field => [
+        `${indent}  ${row.name}`,
+        row.status === 'done' || row.failure === undefined ? handlerState(row) : `${handlerState(row)}: ${row.failure}`,
+      ],
+    )
+    const unseen = handlers.length === 0 && state === 'relayed' ? ', no handler has it' : ''
+    return `${title}${indent}  ${shellWord(id)}${where}${unseen}\n${renderFields(states, width)}`
+  }
+  const troubled = events.filter(
+    ({ state, handlers }) =>
+      state === 'dead' || handlers.some(({ status }) => status === 'failed' || status === 'dead'),
+  )
+  return [
+    `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:\n`,
+    earlier === undefined || page > 1 ? '' : `Caused by ${shellWord(earlier)}\n`,
+    ...events.map(renderOne),
+    renderLines(
+      [
+        events.length === 0 && 'The chain ends before this page.',
+        troubled.length > 0 &&
+          `! This chain is not finished: ${count(troubled.length, 'event has', 'events have')} failed or must wait.`,
+        more && `There are more events. Add --page ${page + 1}.`,
+      ],
+      width,
+    ),
+  ].join('')
+}

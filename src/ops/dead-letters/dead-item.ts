@@ -1,0 +1,58 @@
+import type { EventNames, OpenState } from '../../ledger/ledger-row.ts'
+import { given } from '../../options.ts'
+import { rowNames } from '../../table/row.ts'
+import type { RowSummary } from '../inspect/row-summary.ts'
+
+/** How people know an event. A message that is not an event has no names. */
+export type Names = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group' | 'sequence'>>
+
+export function namesOf({ type, source, key, group, sequence }: Names = {}): Names {
+  return given({ type, source, key, group, sequence })
+}
+
+/** A dead row in the outbox, or a message that a consumer has given up or parked. */
+export type DeadItem = Names & {
+  readonly where: 'row' | 'message'
+  readonly id: string
+  /** `consumer/handler`. For a row: `relay` or `worker`. For a message that SQS moved after 1,000 receives: `sqs`. */
+  readonly handler: string
+  readonly reason: string
+  /** When it became a dead letter, in ms. For a row, which does not store that: when it was created. */
+  readonly since: number
+  readonly attempts?: number
+  /** The dead-letter queue of a message. */
+  readonly queueUrl?: string
+  /**
+   * Only if the ledger stores the message. `parked`: it waits behind a dead letter of its group. `retrying`, `waiting`,
+   * `running`: it was sent again, and is not done yet. `unknown`: its ledger row is gone, so it may have been handled.
+   */
+  readonly state?: OpenState | 'unknown'
+  /** In a held group: the id of the first event, which this one waits for. */
+  readonly behind?: string
+}
+
+export function rowItem(row: RowSummary): DeadItem {
+  const { id, failure = 'no reason stored', created = 0, type } = row
+  const handler = row.origin === undefined ? 'relay' : 'worker'
+  return { where: 'row', id, handler, reason: failure, since: created, ...given({ type }), ...rowNames(row) }
+}
+
+/**
+ * The reason of a failure without ids, numbers, quoted names and addresses. So a thousand dead letters with one cause
+ * are one group. HTTP statuses (400–599) stay, because they show different causes.
+ */
+export function failureKind(reason: string): string {
+  return reason
+    .replace(/(["'`]).*?\1/g, '…')
+    .replace(/\S+@\S+/g, '…')
+    .replace(/[\w:./#-]*\d[\w:./#-]*/g, (word, at: number, text: string) =>
+      /^[45]\d\d[.:]?$/.test(word) && SAYS_STATUS.test(text.slice(0, at)) ? word : '#',
+    )
+    .trim()
+}
+
+/**
+ * Text before an HTTP status: nothing, punctuation or a word like these. So the number in "order 450" is not a status.
+ */
+const SAYS_STATUS =
+  /(?:^|[:(=,]|\b(?:http|https|status|code|answer|answered|returned|response|responded|with|got))\s*$/i

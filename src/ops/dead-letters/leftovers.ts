@@ -1,0 +1,48 @@
+import { readPartition } from '../../ledger/dynamo-reads.ts'
+import { transact } from '../../ledger/dynamo-transactions.ts'
+import type { ItemKey, LedgerTable } from '../../ledger/items.ts'
+import { pagesOf } from '../../pages.ts'
+import { LONGEST_RETENTION_MS, queueName } from '../sqs-queues.ts'
+
+/*
+ * SQS shows ten messages of a group. So a dead letter can be resolved while its copy is out of reach. The ledger notes
+ * such a leftover. Otherwise later commands could not tell it from a hidden message that somebody has to look at.
+ */
+
+/** A copy that should be in a dead-letter queue. */
+export type ExpectedCopy = {
+  readonly copyId: string
+  /** Of the event. */
+  readonly id: string
+  readonly groupHash: string
+  /** When it was sent, in ms since 1970. */
+  readonly since: number
+  readonly bodyHash?: string | undefined
+}
+
+const keyOf = (queueUrl: string, copyId = ''): ItemKey => ({
+  pk: `leftovers ${queueName(queueUrl)}`,
+  sk: `! ${copyId}`,
+})
+
+const PER_TRANSACTION = 25
+
+export async function readLeftovers(ledger: LedgerTable, queueUrl: string): Promise<readonly ExpectedCopy[]> {
+  const items = await readPartition(ledger, keyOf(queueUrl).pk)
+  return items.flatMap(({ copy }) => (copy === undefined ? [] : [copy as ExpectedCopy]))
+}
+
+/** Notes copies that were left in a queue, and deletes the notes of those that are gone. */
+export async function noteLeftovers(
+  ledger: LedgerTable,
+  queueUrl: string,
+  left: readonly ExpectedCopy[],
+  gone: readonly ExpectedCopy[],
+): Promise<void> {
+  const expires = Math.floor((ledger.clock.now() + LONGEST_RETENTION_MS) / 1000)
+  const changes = [
+    ...left.map((copy) => ({ key: keyOf(queueUrl, copy.copyId), set: { copy, expires } })),
+    ...gone.map(({ copyId }) => ({ key: keyOf(queueUrl, copyId), set: { copy: undefined, expires } })),
+  ]
+  for (const page of pagesOf(changes, PER_TRANSACTION)) await transact(ledger, page)
+}

@@ -1,0 +1,90 @@
+import type { Message } from '@aws-sdk/client-sqs'
+import { rerunAttributes } from '../../consumer/dead-letter.ts'
+import { toAttributes } from '../../consumer/sqs-queue.ts'
+import { OutboxError } from '../../errors.ts'
+import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
+import { firstInHold } from '../../ledger/dynamo-reads.ts'
+import { type LedgerRow, openState } from '../../ledger/ledger-row.ts'
+import type { Letter } from '../../ledger/letter.ts'
+import { isFifo } from '../../options.ts'
+import { type DeadLetterQueue, queueName, send } from '../sqs-queues.ts'
+import type { CheckedSystem } from '../system.ts'
+import { planRedrive } from './plan-requests.ts'
+import { groupOf } from './read-copy.ts'
+import type { DeadLetter } from './stored-letters.ts'
+
+/**
+ * The round of a redrive comes from the row, because the event may have died again since its letter was stored. If the
+ * row is not dead, its round goes on, and the message is only a second copy of the same work.
+ */
+export function nextRound(row: LedgerRow): number {
+  return openState(row) === 'dead' ? row.round + 1 : row.round
+}
+
+/** A stored letter as it is sent back to its queue. */
+export function letterAgain(letter: Letter, rerun: Rerun, queueUrl: string, deduplicationId: string): Message {
+  const hasGroup = isFifo(queueUrl) || letter.groupId !== letter.messageId
+  return {
+    Body: letter.body,
+    MessageAttributes: toAttributes(rerunAttributes(letter, rerun)),
+    Attributes: { ...(hasGroup && { MessageGroupId: letter.groupId }), MessageDeduplicationId: deduplicationId },
+  }
+}
+
+/**
+ * A message of the dead-letter queue as it is sent back. It stays the same, apart from `change` in our attribute.
+ *
+ * The deduplication id of a consumer's copy is made of event, handler and round. So SQS drops a repeated redrive within
+ * five minutes, but not a redrive right after the event was first sent. A message that SQS moved gets its message id.
+ */
+export function copyAgain(message: Message, change?: Partial<Rerun>): Message {
+  const { Attributes, MessageAttributes, MessageId = '' } = message
+  const rerun = decodeRerun(MessageAttributes?.[RERUN_ATTRIBUTE]?.StringValue ?? '')
+  if (rerun === undefined) return { ...message, Attributes: { ...Attributes, MessageDeduplicationId: MessageId } }
+  const ours = change && {
+    [RERUN_ATTRIBUTE]: { DataType: 'String', StringValue: encodeRerun({ ...rerun, ...change }) },
+  }
+  return {
+    ...message,
+    MessageAttributes: { ...MessageAttributes, ...ours },
+    Attributes: { MessageDeduplicationId: MessageId, ...Attributes },
+  }
+}
+
+/** Sends up to ten messages, and returns those that the queue has accepted. */
+type OrderedSend = (queue: DeadLetterQueue, messages: readonly Message[]) => Promise<readonly Message[]>
+
+/** After a queue refuses a message, the rest of its group is not sent, also in later calls. */
+export function createOrderedSend(): OrderedSend {
+  const stuck = new Set<string>()
+  return async (queue, messages) => {
+    const groupIn = (message: Message): string =>
+      `${queue.queueUrl} ${groupOf(message) ?? message.Attributes?.MessageDeduplicationId}`
+    const accepted: Message[] = []
+    for (const request of planRedrive(messages)) {
+      const free = request.filter((message) => !stuck.has(groupIn(message)))
+      accepted.push(...(await send(queue, free)))
+      for (const message of free) if (!accepted.includes(message)) stuck.add(groupIn(message))
+    }
+    return accepted
+  }
+}
+
+/**
+ * Lets held groups go on after these events have left them. Parked events have no message, so the first one that remains
+ * is sent. If the process dies before, they are still listed, and a redrive sends them.
+ */
+export async function wakeHolds(system: CheckedSystem, left: readonly DeadLetter[]): Promise<void> {
+  for (const [hold, { ledger, consumer, name }] of new Map(left.map((letter) => [letter.hold, letter]))) {
+    const { row, letter } = (hold === undefined ? undefined : await firstInHold(ledger, hold)) ?? {}
+    if (row === undefined || letter === undefined || openState(row) === 'dead') continue
+    const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
+    const { queueUrl = row.queue ?? '' } = consumer ?? {}
+    const message = letterAgain(letter, rerun, queueUrl, system.clock.id())
+    if (consumer !== undefined && (await send({ ...consumer, client: system.sqs }, [message])).length > 0) continue
+    throw new OutboxError(
+      'UNAVAILABLE',
+      `A group of ${name} can go on, but its next event was not sent to queue ${queueName(queueUrl)}. Redrive its parked events.`,
+    )
+  }
+}

@@ -1,0 +1,122 @@
+import { OutboxError } from '../../errors.ts'
+import { closeRow, tombstone, transact } from '../../ledger/dynamo-transactions.ts'
+import { openState } from '../../ledger/ledger-row.ts'
+import type { RowState } from '../../table/row.ts'
+import { rememberBody } from '../dead-letters/each-copy.ts'
+import { type DeadLetter, storedLetter } from '../dead-letters/stored-letters.ts'
+import type { HandlerState } from '../dynamo-ledger-rows.ts'
+import { readRow } from '../dynamo-outbox-rows.ts'
+import { forgetKey, forgetRow } from '../dynamo-row-changes.ts'
+import type { FoundEvent } from '../inspect/find-event.ts'
+import type { HistoryEntry, RowSummary } from '../inspect/row-summary.ts'
+import { changeHandling } from '../ledger/change-row.ts'
+import { type Handling, readEverywhere } from '../ledger/read-event.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+
+const UNDELIVERED: ReadonlySet<RowState> = new Set(['pending', 'waiting', 'worker'])
+
+const isUnsent = (row: RowSummary | undefined): boolean =>
+  row !== undefined && UNDELIVERED.has(row.state) && row.forgotten === undefined
+
+/** Whether its handler is still going to run. */
+export const isOpen = ({ row }: Handling): boolean => row !== undefined && !['done', 'dead'].includes(openState(row))
+
+export function isUndelivered({ row, handlings }: FoundEvent): boolean {
+  return isUnsent(row?.summary) || handlings.some(isOpen)
+}
+
+export function undeliveredError(what: string): OutboxError {
+  const advice =
+    'Wait until it is done. Or set `undelivered` (--undelivered) to forget it now: then it is never delivered.'
+  return new OutboxError(
+    'INVALID_USE',
+    `${what} has not been delivered yet, or a handler has not finished it. ${advice}`,
+  )
+}
+
+export type Erased = {
+  /** The event as the ledgers have it afterwards. */
+  readonly event: FoundEvent
+  /** The number of ledger rows that were cleared. */
+  readonly entries: number
+  readonly letters: readonly DeadLetter[]
+}
+
+/**
+ * Deletes the data of an event from all tables. The tombstones come first, so that no letter appears after the rows
+ * were read:
+ *
+ *     forget:    tombstone ── reads the rows ── closes them
+ *     consumer:          last attempt fails ── stores the letter if there is no tombstone ──▶ refused
+ */
+export async function erase(
+  system: CheckedSystem,
+  event: FoundEvent,
+  act: HistoryEntry,
+  undelivered: boolean,
+): Promise<Erased> {
+  const ids = idsOf(event)
+  const read = async (): Promise<readonly Handling[]> =>
+    (await Promise.all(ids.map((id) => readEverywhere(system, id))))
+      .flatMap(({ handlings }) => handlings)
+      .filter((one) => one.event === undefined || one.event.source === (event.names ?? one.event).source)
+  for (const ledger of ledgers(system)) await transact(ledger, tombstone(event.id, act.at))
+  const letters: DeadLetter[] = []
+  let entries = 0
+  for (const handling of await read()) {
+    const mayClose = (found: Handling): boolean => undelivered || !isOpen(found)
+    const last = await changeHandling(handling, (found) => {
+      const set = {
+        history: [act],
+        ...(found.row !== undefined && found.row.status !== 'done' && { due: messageDue(found.row, act.at) }),
+      }
+      return mayClose(found) ? closeRow(found, { as: 'forgotten', now: act.at, set }) : []
+    })
+    if (last === undefined || !mayClose(last)) continue
+    entries += 1
+    const letter = storedLetter(system, handling)
+    rememberBody(letter, handling)
+    if (handling.parts > 0) letters.push(letter)
+  }
+  // The row comes last, because only its body may lead a second run to the ledger.
+  if (event.names !== undefined && (event.names.group !== undefined || event.row === undefined))
+    await forgetKey(system, { id: event.id, ...event.names })
+  const summary = await eraseRow(system, event.row?.summary, act, undelivered)
+  return {
+    event: { ...event, row: summary && { summary, body: undefined }, handlings: await read() },
+    entries,
+    letters,
+  }
+}
+
+/** An event has two ids if some handlers saw an event of another source with its id first. */
+export function idsOf({ id, handlings }: FoundEvent): readonly string[] {
+  return [...new Set([id, ...handlings.map((one) => one.id)])]
+}
+
+/** When the row's message is received next, and then deleted. 0: it has none. A later `forget` reads it from `due`. */
+function messageDue(row: HandlerState, now: number): number {
+  const state = openState(row)
+  const isRedriven = row.history.some(({ action, at }) => action === 'redrive' && at >= row.changed)
+  if (row.status === 'dead' || state === 'parked') return isRedriven ? now : 0
+  return Math.max(now, state === 'running' || state === 'dead' ? row.lease : row.due)
+}
+
+const TRIES = 5
+
+/** Returns the row as it was right before. Undefined if there is none. */
+async function eraseRow(
+  system: CheckedSystem,
+  first: RowSummary | undefined,
+  act: HistoryEntry,
+  undelivered: boolean,
+): Promise<RowSummary | undefined> {
+  let row = first
+  for (let tries = 1; tries <= TRIES; tries += 1) {
+    if (row === undefined || row.id !== first?.id) return undefined
+    if (isUnsent(row) && !undelivered) throw undeliveredError('This event')
+    if (row.forgotten !== undefined || (await forgetRow(system, row, act)) === 'written') return row
+    row = (await readRow(system, row))?.summary
+  }
+  throw new OutboxError('UNAVAILABLE', 'Other processes kept changing the row. Wait a moment, then try again.')
+}

@@ -1,0 +1,147 @@
+import { NEVER } from '../../ledger/ledger-row.ts'
+import { given } from '../../options.ts'
+import { eachCopy } from '../dead-letters/each-copy.ts'
+import { readStored } from '../dead-letters/stored-letters.ts'
+import type { FoundEvent } from '../inspect/find-event.ts'
+import type { Search } from '../inspect/search.ts'
+import { readPauses } from '../pause.ts'
+import { LONGEST_RETENTION_MS, queueName, readQueueDepth, readQueueTimes } from '../sqs-queues.ts'
+import { type CheckedSystem, type ConsumerResources, consumerOf, covers, ledgerNamed } from '../system.ts'
+import { count } from '../words.ts'
+import { type Erased, idsOf, isOpen } from './erase.ts'
+
+/** A place where data of a forgotten event is, or may be. */
+export type Remnant = {
+  readonly where: 'outbox' | 'ledger' | 'queue' | 'dead-letter queue'
+  /** The table or queue. */
+  readonly name: string
+  /** Of the event. */
+  readonly id?: string
+  /** Why, and what to do. */
+  readonly text: string
+  /** When it is deleted at the latest, in ms since 1970. */
+  readonly until?: number
+}
+
+export function inTables({ outboxTable }: CheckedSystem, { id, needsScan, handlings }: FoundEvent): readonly Remnant[] {
+  const unfound = 'its row was not found by its id, and may still exist. Add --scan, or use its source and key'
+  const started = 'has just started it. Run `forget` again'
+  return [
+    ...(needsScan && outboxTable !== undefined
+      ? [{ where: 'outbox' as const, name: outboxTable, id, text: unfound }]
+      : []),
+    ...handlings.filter(isOpen).map(({ ledger, name }) => ({
+      where: 'ledger' as const,
+      name: ledger.tableName,
+      id,
+      text: `${name} ${started}`,
+    })),
+  ]
+}
+
+/** Deletes the copies of events, and those of other dead letters that are resolved. `found`: the events before. */
+export async function eraseCopies(
+  system: CheckedSystem,
+  found: readonly FoundEvent[],
+  erased: readonly Erased[],
+  search: Search,
+): Promise<{ readonly messages: number; readonly remains: readonly Remnant[] }> {
+  const ids = new Set(found.map(({ id }) => id))
+  const letters = erased.flatMap((one) => one.letters)
+  const tags = new Set(letters.map(({ tag }) => tag))
+  const stored = await readStored(system, { ...search, unchecked: new Set() })
+  const named = found.flatMap(({ handlings }) => handlings)
+  const remains: Remnant[] = []
+  const remain = async (queueUrl: string, since: number, text: string, id?: string): Promise<void> => {
+    const until = since + (await retentionOf(system, queueUrl))
+    remains.push({ where: 'dead-letter queue', name: queueName(queueUrl), text, until, ...given({ id }) })
+  }
+  let messages = 0
+  let seen = 0
+  const { queues } = await eachCopy(
+    system,
+    [...stored.letters, ...letters],
+    { ...search, named },
+    async (copies, remove) => {
+      const own = copies.filter(({ letter }) => ids.has(letter.id) || tags.has(letter.tag))
+      const gone = await remove(copies.filter((copy) => own.includes(copy) || copy.kind === 'resolved'))
+      for (const copy of own) {
+        const { id, queueUrl = '', since } = copy.letter.item
+        if (gone.includes(copy)) messages += 1
+        else await remain(queueUrl, since, 'SQS did not delete its copy. Run `forget` again', id)
+      }
+      seen += copies.length
+      search.onProgress?.(seen)
+    },
+  )
+  const allIds = new Set(found.flatMap(idsOf))
+  for (const { queueUrl, hidden, unseen, leave } of queues) {
+    await leave(letters)
+    for (const { id, since } of unseen.filter((copy) => allIds.has(copy.id)))
+      await remain(
+        queueUrl,
+        since,
+        'its copy is behind ten others of its group. It is deleted when you redrive or discard those',
+        id,
+      )
+    if (hidden > 0)
+      await remain(
+        queueUrl,
+        system.clock.now(),
+        `SQS did not show ${count(hidden, 'message')}, so a copy may be there. Resolve the other dead letters, then run \`forget\` again`,
+      )
+  }
+  return { messages, remains }
+}
+
+async function retentionOf({ sqs }: CheckedSystem, queueUrl: string): Promise<number> {
+  return (await readQueueTimes(sqs, queueUrl))?.retentionMs ?? LONGEST_RETENTION_MS
+}
+
+/** SQS cannot delete one message from a queue, or look for it. So this infers from the ledger which may be there. */
+export async function inQueue(
+  system: CheckedSystem,
+  consumer: ConsumerResources,
+  events: readonly FoundEvent[],
+  { unchecked }: Search,
+): Promise<readonly Remnant[]> {
+  const { queueUrl } = consumer
+  const { visible, inFlight, unread } = await readQueueDepth(system.sqs, queueUrl)
+  if (visible + inFlight === 0 && unread === undefined) return []
+  const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
+  const now = system.clock.now()
+  const pauses = (await readPauses(system, unchecked)).filter(
+    ({ name, ledgerTable }) => consumerOf(system, { name, ledger: ledgerNamed(system, ledgerTable) }) === consumer,
+  )
+  const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
+  return events.flatMap(({ id, row, handlings }): Remnant[] => {
+    const place = { where: 'queue', name: queueName(queueUrl), id } as const
+    const rows = handlings.flatMap((one) => (consumerOf(system, one) === consumer ? (one.row ?? []) : []))
+    const ended = rows.find(
+      ({ closed, due, changed }) =>
+        closed !== undefined &&
+        due > 0 &&
+        due < NEVER &&
+        now < (isFlowing ? due + visibilityMs : changed + retentionMs),
+    )
+    if (ended !== undefined)
+      return [
+        {
+          ...place,
+          text: 'its message is deleted, without a run, when the consumer next receives it',
+          until: ended.changed + retentionMs,
+        },
+      ]
+    const isReached = rows.length > 0 && pauses.every(({ name }) => rows.some((one) => covers(name, one.name)))
+    const {
+      state = 'relayed',
+      accepted = [],
+      created = handlings[0]?.row?.changed ?? 0,
+      due = created,
+    } = row?.summary ?? {}
+    const until = Math.max(created, due) + retentionMs
+    if (isReached || until < now || (state !== 'relayed' && accepted.length === 0)) return []
+    const text = `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has`
+    return [{ ...place, text, until }]
+  })
+}

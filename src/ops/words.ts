@@ -1,0 +1,47 @@
+/* How results and commands write times, numbers and names. */
+
+/** For example `2 d 3 h` or `12 s`. */
+export function duration(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000))
+  const parts: [number, string][] = [
+    [Math.floor(seconds / 86_400), 'd'],
+    [Math.floor(seconds / 3600) % 24, 'h'],
+    [Math.floor(seconds / 60) % 60, 'min'],
+    [seconds % 60, 's'],
+  ]
+  const first = parts.findIndex(([amount]) => amount > 0)
+  if (first < 0) return '0 s'
+  return parts
+    .slice(first, first + 2)
+    .filter(([amount]) => amount > 0)
+    .map(([amount, unit]) => `${amount} ${unit}`)
+    .join(' ')
+}
+
+/** For example `2026-11-30 20:15:00Z`. */
+export function time(ms: number): string {
+  return new Date(ms)
+    .toISOString()
+    .replace(/\.\d+Z$/, 'Z')
+    .replace('T', ' ')
+}
+
+export function count(amount: number, noun: string, plural = `${noun}s`): string {
+  return `${amount.toLocaleString('en')} ${amount === 1 ? noun : plural}`
+}
+
+/** Characters that a terminal executes, or that change the direction of the text around them. */
+const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
+
+/** Quotes a name, so that a shell passes it on as one argument and runs nothing in it. */
+export function shellWord(text: string): string {
+  if (/^[\w@%+:,./-]+$/.test(text)) return text
+  if (text.search(UNPRINTABLE) < 0) return `'${text.replaceAll("'", "'\\''")}'`
+  const bytes = (character: string): string => encodeURIComponent(character).replaceAll('%', '\\x')
+  return `$'${text.replace(/['\\]/g, '\\$&').replace(UNPRINTABLE, bytes)}'`
+}
+
+/** Names a group in a sentence. A foreign message may have a group that only SQS knows. */
+export function groupText({ source = '', group }: { readonly source?: string; readonly group?: string }): string {
+  return group === undefined ? 'a group' : `group ${shellWord(group)} of ${shellWord(source)}`
+}
