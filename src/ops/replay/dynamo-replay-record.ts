@@ -1,3 +1,5 @@
+import { GetItemCommand } from '@aws-sdk/client-dynamodb'
+import { itemKey } from '../../table/row.ts'
 import { type Attributes, type ItemUpdate, numberValue, updateItem } from '../dynamo-update.ts'
 import type { HistoryEntry } from '../inspect/row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -26,29 +28,46 @@ export type ReplayRecord = {
  *     again:    refused, finds round 7 ── sends 2 in round 7: already handled ── sends 3, 4 … ── ends
  *
  * If two run at the same time, they share one round, and each handler runs once in it. `again`: repeats a replay that
- * has ended.
+ * has ended. `former`: a new record takes over its round and its end.
  */
 export async function beginReplay(
   system: CheckedSystem,
   { name, again, entry }: { readonly name: string; readonly again: boolean; readonly entry: HistoryEntry },
+  former?: ReplayRecord,
 ): Promise<ReplayRecord> {
   const now = system.clock.now()
+  const { round = now, ended } = former ?? {}
   const { by, reason = '' } = entry
   const set = {
-    round: numberValue(now),
+    round: numberValue(round),
+    ...(ended === undefined ? {} : { ended: numberValue(ended) }),
     expires: numberValue(Math.floor(now / 1000) + KEEP_SECONDS),
     by: { S: by },
     reason: { S: reason },
   }
   const condition = `attribute_not_exists(#round) OR #expires <= :now${again ? ' OR attribute_exists(#ended)' : ''}`
-  const remove = ['afterPk', 'afterSk', 'position', 'ended']
+  const remove = ['afterPk', 'afterSk', 'position', ...(ended === undefined ? ['ended'] : [])]
   const found = await update(system, name, {
     set,
     remove,
     condition,
     values: { ':now': numberValue(Math.floor(now / 1000)) },
   })
-  return found === undefined ? { name, round: now } : recordOf(name, found)
+  return found === undefined ? recordOf(name, set) : recordOf(name, found)
+}
+
+/** The same replay as commit cf28da9 has recorded it. It goes on in its round, in which each handler runs once. */
+export async function findFormerReplay(
+  { dynamo, outboxTable, clock }: CheckedSystem,
+  name: string,
+): Promise<ReplayRecord | undefined> {
+  const { Item = {} } = await dynamo.send(
+    new GetItemCommand({ TableName: outboxTable, Key: itemKey({ pk: REPLAY_PK, sk: name }) }),
+  )
+  const { life, expires } = Item
+  return life !== undefined && Number(expires?.N) * 1000 > clock.now()
+    ? recordOf(name, { ...Item, round: life })
+    : undefined
 }
 
 /** Stores how far the replay has come. If it has ended or was started again meanwhile, nothing changes. */

@@ -83,6 +83,13 @@ export function nameOf({ source, type, from, to, handlers = [], consumer, group,
   return sha256(JSON.stringify([source, type ?? '', from ?? 0, to ?? 0, handlers.toSorted(), consumer ?? '', ...more]))
 }
 
+/** The name under which commit cf28da9 stores this replay. Undefined if it is a new one in any case. */
+export function formerNameOf(options: ReplayOptions): string | undefined {
+  const { source, type, from, to, handlers, group, withEvents, missing, again } = options
+  if (handlers === undefined || group !== undefined || withEvents || missing || again) return undefined
+  return sha256(JSON.stringify([source, type ?? '', from ?? 0, to ?? 0, handlers.toSorted()]))
+}
+
 /** Returns the consumer whose queue gets the events. Undefined if `handle` gets them. */
 export function checkReplay(
   { consumers, outboxTable }: CheckedSystem,

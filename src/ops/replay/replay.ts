@@ -1,3 +1,4 @@
+import { withHidden } from '../../deprecated/hidden.ts'
 import { OutboxError } from '../../errors.ts'
 import { given } from '../../options.ts'
 import type { PendingRow } from '../../table/read-row.ts'
@@ -7,9 +8,9 @@ import { historyEntry } from '../inspect/row-summary.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import { type CheckedSystem, type ConsumerResources, checkSystem, type OutboxSystem } from '../system.ts'
 import { readMemory } from './dynamo-ledger-memory.ts'
-import { beginReplay, endReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
+import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
 import { type FindMissing, openLedger } from './find-missing.ts'
-import { checkReplay, nameOf, type ReplayOptions } from './replay-options.ts'
+import { checkReplay, formerNameOf, nameOf, type ReplayOptions } from './replay-options.ts'
 import { callHandle, openQueue } from './replay-target.ts'
 import { firstDelivery, identityOf, type LeftReason } from './select-row.ts'
 import { walkTable } from './walk-table.ts'
@@ -21,6 +22,10 @@ export type ReplaySummary = {
   readonly round?: number
   /** Events that this call has sent. In a dry run: events that would be sent. */
   readonly replayed: number
+  /** @deprecated Use `round`. */
+  readonly life?: number | undefined
+  /** @deprecated Always 0: an event that an earlier run has sent too counts in `replayed`. */
+  readonly before?: number
   /** Selected events that were not sent. */
   readonly left: number
   /** Why they were not sent, with the number for each reason. Absent if `left` is 0. */
@@ -61,7 +66,15 @@ export type ReplaySummary = {
  * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate`, `UNAVAILABLE` if the queue does not answer, and errors
  * of the AWS SDK unchanged.
  */
-export async function replay(system: OutboxSystem, options: ReplayOptions): Promise<ReplaySummary> {
+export async function replay(
+  system: OutboxSystem,
+  options: ReplayOptions,
+): Promise<ReplaySummary & { readonly before: number }> {
+  const summary = await runReplay(system, options)
+  return withHidden(summary, { life: summary.round, before: 0 })
+}
+
+async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<ReplaySummary> {
   const checked = checkSystem('replay', system)
   const consumer = checkReplay(checked, options)
   const { dryRun, missing, by, reason, again = false } = options
@@ -70,7 +83,9 @@ export async function replay(system: OutboxSystem, options: ReplayOptions): Prom
   if (dryRun) return sendAll(checked, options, { consumer, findMissing })
   const entry = historyEntry('replay', { by, reason, at: checked.clock.now() })
   const name = missing ? `${nameOf(options)} ${checked.clock.id()}` : nameOf(options)
-  const record = await beginReplay(checked, { name, entry, again })
+  const formerName = formerNameOf(options)
+  const former = formerName === undefined ? undefined : await findFormerReplay(checked, formerName)
+  const record = await beginReplay(checked, { name, entry, again }, former)
   const { round, ended } = record
   if (ended !== undefined) return { round, replayed: 0, left: 0, whole: true, ended }
   const summary = await sendAll(checked, options, { consumer, findMissing, record })

@@ -1,0 +1,246 @@
+import { randomBytes } from 'node:crypto'
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { RELEASES } from '../../support/released.ts'
+import { createWorld, MINUTE, order } from './world.ts'
+
+const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
+const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)
+
+/** The last pair is a rollback. */
+const STEPS = [...RELEASES.map((release) => [release, 'main'] as const), ['main', 'a141603'] as const]
+
+describe.each(STEPS)('data of %s, opened by %s', (from, to) => {
+  const start = async () => {
+    const world = await createWorld(from)
+    return { ...world, old: await world.deploy(from), now: await world.deploy(to) }
+  }
+
+  it('pending, queued and failed events arrive in order, and no finished handler runs again', async () => {
+    const { old, now, troubles, sqs, runs, finished } = await start()
+    troubles.set('g2', 'retry')
+    await old.write(order('done'), inGroup('g1'), inGroup('g2'))
+    await old.sweep()
+    const sent = sqs.queue.receive(10, 0)
+    await old.consume()
+    await old.write(order('queued'), inGroup('g3'))
+    await old.sweep()
+    await old.write(
+      order('pending'),
+      inGroup('g4'),
+      order('large', { key: 'large', data: { name: 'large', text: randomBytes(9000).toString('hex') } }),
+    )
+    expect(finished('mail').sort()).toEqual(['done', 'g1'])
+
+    troubles.clear()
+    for (const { body, groupId } of sent) sqs.queue.accept({ MessageBody: body, MessageGroupId: groupId })
+    await now.write(inGroup('g5'))
+    await now.deliver()
+    for (const names of [finished('ship'), finished('mail')]) {
+      expect(names.filter((name) => name.startsWith('g'))).toEqual(['g1', 'g2', 'g3', 'g4', 'g5'])
+      expect(names.filter((name) => !name.startsWith('g')).sort()).toEqual(['done', 'large', 'pending', 'queued'])
+    }
+    const [first, second] = runs.filter(({ handler, name }) => handler === 'mail' && name === 'g2')
+    expect(second?.idempotencyKey).toBe(first?.idempotencyKey)
+    expect(sqs.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
+  })
+
+  it('a repeated key is a duplicate with the same id, and other data is a conflict', async () => {
+    const { old, now } = await start()
+    const events = [order('a'), order('b', { key: 'b', data: { name: 'b', list: [1, { z: 1, a: 2 }] } })]
+    const first = await old.write(...events)
+    await old.deliver()
+    expect(await now.write(...events)).toMatchObject({
+      duplicate: true,
+      events: first.events.map(({ id }: { id: string }) => ({ id, inserted: false })),
+    })
+    await expect(now.write(order('other', { key: 'a' }))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    const mixed = await now.outbox.transact({ events: [order('a'), order('c')], onExisting: 'commit' })
+    expect(mixed.events).toMatchObject([{ inserted: false }, { inserted: true }])
+  })
+
+  it('every dead letter is listed, and a redrive runs only the handler that failed, also a second time', async () => {
+    const { old, now, troubles, finished } = await start()
+    troubles.set('key', 'dead').set('group', 'dead').set('row', 'refused')
+    await old.write(order('key'), inGroup('group'), order('row'))
+    await old.deliver()
+    expect(await now.deadLetters()).toEqual([expect.stringMatching(/^relay: /), DEAD, DEAD])
+
+    troubles.delete('key')
+    troubles.delete('row')
+    expect(await now.redrive()).toMatchObject({ done: 3 })
+    await now.deliver()
+    expect(await now.deadLetters()).toEqual([DEAD])
+    troubles.clear()
+    await now.redrive()
+    await now.deliver()
+    for (const names of [finished('ship'), finished('mail')]) expect(names.sort()).toEqual(['group', 'key', 'row'])
+    expect(await now.deadLetters()).toEqual([])
+  })
+
+  it('a dead letter that the AWS console moves back runs only the handler that failed', async () => {
+    const { old, now, troubles, sqs, finished } = await start()
+    troubles.set('a', 'dead')
+    await old.write(order('a'))
+    await old.deliver()
+    troubles.clear()
+    for (const { body, groupId, attributes } of sqs.deadLetters.receive(10))
+      sqs.queue.accept({ MessageBody: body, MessageGroupId: groupId, MessageAttributes: attributes })
+    await now.deliver()
+    expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
+  })
+
+  it('a claim of a process that has crashed is respected, and then taken over with its attempts', async () => {
+    const { old, now, clock } = await start()
+    const options = { consumer: 'shop', handler: 'own', eventId: 'e-1', clock, logger: old.app.logger }
+    await old.api.processOnce(old.ledger, options, () => Promise.reject(new Error('no answer')))
+    clock.skip(MINUTE)
+    await new Promise((started) => old.api.processOnce(old.ledger, options, () => new Promise(started)))
+    const run = () => now.api.processOnce(now.ledger, options, ({ attempt }: { attempt: number }) => attempt)
+    expect(await run()).toMatchObject({ status: 'later' })
+    clock.skip(2 * MINUTE)
+    expect(await run()).toEqual({ status: 'handled', result: 2 })
+    expect(await run()).toEqual({ status: 'duplicate' })
+  })
+
+  it('workers get the rows that wait for them, and their dead rows after a redrive', async () => {
+    const { old, now, troubles, finished, sqs } = await start()
+    troubles.set('dead', 'dead')
+    await old.forWorkers.transact({ events: [order('dead'), inGroup('g1')] })
+    await old.work()
+    await old.forWorkers.transact({ events: [inGroup('g2'), inGroup('g3')] })
+    await now.work()
+    for (const isFixed of [false, true]) {
+      expect(await now.deadLetters()).toEqual([expect.stringMatching(/^(worker|shop\/mail): .*no such address/)])
+      if (isFixed) troubles.clear()
+      expect(await now.redrive()).toMatchObject({ done: 1 })
+      await now.sweep()
+      await now.work()
+    }
+    expect(finished('mail')).toEqual(['g1', 'g2', 'g3', 'dead'])
+    expect(finished('ship').sort()).toEqual(['dead', 'g1', 'g2', 'g3'])
+    expect(sqs.queue.depth().visible).toBe(0)
+  })
+
+  it('events are found by id and key, with what handlers and operators have done', async () => {
+    const { old, now, troubles, system, finished } = await start()
+    troubles.set('discarded', 'refused')
+    const [done] = (await old.write(order('done'), order('discarded'), order('forgotten'))).events
+    await old.api.forget(system, { source: 'shop', key: 'forgotten' }, { by: 'ann', undelivered: true })
+    await old.deliver()
+    await old.api.discard(system, { select: { all: true }, by: 'bob', reason: 'a test order' })
+    const pending = [...(await old.write(order('old'), inGroup('g'))).events, ...(await now.write(order('new'))).events]
+
+    for (const { id } of pending)
+      expect(await now.api.showEvent(system, { id })).toMatchObject({ id, row: { id, state: 'pending' } })
+    const show = (key: string) => now.api.showEvent(system, { source: 'shop', key })
+    expect(await show('done')).toMatchObject({
+      id: done.id,
+      row: { state: 'relayed' },
+      handlers: [{ status: 'done' }, { status: 'done' }],
+    })
+    expect((await show('discarded')).row).toMatchObject({
+      failure: expect.any(String),
+      history: [{ action: 'discard', by: 'bob' }],
+    })
+    expect((await show('forgotten')).row).toMatchObject({ forgotten: expect.any(Number), history: [{ by: 'ann' }] })
+    troubles.clear()
+    await now.deliver()
+    expect(finished('ship').sort()).toEqual(['done', 'g', 'new', 'old'])
+  })
+
+  it('a replay that has begun ends, and a new one reaches the old events', async () => {
+    const { old, now, system, finished } = await start()
+    await old.write(order('a'))
+    await old.deliver()
+    const options = { source: 'shop', by: 'test', onEstimate: () => true }
+    await old.api.replay(system, { ...options, handlers: ['shop/mail'] })
+    await now.deliver()
+    expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a', 'a']])
+    expect(await now.api.replay(system, { ...options, handlers: ['shop/mail'] })).toMatchObject({
+      replayed: 0,
+      ended: expect.any(Number),
+    })
+    await now.api.replay(system, { ...options, handlers: ['shop/ship'] })
+    await now.deliver()
+    expect([finished('ship'), finished('mail')]).toEqual([
+      ['a', 'a'],
+      ['a', 'a'],
+    ])
+  })
+
+  it('a key that was used again after its row had expired is a new event', async () => {
+    const { old, now, system, finished } = await start()
+    await old.write(order('first', { key: 'a' }))
+    await old.deliver()
+    await system.dynamo.send(
+      new DeleteItemCommand({ TableName: system.outboxTable, Key: { pk: { S: 'K#shop/a' }, sk: { S: '-' } } }),
+    )
+    await old.write(order('second', { key: 'a' }))
+    await now.deliver()
+    expect(finished('mail')).toEqual(['first', 'second'])
+  })
+
+  it.runIf(from !== 'cf28da9')(
+    'events for later arrive at their time, unless either version cancels them',
+    async () => {
+      const { old, now, clock, finished } = await start()
+      const later = (key: string) => order(key, { key, deliverAt: new Date(clock.now() + 60 * MINUTE) })
+      const cancel = (...keys: string[]) => ({ cancels: keys.map((key) => ({ source: 'shop', key })) })
+      const keyed = order('keyed', { key: 'keyed', group: 'ann' })
+      await old.write(later('kept'), later('a'), later('b'), keyed)
+      await old.outbox.transact(cancel('a', 'unwritten'))
+      expect(await now.outbox.transact(cancel('a', 'b'))).toMatchObject({ tooLate: [] })
+      await now.write(later('unwritten'))
+      expect(await now.write(keyed)).toMatchObject({ duplicate: true })
+      await now.deliver()
+      expect(finished('mail')).toEqual(['keyed'])
+      clock.skip(60 * MINUTE)
+      await now.deliver()
+      expect(finished('mail')).toEqual(['keyed', 'kept'])
+    },
+  )
+})
+
+describe('events of cf28da9', () => {
+  it('are duplicates by their own sequence, but never hide a new event of the same call', async () => {
+    const { deploy } = await createWorld('cf28da9')
+    const [old, now] = [await deploy('cf28da9'), await deploy('main')]
+    const version = (sequence: number, name = 'a') => order(name, { group: 'ann', sequence })
+    const { events } = await old.write(version(1))
+    expect(await now.write(version(1))).toMatchObject({ duplicate: true, events: [{ id: events[0].id, sequence: 1 }] })
+    await expect(now.write(version(1, 'b'))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    await expect(now.write(version(1), version(2))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+  })
+
+  it('that wait for workers in a replay reach the handlers of that replay', async () => {
+    const { deploy, system, clock, finished } = await createWorld('cf28da9')
+    const [old, now] = [await deploy('cf28da9'), await deploy('main')]
+    await old.forWorkers.transact({ events: [order('a')] })
+    await old.work()
+    clock.skip(MINUTE)
+    await old.api.replay(system, { source: 'shop', handlers: ['shop/mail'], by: 'test', onEstimate: () => true })
+    await now.work()
+    expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a', 'a']])
+  })
+
+  it('keep what a141603 has done with them', async () => {
+    const { deploy, troubles, finished, runs } = await createWorld('cf28da9')
+    const [first, second, now] = [await deploy('cf28da9'), await deploy('a141603'), await deploy('main')]
+    troubles.set('failed', 'retry').set('dead', 'dead').set('twice', 'dead')
+    await first.write(order('twice'))
+    await first.deliver()
+    await first.write(order('failed'), order('dead'))
+    await second.redrive()
+    await second.deliver()
+    const shipped = finished('ship')
+    troubles.clear()
+    await now.redrive()
+    await now.deliver()
+    expect(finished('mail').sort()).toEqual(['dead', 'failed', 'twice'])
+    expect(finished('ship')).toEqual(shipped)
+    expect(await now.deadLetters()).toEqual([])
+    const tries = runs.filter(({ handler, name }) => handler === 'mail' && name === 'failed')
+    expect(new Set(tries.map(({ idempotencyKey }) => idempotencyKey)).size).toBe(1)
+  })
+})
