@@ -59,6 +59,7 @@ export function systemCommand<Options extends object>(about: About, io: Io, run:
     .addOption(byName('--consumer <spec...>', CONSUMER_SPEC))
     .addOption(byName('--relay <function>', 'the relay, for doctor'))
     .addOption(byName('--sweeper <function>', 'the sweeper, for doctor'))
+    .addOption(new Option('--pull-source <source...>', 'deprecated: use --worker-source').hideHelp())
     .addOption(byName('--worker-source <source...>', 'also look at events of these sources, which workers handle'))
     .addOption(byName('--ledger-table <name...>', 'the ledger of your workers'))
 }
@@ -102,6 +103,7 @@ type SystemOptions = {
   readonly sweeper?: string
   readonly region?: string
   readonly ledgerTable?: readonly string[]
+  readonly pullSource?: readonly string[]
   readonly workerSource?: readonly string[]
 }
 
@@ -126,7 +128,12 @@ async function findSystem(options: SystemOptions, io: Io): Promise<FoundSystem> 
   const ledgerTables =
     options.ledgerTable ?? (LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable ? [LEDGER_TABLE] : undefined)
   const readOldestMessage = askCloudWatch(region, io.env)
-  const optional = given({ outboxTable, workerSources: options.workerSource, ledgerTables, readOldestMessage })
+  const optional = given({
+    outboxTable,
+    workerSources: options.workerSource ?? options.pullSource,
+    ledgerTables,
+    readOldestMessage,
+  })
   return { system: { dynamo: new DynamoDBClient(region), sqs, consumers, ...optional }, entry }
 }
 

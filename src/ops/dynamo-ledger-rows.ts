@@ -4,7 +4,11 @@ import { type LedgerRow, parseLedgerRow } from '../ledger/ledger-row.ts'
 import { type HistoryEntry, readHistory } from './inspect/row-summary.ts'
 
 /** What a handler has done with an event, and what operators have done. */
-export type HandlerState = LedgerRow & { readonly history: readonly HistoryEntry[] }
+export type HandlerState = LedgerRow & {
+  readonly history: readonly HistoryEntry[]
+  /** @deprecated Use `round`. */
+  readonly life?: number
+}
 
 type LedgerTable = { readonly dynamo: DynamoDBClient; readonly tableName: string }
 

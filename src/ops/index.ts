@@ -1,4 +1,22 @@
 export type { DeployedOutbox } from '../deployed-names.ts'
+export {
+  type ActOptions,
+  type ActOutcome,
+  type ActSummary,
+  type DeadLetter,
+  type DeadLetterQueue,
+  failureKind,
+  type LedgerEntry,
+  type OutboxTable,
+  type RedriveReport,
+  type RedriveRowResult,
+  redriveMessage,
+  redriveMessages,
+  redriveRow,
+  resolveIds,
+  type SystemEntry,
+  type Watch,
+} from '../deprecated/ops.ts'
 export type { DeadItem } from './dead-letters/dead-item.ts'
 export {
   type DeadGroup,

@@ -35,6 +35,8 @@ export type OutboxSystem = {
   readonly consumers: readonly ConsumerResources[]
   /** Sources whose events are handled by workers. Default: rows that wait for workers are not looked at. */
   readonly workerSources?: readonly string[]
+  /** @deprecated Use `workerSources`. */
+  readonly pullSources?: readonly string[]
   /** The ledger tables of workers. Default: what their handlers did is not looked at. */
   readonly ledgerTables?: readonly string[]
   /**
@@ -52,6 +54,7 @@ const SYSTEM = {
   outboxTable: true,
   consumers: true,
   workerSources: true,
+  pullSources: true,
   ledgerTables: true,
   readOldestMessage: true,
   clock: true,
@@ -69,14 +72,15 @@ export function checkSystem(owner: string, system: OutboxSystem): CheckedSystem 
   if (outboxTable !== undefined && !isText(outboxTable))
     throw invalidSetting('outboxTable', 'must be the name of the outbox table')
   if (!Array.isArray(consumers)) throw invalidSetting('consumers', 'must be a list. It may be empty')
-  for (const source of system.workerSources ?? []) checkName('workerSources', source, 'source')
+  const { workerSources = system.pullSources } = system
+  for (const source of workerSources ?? []) checkName('workerSources', source, 'source')
   const { ledgerTables = [], readOldestMessage } = system
   if (!Array.isArray(ledgerTables) || !ledgerTables.every(isText))
     throw invalidSetting('ledgerTables', 'must be a list of table names')
   if (readOldestMessage !== undefined && typeof readOldestMessage !== 'function')
     throw invalidSetting('readOldestMessage', 'must be a function')
   for (const [n, consumer] of consumers.entries()) checkConsumer(`consumers[${n}]`, consumer)
-  return { ...system, clock }
+  return { ...system, clock, ...(workerSources && { workerSources }) }
 }
 
 function checkConsumer(path: string, consumer: ConsumerResources): void {

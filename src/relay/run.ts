@@ -48,7 +48,7 @@ export type RelayOptions = {
   readonly telemetry?: Telemetry
 }
 
-const OPTIONS = {
+export const RELAY_OPTIONS = {
   client: true,
   tableName: true,
   routes: true,
@@ -71,7 +71,7 @@ export function wireRelay(
   owner: string,
   options: RelayOptions,
 ): () => Promise<RelayDeps & { readonly region: string }> {
-  checkOptions(owner, options, OPTIONS)
+  checkOptions(owner, options, RELAY_OPTIONS)
   const { client, tableName, routes, takeOverRegions = [], clock = systemClock } = options
   checkClient('client', client, 'DynamoDB')
   if (!isText(tableName)) throw invalidSetting('tableName', 'must be the name of the outbox table')

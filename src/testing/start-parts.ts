@@ -1,5 +1,5 @@
 import { type DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
-import { type ConsumerOptions, createConsumer } from '../consumer/consumer.ts'
+import { CONSUMER_OPTIONS, type ConsumerOptions, createConsumer } from '../consumer/consumer.ts'
 import type { Handler } from '../consumer/handler.ts'
 import type { Committed } from '../consumer/local-report.ts'
 import { createSqsQueue } from '../consumer/sqs-queue.ts'
@@ -7,14 +7,14 @@ import { RELAY, SWEEPER } from '../deployed-settings.ts'
 import { decodeBody } from '../event/codec.ts'
 import type { Event } from '../event/event.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
-import { invalidSetting } from '../options.ts'
+import { checkOptions, invalidSetting } from '../options.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
 import { nativeClient } from '../outbox/dynamo-session.ts'
 import type { DocumentClient } from '../outbox/item-forms.ts'
 import type { Route } from '../relay/destinations.ts'
 import { createSqsHints } from '../relay/hints/sqs-hints.ts'
 import { createRelay } from '../relay/relay.ts'
-import type { RelayOptions } from '../relay/run.ts'
+import { RELAY_OPTIONS, type RelayOptions } from '../relay/run.ts'
 import { createSqsPublisher } from '../relay/sqs-publisher.ts'
 import { createSweeper } from '../relay/sweeper.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'
@@ -206,21 +206,31 @@ export function createStarters(
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
     runHandler: (handler, event) => runOneHandler(connection, handler, event),
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
+      checkOptions('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
       if (handler !== undefined) return connectRelay(handler, false, mapping)
       const options = relayOptions(destinations)
       onRelay({ ...options, hints: {} })
       if (options.hints === undefined) return connectWithHints(options, mapping)
       return connectRelay(createRelay(options), options.hints.wakeUp !== undefined, mapping)
     },
-    startSweeper: ({ handler, everyMs = SWEEP_MS, timeoutMs = SWEEPER_TIMEOUT_MS, ...destinations } = {}) =>
-      aws.schedule({
+    startSweeper: ({ handler, everyMs = SWEEP_MS, timeoutMs = SWEEPER_TIMEOUT_MS, ...destinations } = {}) => {
+      checkOptions('startSweeper', destinations, {
+        ...RELAY_OPTIONS,
+        queue: true,
+        handler: true,
+        everyMs: true,
+        timeoutMs: true,
+      })
+      return aws.schedule({
         name: 'sweeper',
         everyMs,
         timeoutMs,
         handler: handler ?? buildSweeper(relayOptions(destinations)),
-      }),
+      })
+    },
     startConsumer: (given) => {
       if (!given?.queue) throw invalidSetting('queue', 'must be a queue that createQueue has returned')
+      checkOptions('startConsumer', given, { ...CONSUMER_OPTIONS, consumer: true, mapping: true, documentClient: true })
       const { queue, mapping, consumer, ...options } = given
       return aws.connectQueue({
         name: 'consumer',

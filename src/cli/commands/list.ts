@@ -38,7 +38,7 @@ export function listCommand(io: Io): Command {
         return retries.unchecked === undefined ? EXIT.ok : EXIT.incomplete
       }
       if ((handler ?? after) !== undefined) throw usageError('--handler and --after need --state retrying.')
-      const state = ROW_STATES.find((name) => name === options.state)
+      const state = ROW_STATES.find((name) => name === (options.state === 'pull' ? 'worker' : options.state))
       if (state === undefined) throw usageError(`--state must be one of ${STATES}.`)
       const indexed =
         state === 'pending' ||

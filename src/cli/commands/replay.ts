@@ -65,7 +65,7 @@ export function replayCommand(io: Io): Command {
       onProgress: progress.seen,
     }).finally(progress.end)
     const plan = scan || yes ? undefined : estimate
-    if (options.json) printJson(io, plan === undefined ? summary : { ...summary, estimate: plan })
+    if (options.json) printJson(io, { ...summary, life: summary.life, before: summary.before, estimate: plan })
     else
       io.out(plan === undefined ? summaryText(summary, { ...selection, yes }, io.columns) : planText(plan, io.columns))
     const isDone = summary.whole && summary.ended === undefined && !summary.tooOld && !summary.leftBecause?.refused

@@ -42,7 +42,9 @@ export function checkSelection(owner: string, selection: Selection): void {
 
 export function isSelected({ ids, handler, failure, source, group }: Selection, item: DeadItem): boolean {
   if (ids !== undefined && !ids.includes(item.id)) return false
-  if (handler !== undefined && !covers(handler, item.handler)) return false
+  // `pull` is the deprecated name of `worker`.
+  const name = handler === 'pull' && item.where === 'row' ? 'worker' : handler
+  if (name !== undefined && !covers(name, item.handler)) return false
   if ((source !== undefined && item.source !== source) || (group !== undefined && item.group !== group)) return false
   return failure === undefined || item.reason.includes(failure) || failureKind(item.reason).includes(failure)
 }

@@ -17,8 +17,8 @@ import type { RowSummary } from './row-summary.ts'
 
 export type ListOptions = ProgressOptions &
   ScanConsent & {
-    /** Only rows in this state. */
-    readonly state: RowState
+    /** Only rows in this state. `pull` is the deprecated name of `worker`. */
+    readonly state: RowState | 'pull'
     /** Most rows to return. Default: 1000. */
     readonly limit?: number
   }
@@ -52,6 +52,7 @@ const DEFAULT_LIMIT = 1000
 export async function listRows(system: OutboxSystem, options: ListOptions): Promise<RowList> {
   checkOptions('listRows', options, OPTIONS)
   const { state, limit = DEFAULT_LIMIT } = options
+  if (state === 'pull') return listRows(system, { ...options, state: 'worker' })
   if (!ROW_STATES.includes(state)) throw invalidSetting('state', `must be one of ${ROW_STATES.join(', ')}`)
   if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
   const checked = checkSystem('listRows', system)

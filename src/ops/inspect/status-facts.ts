@@ -31,6 +31,8 @@ export type StatusFacts = Pulse &
     readonly pending: RowCount
     /** Rows whose `deliverAt` is in the future. `nextAt`: the earliest one, in ms since 1970. */
     readonly waiting: Omit<RowCount, 'oldestMs'> & { readonly nextAt?: number }
+    /** @deprecated Use `workers`. */
+    readonly pull?: readonly (RowCount & { readonly source: string })[]
     /** Rows that wait for workers, for each of `workerSources`, and for other sources that were found. */
     readonly workers: readonly (RowCount & { readonly source: string })[]
     readonly dead: RowCount

@@ -28,7 +28,7 @@ const SHARDS_AT_ONCE = 16
  * per consumer. Throws `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry
  * says so.
  */
-export async function readStatus(system: OutboxSystem): Promise<OutboxStatus> {
+export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
   const checked = checkSystem('readStatus', system)
   const unchecked: Unchecked = new Set()
   const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses] = await Promise.all([
@@ -42,7 +42,7 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus> {
   ])
   const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses }
   const verdict = judgeStatus(facts, await readBacklogs(checked, facts, unchecked), checked)
-  return { ...facts, ...verdict, ...given({ unchecked: ifAny(unchecked) }) }
+  return { ...facts, ...verdict, pull: workers, ...given({ unchecked: ifAny(unchecked) }) }
 }
 
 async function countWorkers(system: CheckedSystem, unchecked: Unchecked): Promise<OutboxStatus['workers']> {

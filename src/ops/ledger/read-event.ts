@@ -71,7 +71,7 @@ export async function readEverywhere(system: CheckedSystem, id: string): Promise
 
 function handlerState(item: Item): HandlerState[] {
   const row = parseLedgerRow(item)
-  return row === undefined ? [] : [{ ...row, history: readHistory(item['history']) }]
+  return row === undefined ? [] : [{ ...row, life: row.round, history: readHistory(item['history']) }]
 }
 
 function unpack({ tableName }: LedgerTable, parts: readonly Item[]): Letter {

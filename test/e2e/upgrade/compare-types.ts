@@ -108,8 +108,9 @@ function createComparison(checker: Checker) {
       if (maker === 'user' || type.isStringLiteralType()) breaks.add(`${place} cannot be ${checker.typeToString(type)}`)
     // A result may get more texts, such as a new state. Nobody reads a result that was `void`.
     if (maker !== 'package' || old.some(({ flags }) => flags & TypeFlags.Void)) return
+    const wasText = old.some((type) => type.isStringLiteralType())
     for (const type of outside(now, old))
-      if (!type.isStringLiteralType()) breaks.add(`${place} can be ${checker.typeToString(type)}`)
+      if (!(wasText && type.flags & TypeFlags.StringLike)) breaks.add(`${place} can be ${checker.typeToString(type)}`)
   }
 
   function compareMembers(place: string, oldObjects: Type[], newObjects: Type[], maker: Maker): void {

@@ -2,6 +2,7 @@ import { Command } from 'commander'
 import { describe, expect, it, vi } from 'vitest'
 import { folderOf, load, RELEASES, type Release } from '../../support/released.ts'
 import { compareTypes, type Sources } from './compare-types.ts'
+import { DIFFERENCES } from './differences.ts'
 
 async function sourcesOf(version: Release | 'main'): Promise<Sources> {
   const { default: builds } = await load(version, 'tsdown.config.ts')
@@ -31,9 +32,9 @@ async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
   })
 }
 
-describe.each(RELEASES.slice(1))('a program for %s', (release) => {
+describe.each(RELEASES)('a program for %s', (release) => {
   it('finds every export, option and result field in the types', async () => {
-    expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual([])
+    expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual(DIFFERENCES[release].toSorted())
   })
 
   it('can import every value', async () => {

@@ -1,0 +1,88 @@
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { createSqsClient } from '../aws/sqs-client.ts'
+import type { Clock } from '../clock.ts'
+import type { DeployedOutbox } from '../deployed-names.ts'
+import { failureKind as kindOfFailure } from '../ops/dead-letters/dead-item.ts'
+import type { ProgressOptions } from '../ops/dead-letters/list-dead-letters.ts'
+import { readDeadLetter } from '../ops/dead-letters/read-copy.ts'
+import { type RedriveOptions, type RedriveOutcome, type RedriveSummary, redrive } from '../ops/dead-letters/redrive.ts'
+import { createReturns } from '../ops/dead-letters/returns.ts'
+import { copyAgain, createOrderedSend } from '../ops/dead-letters/send-again.ts'
+import { walkDeadLetters } from '../ops/dead-letters/walk-queue.ts'
+import type { HandlerState } from '../ops/dynamo-ledger-rows.ts'
+import { resolveIds as completeIds } from '../ops/inspect/resolve-ids.ts'
+import { type DeadLetterQueue as Queues, remove } from '../ops/sqs-queues.ts'
+import { checkClient, checkOptions, checkQueuePair, given, invalidSetting, isText } from '../options.ts'
+
+/** @deprecated Use `RedriveOptions`. */
+export type ActOptions = RedriveOptions
+/** @deprecated Use `RedriveOutcome`. */
+export type ActOutcome = RedriveOutcome
+/** @deprecated Use `RedriveSummary`. */
+export type ActSummary = RedriveSummary
+/** @deprecated Use `HandlerState`. */
+export type LedgerEntry = HandlerState
+/** @deprecated Use `DeployedOutbox`. */
+export type SystemEntry = DeployedOutbox
+/** @deprecated Use `ProgressOptions`. */
+export type Watch = ProgressOptions
+/** @deprecated Use `DeadItem`. */
+export type DeadLetter = ReturnType<typeof readDeadLetter>
+/** @deprecated Use `OutboxSystem`. */
+export type DeadLetterQueue = Queues
+/** @deprecated Use `OutboxSystem`. */
+export type OutboxTable = { readonly client: DynamoDBClient; readonly tableName: string; readonly clock?: Clock }
+/** @deprecated Use `RedriveSummary`. */
+export type RedriveRowResult = { readonly status: 'redriven' } | { readonly status: 'not-dead' }
+/** @deprecated Use `RedriveSummary`. */
+export type RedriveReport = { readonly redriven: number; readonly failed: number; readonly left: number }
+
+/** @deprecated `listDeadLetters` groups dead letters by the kind of their failure. */
+export const failureKind: typeof kindOfFailure = kindOfFailure
+/** @deprecated Use whole ids. */
+export const resolveIds: typeof completeIds = completeIds
+
+/** @deprecated Use `redrive` with `select: { ids }`. */
+export async function redriveRow(table: OutboxTable, id: string): Promise<RedriveRowResult> {
+  checkOptions('redriveRow', table, { client: true, tableName: true, clock: true })
+  const { client: dynamo, tableName: outboxTable = '', clock } = table
+  // Without consumers, the client of SQS sends no request.
+  const system = { dynamo, sqs: createSqsClient(), outboxTable, consumers: [], ...given({ clock }) }
+  const { done } = await redrive(system, { select: { ids: [id] }, by: 'redriveRow' })
+  return { status: done > 0 ? 'redriven' : 'not-dead' }
+}
+
+/** @deprecated Use `redrive`. This function knows no ledger, so it moves only the copies that the queue shows. */
+export async function redriveMessages(
+  queue: DeadLetterQueue,
+  select: (letter: DeadLetter) => boolean,
+): Promise<RedriveReport> {
+  checkOptions('redriveMessages', queue, { client: true, queueUrl: true, deadLetterQueueUrl: true })
+  checkClient('client', queue.client, 'SQS')
+  checkQueuePair(queue)
+  const report = { redriven: 0, failed: 0, left: 0 }
+  const returns = createReturns()
+  const send = createOrderedSend()
+  await walkDeadLetters(queue, async (messages) => {
+    const chosen = messages.filter((message) => !returns.has(message) && select(readDeadLetter(message)))
+    for (const message of chosen) returns.add(message)
+    const copies = chosen.map((message) => copyAgain(message))
+    const moved = await remove(queue, await send(queue, copies))
+    report.redriven += moved.length
+    report.failed += chosen.length - moved.length
+    report.left += messages.length - chosen.length
+    return moved
+  })
+  return report
+}
+
+/** @deprecated Use `redrive` with `select: { ids, handler }`. */
+export async function redriveMessage(
+  queue: DeadLetterQueue,
+  letter: { readonly id: string; readonly handler?: string },
+): Promise<RedriveReport> {
+  checkOptions('redriveMessage', letter, { id: true, handler: true })
+  const { id, handler } = letter
+  if (!isText(id)) throw invalidSetting('id', 'must be the id of an event')
+  return redriveMessages(queue, (one) => one.id === id && (handler === undefined || one.handlers.includes(handler)))
+}
