@@ -31,6 +31,9 @@ export async function deadLetter(
     return { status: 'done' }
   }
   if (stored?.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !run.job.holds) {
+    const forgotten = await ledger.letters?.isForgotten(eventId).catch(unavailable)
+    // A forgotten event gets no copy. Its message waits until its row can be closed.
+    if (forgotten) return notWritten(dependencies, unwritten, stored)
     const warning =
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })

@@ -88,7 +88,7 @@ function decideWait(
     const { due, pauseUntil } = asked
     logger.warn(WAITS, { reason: 'retryLater', until: new Date(due).toISOString(), all: pauseUntil !== undefined })
     const release = async ({ reason }: Texts): Promise<LedgerWriteOutcome> => {
-      const failed = pauseUntil && (await ledger.pauses?.extend(claim.name, pauseUntil, reason).catch(unavailable))
+      const failed = pauseUntil && (await ledger.pauses?.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
       if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
       return ledger.release(claim, { due, reason })
     }

@@ -14,6 +14,7 @@ import { type LedgerKey, NEVER, nameEvent } from '../ledger/ledger-row.ts'
 import type { Logger } from '../telemetry.ts'
 import { createCommitContext } from './commit-context.ts'
 import { decideResult, type Ended, errorFields } from './decide-result.ts'
+import { refusing } from './jobs.ts'
 import { lookUnderLongId } from './long-id.ts'
 import { spread } from './retry-later.ts'
 import type { HandlerRun, RunDependencies, RunOutcome } from './run.ts'
@@ -36,7 +37,10 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
   if (isPaused()) return waitForResume(dependencies, run)
   const former = run.event?.life === undefined ? undefined : await lookUnderLongId(ledger, run.event, claimRequest(run))
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, run, former)
-  const [claimed] = await Promise.all([ledger.claim(claimRequest(run)), refreshed])
+  // `forget` cannot close the row of a handler that has not started yet. A first delivery saves this read.
+  const isRepeated = run.parked === undefined && (run.receiveCount > 1 || run.redriven)
+  const ending = isRepeated && ledger.letters?.isEnded(run.id).catch(() => false)
+  const [claimed, isEnded] = await Promise.all([ledger.claim(claimRequest(run)), ending, refreshed])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, run, claimed)
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
@@ -45,7 +49,8 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
     await persist(dependencies, run, () => ledger.release(claim, { due: clock.now(), reason: 'the handler is paused' }))
     return waitForResume(dependencies, run)
   }
-  const outcome = await runClaimed(dependencies, { ...run, id: claim.id }, claim, former?.id)
+  const job = isEnded ? refusing(name, 'the event is forgotten') : run.job
+  const outcome = await runClaimed(dependencies, { ...run, job, id: claim.id }, claim, former?.id)
   const isDone = outcome.status === 'handled' || outcome.status === 'done'
   return isDone && claim.row?.letter !== undefined ? dropLetter(dependencies, run, claim, outcome) : outcome
 }

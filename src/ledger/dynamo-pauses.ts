@@ -18,17 +18,27 @@ export type Pause = {
 }
 
 function parsePause(item: Item, now: number): Pause | undefined {
-  const { operator, until = 0, reason } = item as Partial<Pause>
+  const { operator, until = 0 } = item as Partial<Pause>
   const pause = {
     ...(isText(operator?.by) && (operator.until ?? NEVER) > now && { operator }),
-    ...(until > now && { until, ...(isText(reason) && { reason }) }),
+    ...(until > now && { until }),
   }
   return Object.keys(pause).length === 0 ? undefined : { name: String(item['sk']).slice(2), ...pause }
 }
 
 export async function listPauses(table: LedgerTable): Promise<readonly Pause[]> {
   const items = await readPartition(table, pauseKey('').pk)
-  return items.flatMap((item) => parsePause(item, table.clock.now()) ?? [])
+  const pauses = await Promise.all(items.map((item) => withReason(table, item)))
+  return pauses.filter((pause) => pause !== undefined)
+}
+
+/** A handler's reason may contain data of its event. So only that event's row has it, where `forget` deletes it. */
+async function withReason(table: LedgerTable, item: Item): Promise<Pause | undefined> {
+  const pause = parsePause(item, table.clock.now())
+  const { eventId } = item
+  if (pause?.until === undefined || !isText(eventId)) return pause
+  const { failure: reason } = (await readPartition(table, eventId)).find(({ sk }) => sk === pause.name) ?? {}
+  return isText(reason) ? { ...pause, reason } : pause
 }
 
 export async function setPause(
@@ -41,7 +51,7 @@ export async function setPause(
 
 /** Ends the pause of an operator, and that of the handler. */
 export async function endPause(table: LedgerTable, name: string): Promise<void> {
-  const set = { operator: undefined, until: undefined, reason: undefined }
+  const set = { operator: undefined, until: undefined, eventId: undefined }
   await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
 }
 
@@ -52,7 +62,7 @@ export type Pauses = {
   /** When the pause of a handler ends, by the last answer, in ms since 1970. 0: it had none. */
   readonly until: (name: string) => number
   /** Pauses a handler, and never shortens a pause. If it rejects, the pause may only hold in this process. */
-  readonly extend: (name: string, until: number, reason: string) => Promise<void>
+  readonly extend: (name: string, until: number, eventId: string) => Promise<void>
 }
 
 const REFRESH_MS = 10_000
@@ -94,11 +104,11 @@ export function createPauses(table: LedgerTable): Pauses {
       await Promise.all(scopes.map((scope) => known(scope).reading))
     },
     until: (name) => Math.max(...scopesOf(name).map((scope) => known(scope).until)),
-    extend: async (name, until, reason) => {
+    extend: async (name, until, eventId) => {
       const one = known(name)
       one.extensions += 1
       learn(one, Math.max(one.until, until))
-      const update = toUpdate(tableName, { key: pauseKey(name), set: { until, reason } })
+      const update = toUpdate(tableName, { key: pauseKey(name), set: { until, eventId } })
       try {
         const ConditionExpression = 'attribute_not_exists(#until) OR #until < :until'
         await client.send(new UpdateItemCommand({ ...update, ConditionExpression }))

@@ -121,9 +121,14 @@ export function closeRow(found: Found, { as, now, set }: Closing): readonly Item
   })
 }
 
-/** Marks an event as forgotten, so that no letter of it is stored any more. */
-export function tombstone(id: string, now: number): readonly ItemChange[] {
-  return [{ key: tombstoneKey(id), set: { forgotten: now, expires: seconds(now) + KEEP_SECONDS } }]
+/** Marks an event as forgotten, so that no letter of it is stored any more. `undelivered`: it must not run either. */
+export function tombstone(id: string, now: number, undelivered = false): readonly ItemChange[] {
+  return [
+    {
+      key: tombstoneKey(id),
+      set: { forgotten: now, ...(undelivered && { undelivered }), expires: seconds(now) + KEEP_SECONDS },
+    },
+  ]
 }
 
 /** Changes a hold if it is still as it was read. An empty hold expires. */

@@ -19,6 +19,8 @@ import { reopened } from './row-changes.ts'
 /** What a consumer does with letters and holds. Each call can be repeated, and rejects if DynamoDB does not answer. */
 export type Letters = {
   readonly isForgotten: (id: string) => Promise<boolean>
+  /** Whether the event was forgotten with `undelivered`, so that no handler should start it. */
+  readonly isEnded: (id: string) => Promise<boolean>
   /** Stores a dead letter, and holds its group if the handler asks for that. A forgotten event is closed instead. */
   readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
   /** Empties the letter of a row that is done. */
@@ -123,6 +125,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
 
   return {
     isForgotten: (id) => isForgotten(table, id),
+    isEnded: async (id) => (await readItems(table, [tombstoneKey(id)])).some((item) => item?.['undelivered'] === true),
     store: (exhausted, letter) =>
       settle<Storing>(async () => {
         const found = await find(exhausted, letter.groupId)

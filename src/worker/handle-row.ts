@@ -166,8 +166,7 @@ async function settle(handling: Handling, { row, id, life, jobs }: Task, ends: E
 
 /** Makes a row dead. The text of an error may contain data of the event, so it is stored and not logged. */
 export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): Answer {
-  const texts = { reason: `${handler}: ${failure}`, logged: `${handler} gave up` }
-  return { status: 'refused', ...texts }
+  return { status: 'refused', reason: `${handler}: ${failure}`, logged: `${handler} gave up` }
 }
 
 async function postpone(handling: Handling, row: PendingRow, due: number): Promise<Answer> {

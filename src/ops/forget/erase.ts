@@ -60,7 +60,7 @@ export async function erase(
     (await Promise.all(ids.map((id) => readEverywhere(system, id))))
       .flatMap(({ handlings }) => handlings)
       .filter((one) => one.event === undefined || one.event.source === (event.names ?? one.event).source)
-  for (const ledger of ledgers(system)) await transact(ledger, tombstone(event.id, act.at))
+  for (const ledger of ledgers(system)) await transact(ledger, tombstone(event.id, act.at, undelivered))
   const letters: DeadLetter[] = []
   let entries = 0
   for (const handling of await read()) {

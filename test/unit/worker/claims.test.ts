@@ -119,7 +119,7 @@ describe('a loop of your own', () => {
   it('claims nothing while its handler is paused', async () => {
     const kit = createWorkerKit()
     await kit.write({ key: 'k' })
-    await kit.ledger.pauses?.extend('export/write', kit.clock.now() + 60_000, 'the disk is full')
+    await kit.ledger.pauses?.extend('export/write', kit.clock.now() + 60_000, 'an-event')
     const claimer = claimerOf(kit)
     expect(await answered(kit, claimer.claim())).toEqual([])
     await kit.clock.advance(60_000)
