@@ -118,12 +118,13 @@ export function openSite({ runner, handlers, workers = 1, concurrency = 10, batc
       if (await until(() => isOver, 30 * MINUTE)) return result.promise
       throw new Error(`the command did not end: ${stage.breaches.join('; ')}`)
     },
-    /** Restarts the workers after this time. Meanwhile DynamoDB deletes expired ledger rows. */
+    /** Restarts the workers after this time. Meanwhile DynamoDB deletes expired ledger rows, and SQS old copies. */
     restart: async (ms = RESTART_MS): Promise<void> => {
       restartMs = ms
       for (const process of employed) process.kill('for a restart')
       restartMs = RESTART_MS
       await pass(ms)
+      if (ms > 14 * DAY) deadLetters.purge()
       for (const { pk, sk, expires } of stage.ledger.items())
         if (Number(expires?.N) * 1000 <= scheduler.now()) stage.ledger.delete(pk?.S ?? '', sk?.S)
     },

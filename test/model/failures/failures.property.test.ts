@@ -1,0 +1,46 @@
+import { it } from 'vitest'
+import { redrive, resume } from '../../../src/ops/index.ts'
+import { holds } from '../stage/holds.ts'
+import { DAY, MINUTE, RUNNERS } from '../stage/site.ts'
+import { hasOnlyCopies, startActs } from './operator.ts'
+import { type Plan, plansFor } from './plan.ts'
+import { checkEnd, checkListing, watch } from './rules.ts'
+import { openWorld, type World } from './world.ts'
+
+it.for(RUNNERS)(
+  'a %s loses, doubles and brings back nothing while operators redrive, discard, forget and pause',
+  { timeout: 600_000 },
+  (runner) => holds(plansFor(runner), runner === 'worker' ? 40 : 240, play),
+)
+
+async function play(plan: Plan): Promise<World> {
+  const world = openWorld(plan)
+  watch(world)
+  const unfinishedActs = startActs(world)
+  const steps = [
+    () => world.pass(5 * MINUTE),
+    world.calm,
+    () => {
+      world.told.pausedAt = undefined
+      return world.pass(3 * MINUTE)
+    },
+    () => world.operate((system) => resume(system, { name: 'c/strict' })),
+    () => settle(world),
+    () => world.restart(hasOnlyCopies(world) ? 0 : plan.daysUntilRedrive * DAY),
+    () => checkListing(world, unfinishedActs() === 0),
+    () => world.operate((system) => redrive(system, { select: { all: true }, by: 'me' })),
+    () => settle(world),
+    () => checkEnd(world),
+  ]
+  for (const step of steps) if (world.breaches.length === 0) await step()
+  return world
+}
+
+/** Everything that can make progress does so in bounded time. */
+async function settle({ until, pass, queue, outbox, breach }: World): Promise<void> {
+  const isQuiet = (): boolean =>
+    queue.depth().visible + queue.depth().invisible === 0 &&
+    !outbox.items().some(({ shard }) => shard?.S?.startsWith('w#'))
+  if (!(await until(isQuiet, 20 * MINUTE))) breach('stuck: events still wait after 20 minutes without trouble')
+  await pass(5000)
+}

@@ -1,0 +1,230 @@
+import { describe, expect, it } from 'vitest'
+import type { Clock } from '../../src/clock.ts'
+import { type HandlerContext, on, retryLater } from '../../src/consumer/index.ts'
+import { permanentError } from '../../src/errors.ts'
+import type { Event } from '../../src/event/event.ts'
+import * as ops from '../../src/ops/index.ts'
+import { count, DAY, MINUTE, nameOf, openSite, RUNNERS, type Runner } from './stage/site.ts'
+
+const SECRET = 'ann@example.com'
+const by = 'me'
+
+/** What `mail` does before it commits, until it is fixed. */
+type Trouble = (name: string, context: HandlerContext, clock: Clock) => unknown
+
+function open(runner: Runner, trouble: Trouble, more: { workers?: number }) {
+  let isFixed = false
+  const attempts: number[] = []
+  const types = ['t']
+  const site = openSite({
+    ...more,
+    runner,
+    handlers: ({ clock }) => {
+      const mail = async (event: Event, context: HandlerContext) => {
+        attempts.push(context.attempt)
+        if (!isFixed && (await trouble(nameOf(event), context, clock)) === 'return') return
+        await count('mail', event, context)
+      }
+      return [
+        on('t', 'charge', (event, context) => count('charge', event, context)),
+        on(types, 'mail', mail, { maxAttempts: 3 }),
+      ]
+    },
+  })
+  const fix = (): void => {
+    isFixed = true
+  }
+  return {
+    ...site,
+    attempts,
+    types,
+    fix,
+    mails: () => site.effects.flatMap((effect) => (effect.startsWith('mail ') ? [effect.slice(5)] : [])),
+    dead: async () => (await site.operate((system) => ops.listDeadLetters(system))).items,
+    retrying: async () => (await site.operate((system) => ops.listRetries(system, {}))).items,
+    fixAndRedrive: async (): Promise<void> => {
+      fix()
+      await site.operate((system) => ops.redrive(system, { select: { all: true }, by }))
+      await site.pass(2 * MINUTE)
+    },
+  }
+}
+
+type Scenario = {
+  readonly trouble?: Trouble
+  readonly workers?: number
+  readonly play: (site: ReturnType<typeof open>) => Promise<void>
+}
+
+const throwing =
+  (error: () => unknown, events = /./): Trouble =>
+  (name) =>
+    events.test(name) && Promise.reject(error())
+const broken = () => new TypeError('fetch failed', { cause: new Error(SECRET) })
+const refused = () => permanentError(SECRET)
+
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  'lists a retry, keeps causes and frames of each attempt, and logs no text of an error': {
+    trouble: throwing(broken, /g1/),
+    play: async (site) => {
+      const [{ id }] = [site.write('g'), site.write('g')]
+      await site.pass(12_000)
+      expect(await site.retrying()).toMatchObject([{ id, handler: 'c/mail', group: 'g' }])
+      expect(site.mails()).toEqual([])
+      await site.pass(MINUTE)
+      expect(site.mails()).toEqual(['g2'])
+      expect(await site.dead()).toMatchObject([{ id, reason: expect.stringContaining('fetch failed') }])
+      const errors = JSON.stringify(await site.operate((system) => ops.showEvent(system, { id })))
+      for (const text of [SECRET, 'scenarios.test.ts', '"attempt":3']) expect(errors).toContain(text)
+      expect(site.logs.join()).toContain('scenarios.test.ts')
+      expect(site.logs.join()).not.toMatch(/ann@|fetch failed/)
+    },
+  },
+  'handles other events beside a handler that never returns, and gives that one up': {
+    workers: 3,
+    trouble: (name) => name === 'k1' && new Promise(() => {}),
+    play: async (site) => {
+      const { id } = site.write()
+      await site.pass(10_000)
+      await site.restart()
+      await site.pass(25_000)
+      for (let n = 0; n < 20; n += 1) site.write()
+      expect(await site.until(() => site.mails().length === 20, 2 * MINUTE)).toBe(true)
+      await site.pass(4 * MINUTE)
+      expect(await site.dead()).toMatchObject([{ id }])
+    },
+  },
+  'does not charge again in a redrive after the ledger has forgotten the charge': {
+    trouble: throwing(refused),
+    play: async (site) => {
+      site.write()
+      await site.pass(MINUTE)
+      await site.restart(31 * DAY)
+      await site.fixAndRedrive()
+      expect(site.effects).toEqual(['charge k1', 'mail k1'])
+      expect(await site.dead()).toEqual([])
+    },
+  },
+  'redrives the events 1 and 3 of 100 groups in order': {
+    trouble: throwing(refused, /[13]$/),
+    play: async (site) => {
+      site.calm()
+      for (let n = 0; n < 300; n += 1) site.write(`g${n % 100}-`)
+      await site.pass(2 * MINUTE)
+      await site.fixAndRedrive()
+      const groups = Map.groupBy(site.mails(), (name) => name.slice(0, -1))
+      expect([...groups.values()].map((names) => names.map((name) => name.at(-1)).join())).toEqual(
+        Array(100).fill('2,1,3'),
+      )
+    },
+  },
+  'does not let an event wait for the backlog of ten groups': {
+    trouble: (name, _, clock) => name.startsWith('g') && clock.sleep(2000),
+    play: async (site) => {
+      for (let n = 0; n < 1000; n += 1) site.write(`g${n % 10}-`)
+      await site.pass(5000)
+      site.write()
+      expect(await site.until(() => site.mails().includes('k1'), 10 * MINUTE)).toBe(true)
+      expect(site.mails().length).toBeLessThan(250)
+    },
+  },
+  'waits out an outage with retryLater, in order and without using an attempt': {
+    trouble: throwing(() => retryLater({ seconds: 60, all: true })),
+    play: async (site) => {
+      for (const group of ['g', 'g', 'g']) site.write(group)
+      await site.pass(20 * MINUTE)
+      expect(await site.retrying()).toMatchObject([{ state: 'waiting', attempts: 0 }])
+      site.fix()
+      await site.pass(10 * MINUTE)
+      expect(site.mails()).toEqual(['g1', 'g2', 'g3'])
+      expect(new Set(site.attempts)).toEqual(new Set([1]))
+    },
+  },
+  'runs no paused handler until it is resumed': {
+    play: async (site) => {
+      await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
+      site.write()
+      await site.pass(10 * MINUTE)
+      expect(site.effects).toEqual(['charge k1'])
+      await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
+      await site.pass(7 * MINUTE)
+      expect(site.effects).toEqual(['charge k1', 'mail k1'])
+    },
+  },
+  'does not bring back an event that is forgotten between its retries': {
+    trouble: throwing(broken, /g1/),
+    play: async (site) => {
+      const [{ id }] = [site.write('g', { data: SECRET }), site.write('g')]
+      await site.pass(8000)
+      await site.operate((system) => ops.forget(system, { id }, { by, undelivered: true }))
+      await site.pass(2 * MINUTE)
+      expect([await site.dead(), await site.retrying(), site.mails()]).toEqual([[], [], ['g2']])
+      expect(JSON.stringify([site.outbox.items(), site.ledger.items()])).not.toContain(SECRET)
+    },
+  },
+  'starts no paused handler for an event that was forgotten meanwhile': {
+    play: async (site) => {
+      await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
+      await site.pass(MINUTE)
+      const [{ id }] = [site.write('g'), site.write('g')]
+      await site.pass(MINUTE)
+      await site.operate((system) => ops.forget(system, { id }, { by, undelivered: true }))
+      await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
+      await site.pass(7 * MINUTE)
+      expect([await site.dead(), site.mails()]).toEqual([[], ['g2']])
+    },
+  },
+  'shows why a handler has paused itself, until that event is forgotten': {
+    trouble: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
+    play: async (site) => {
+      const { id } = site.write()
+      await site.pass(MINUTE)
+      expect(await site.operate(ops.readStatus)).toMatchObject({
+        pauses: [{ reason: expect.stringContaining(SECRET) }],
+      })
+      await site.operate((system) => ops.forget(system, { id }, { by, undelivered: true }))
+      expect(JSON.stringify(site.ledger.items())).not.toContain(SECRET)
+    },
+  },
+  'leaves no open failure after a discard': {
+    trouble: throwing(refused),
+    play: async (site) => {
+      site.write()
+      await site.pass(MINUTE)
+      await site.operate((system) => ops.discard(system, { select: { all: true }, by, reason: 'a test' }))
+      await site.fixAndRedrive()
+      expect([site.mails(), site.ledger.items().filter(({ openKey }) => openKey)]).toEqual([[], []])
+    },
+  },
+  'leaves no open failure after the redrive of an event that had no handler': {
+    play: async (site) => {
+      site.write(undefined, { type: 'new' })
+      await site.pass(12 * MINUTE)
+      expect(await site.dead()).toHaveLength(1)
+      site.types.push('new')
+      await site.restart()
+      await site.fixAndRedrive()
+      expect([site.mails(), site.ledger.items().filter(({ openKey }) => openKey)]).toEqual([['k1'], []])
+    },
+  },
+  'fails the attempt if a commit that was not awaited is refused': {
+    trouble: (_, { commit }) => {
+      const Item = { pk: { S: 'none' }, sk: { S: '-' } }
+      void commit([{ Put: { TableName: 'data', Item, ConditionExpression: 'attribute_exists(pk)' } }])
+      return 'return'
+    },
+    play: async (site) => {
+      site.write()
+      await site.pass(MINUTE)
+      expect(await site.dead()).toMatchObject([{ reason: expect.stringContaining('await') }])
+    },
+  },
+}
+
+describe.for(RUNNERS)('a %s', { timeout: 120_000 }, (runner) => {
+  it.for(Object.entries(SCENARIOS))('%s', async ([, { trouble = () => {}, play, ...more }]) => {
+    const site = open(runner, trouble, more)
+    await play(site)
+    expect(site.breaches).toEqual([])
+  })
+})
