@@ -49,7 +49,7 @@ export type EnqueuedEvent = {
   readonly sequence?: number
   /**
    * The state of the stored event. Only a `pending` or `waiting` one is still to be sent. `stored`: a duplicate in a
-   * group, whose row was not read. `skipped`: it has no key, and the call was a duplicate. `superseded`: a handler set
+   * group, whose row was not read. `skipped`: the call was a duplicate or a replay. `superseded`: a handler set
    * its own timer, which was moved or cleared after it fired.
    */
   readonly state?: 'pending' | 'waiting' | 'relayed' | 'dead' | 'canceled' | 'stored' | 'skipped' | 'superseded'
@@ -63,7 +63,7 @@ export type EnqueuedEvent = {
 export type CancelResult = Cancel & {
   /**
    * `canceled`: the event is never delivered. `too-late`: it waits no longer, or never did. `unknown`: it was never
-   * written, or so long ago that it is not remembered. `skipped`: it still waits, because the call was a duplicate.
+   * written, or so long ago that it is not remembered. `skipped`: not applied, in a duplicate call or a replay.
    */
   readonly status: 'canceled' | 'too-late' | 'unknown' | 'skipped'
 }

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { isGroup } from '../../ops/forget/forget.ts'
+import { findTimer } from '../../ops/inspect/dynamo-timer.ts'
 import { showEvent } from '../../ops/inspect/show-event.ts'
 import { given } from '../../options.ts'
 import { systemCommand } from '../command.ts'
@@ -8,7 +9,12 @@ import { wholeNumber } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderEvent } from '../render-event.ts'
 
-type Options = NameFlags & { readonly data?: boolean; readonly page: string; readonly limit: string }
+type Options = NameFlags & {
+  readonly timer?: string
+  readonly data?: boolean
+  readonly page: string
+  readonly limit: string
+}
 
 export function showCommand(io: Io): Command {
   const about = {
@@ -22,7 +28,14 @@ export function showCommand(io: Io): Command {
       pageSize: wholeNumber('--limit', options.limit, 1, 1000),
     }
     const search = searchOptions(io, options)
-    const ref = await readEventName(system, args, options, search)
+    const { timer, key, group, sequence } = options
+    const [source = '', short] = args
+    if (timer !== undefined && (short ?? key ?? group ?? sequence) !== undefined)
+      throw usageError('--timer takes only a source, and no key or group.')
+    const ref = await (timer === undefined
+      ? readEventName(system, args, options, search)
+      : findTimer(system, { source, timer }))
+    if (ref === undefined) throw usageError('Timer not found. It was never set, or it ended more than 30 days ago.')
     if (isGroup(ref)) throw usageError('`show` needs --sequence with --group.')
     const progress = showProgress(io, 'rows and messages read')
     const request = { ...search, ...paging, ...given({ data: options.data }), onProgress: progress.seen }
@@ -33,6 +46,7 @@ export function showCommand(io: Io): Command {
     return EXIT.ok
   })
   return addEventName(command)
+    .option('--timer <name>', 'after a source: the last event of this timer')
     .option('--data', 'also show the event’s data')
     .option('--page <number>', 'the page of its causes and effects', '1')
     .option('--limit <events>', 'events on such a page', '50')

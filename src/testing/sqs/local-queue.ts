@@ -216,6 +216,7 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
 export type QueueRegistry = {
   readonly create: (name: string, attributes?: Readonly<Record<string, string>>) => LocalQueue
   readonly find: (urlOrArn: string | undefined) => LocalQueue | undefined
+  readonly all: () => readonly LocalQueue[]
   readonly remove: (name: string) => void
   readonly setOutage: (down: boolean) => void
 }
@@ -225,6 +226,7 @@ export function createQueueRegistry(clock: Clock, endpoint = 'http://sqs.invalid
   const find = (urlOrArn = ''): LocalQueue | undefined => queues.get(urlOrArn.split(/[/:]/).at(-1) ?? '')
   return {
     find,
+    all: () => [...queues.values()],
     create: (name, attributes = {}) => {
       const url = `${endpoint}/${LOCAL_ACCOUNT}/${name}`
       const queue = createLocalQueue({ name, url, arn: queueArn(name), attributes, clock, findByArn: find })

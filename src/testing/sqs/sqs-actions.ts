@@ -35,6 +35,7 @@ type SqsEntry = WireEntry & { readonly ReceiptHandle?: string; readonly Visibili
 export type SqsInput = Partial<SqsEntry> & {
   readonly QueueUrl?: string
   readonly QueueName?: string
+  readonly QueueNamePrefix?: string
   readonly Attributes?: Readonly<Record<string, string>>
   readonly AttributeNames?: readonly string[]
   readonly MaxNumberOfMessages?: number
@@ -93,6 +94,12 @@ export function createQueue(queues: QueueRegistry, { QueueName = '', Attributes 
     return { fault: fault('QueueNameExists', message) }
   }
   return { body: { QueueUrl: (known ?? queues.create(QueueName, Attributes)).url } }
+}
+
+/** Returns all queues on one page. */
+export function listQueues(queues: QueueRegistry, { QueueNamePrefix = '' }: SqsInput): SqsAnswer {
+  const QueueUrls = queues.all().flatMap(({ name, url }) => (name.startsWith(QueueNamePrefix) ? url : []))
+  return { body: QueueUrls.length === 0 ? {} : { QueueUrls } }
 }
 
 function getAttributes(queue: LocalQueue, { AttributeNames = [] }: SqsInput): SqsAnswer {

@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers'
 import type { Clock } from '../../clock.ts'
 import { listen } from '../dynamodb/dynamo-engine.ts'
 import { createQueueRegistry, type QueueRegistry } from './local-queue.ts'
-import { createQueue, SQS_ACTIONS, type SqsAnswer, type SqsInput } from './sqs-actions.ts'
+import { createQueue, listQueues, SQS_ACTIONS, type SqsAnswer, type SqsInput } from './sqs-actions.ts'
 import { fault, type SqsFault, type WireEntry } from './sqs-rules.ts'
 
 export type SqsServer = {
@@ -83,6 +83,7 @@ export function createSqsService({ clock, endpoint, refuseRequest, refuseEntry }
     const refused = refuseRequest(action, input)
     if (refused !== undefined) return { fault: refused }
     if (action === 'CreateQueue') return createQueue(queues, input)
+    if (action === 'ListQueues') return listQueues(queues, input)
     const act = SQS_ACTIONS[action]
     if (act === undefined) return { fault: fault('UnsupportedOperation', `The local SQS does not support ${action}.`) }
     const queue = queues.find(input.QueueUrl ?? input.QueueName)

@@ -6,6 +6,7 @@ import {
   GetQueueAttributesCommand,
   GetQueueUrlCommand,
   ListQueuesCommand,
+  ListQueueTagsCommand,
   ReceiveMessageCommand,
   SendMessageCommand,
   SetQueueAttributesCommand,
@@ -116,8 +117,16 @@ describe('the local SQS', () => {
     await expect(show(again?.ReceiptHandle)).rejects.toThrow('Message does not exist or is not available')
   })
 
+  it('lists queues by the start of their name', async () => {
+    const { QueueUrl } = await client.send(new CreateQueueCommand({ QueueName: 'listed' }))
+    await client.send(new CreateQueueCommand({ QueueName: 'unlisted' }))
+    expect((await client.send(new ListQueuesCommand({ QueueNamePrefix: 'list' }))).QueueUrls).toEqual([QueueUrl])
+  })
+
   it('names an action that it does not support', async () => {
-    await expect(client.send(new ListQueuesCommand())).rejects.toThrow('does not support ListQueues')
+    await expect(client.send(new ListQueueTagsCommand({ QueueUrl: undefined }))).rejects.toThrow(
+      'does not support ListQueueTags',
+    )
   })
 
   it('stops at once, even if a client still polls', async () => {
