@@ -60,8 +60,13 @@ export type PublisherOptions = {
   readonly send: (message: OutgoingMessage, signal: AbortSignal) => Promise<PublishOutcome>
 }
 
+const OPTIONS = { name: true, maxBytes: true, send: true } satisfies Record<keyof PublisherOptions, true>
+
 /** Creates a destination of your own, for a service that takes one event at a time. */
-export function createPublisher({ name, maxBytes = Number.POSITIVE_INFINITY, send }: PublisherOptions): Publisher {
+export function createPublisher(options: PublisherOptions): Publisher {
+  checkOptions('createPublisher', options, OPTIONS)
+  const { name, maxBytes = Number.POSITIVE_INFINITY, send } = options
+  if (typeof send !== 'function') throw invalidSetting('send', 'must be a function')
   const sizeOf = ({ body }: OutgoingMessage): number => Buffer.byteLength(body)
   const publish = async (message: OutgoingMessage, signal: AbortSignal): Promise<PublishOutcome> => {
     if (sizeOf(message) <= maxBytes) return send(message, signal)

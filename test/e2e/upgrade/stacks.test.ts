@@ -4,13 +4,17 @@ import { expect, it } from 'vitest'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 import { load, RELEASES, type Release, type Untyped } from '../../support/released.ts'
 
-/** For each table and queue of an app: the properties that CloudFormation cannot change in place. */
 async function storesOf(version: Release | 'main', context: Record<string, unknown> = {}) {
   const { TransactionalOutbox, OutboxConsumer } = await load(version, 'cdk/index.ts')
   const stack = new Stack(createApp({ context }), 'Stack')
   const outbox = new TransactionalOutbox(stack, 'Outbox')
   outbox.addConsumer('Orders', { handler: someFunction(stack, 'Orders'), emitsEvents: true })
   new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack, 'Mail'), fifo: false })
+  return storesIn(stack)
+}
+
+/** For each table and queue: the properties that CloudFormation cannot change in place. */
+function storesIn(stack: Stack) {
   const resources = Object.entries<Resource>(Template.fromStack(stack).toJSON()['Resources'])
   const stores = resources.filter(([, { Type }]) => /::(GlobalTable|Table|Queue)$/.test(Type))
   return Object.fromEntries(
@@ -43,4 +47,14 @@ it.each(RELEASES)('cdk deploy replaces no table, index, stream or queue of %s', 
   // CloudFormation adds only one index to a table in each deployment.
   for (const [id, { indexes }] of Object.entries(old))
     expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
+})
+
+it('the template for other tools keeps the tables, queues, parameters and outputs of a141603', async () => {
+  const old = new (await load('a141603', 'cdk/template-stack.ts')).TemplateStack(createApp(), 'Outbox')
+  const now = new (await load('main', 'cdk/template/template-stack.ts')).TemplateStack(createApp(), 'Outbox')
+  expect(storesIn(now)).toMatchObject(storesIn(old))
+  for (const part of ['Parameters', 'Outputs']) {
+    const namesIn = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()[part])
+    expect(namesIn(now)).toEqual(expect.arrayContaining(namesIn(old)))
+  }
 })

@@ -71,6 +71,7 @@ it.each(
     createSweeper: relay.createSweeper,
     createSqsPublisher: relay.createSqsPublisher,
     createEventBridgePublisher,
+    createPublisher: relay.createPublisher,
     createConsumer: consumer.createConsumer,
     createLedger: consumer.createLedger,
     createSqsQueue: consumer.createSqsQueue,

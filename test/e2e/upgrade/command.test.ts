@@ -1,0 +1,75 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { connectCommand } from '../../support/command-line.ts'
+import { load, RELEASES, type Release } from '../../support/released.ts'
+import { logger, order } from './world.ts'
+
+const LINES = [
+  'status',
+  'dead-letters',
+  'list --state relayed --scan',
+  'show shop a --data',
+  'redrive --all',
+  'discard --all --reason test',
+  'replay --source shop --handler shop/ship',
+  'replay --source shop --type other --handler shop/ship --yes',
+]
+
+/** The fields of a JSON value with their types: `.rows[].id: string`. */
+function fieldsOf(value: unknown, path = ''): string[] {
+  if (typeof value !== 'object' || value === null) return [`${path}: ${typeof value}`]
+  return Object.entries(value).flatMap(([name, member]) =>
+    fieldsOf(member, Array.isArray(value) ? `${path}[]` : `${path}.${name}`),
+  )
+}
+
+it.each(RELEASES)('--json prints every field that %s prints', async (release) => {
+  await using aws = await startLocalAws()
+  const { dynamo, sqs, outboxTable, ledgerTable } = aws
+  const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')
+  const queue = await aws.createQueue('shop', { deadLetter: true })
+  const urls = { queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
+  const consumer = api.createConsumer({
+    name: 'shop',
+    handlers: [api.on('order.placed', 'ship', () => Promise.reject(api.permanentError('no truck')))],
+    ledger: api.createLedger({ client: dynamo, tableName: ledgerTable }),
+    queue: api.createSqsQueue({ client: sqs, ...urls }),
+    logger,
+  })
+  await aws.startRelay({ queue, logger })
+  aws.startConsumer({ queue, consumer })
+  await api.createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events: [order('a')] })
+  await aws.idle({ timeoutMs: 60_000 })
+
+  onTestFinished(() => void vi.unstubAllEnvs())
+  // Requests to other services stay on this machine too.
+  vi.stubEnv('AWS_ENDPOINT_URL', aws.address.sqsEndpoint)
+  const flags = await connectCommand({ dynamo, sqs, outboxTable, consumers: [{ name: 'shop', ledgerTable, ...urls }] })
+  const print = async (version: Release | 'main', line: string): Promise<string[]> => {
+    const { runCli } = await load(version, 'src/cli/run-cli.ts')
+    const [out, err] = [vi.fn(), vi.fn()]
+    const io = { out, err, env: {}, columns: 80, signal: new AbortController().signal }
+    expect(await runCli([...line.split(' '), '--json', ...flags], io, '0'), err.mock.calls.join('')).toBeLessThan(2)
+    return fieldsOf(JSON.parse(out.mock.calls.join('')))
+  }
+  for (const line of LINES) {
+    const [old, now] = [await print(release, line), await print('main', line)]
+    expect
+      .soft(
+        old.filter((field) => !now.includes(field)),
+        line,
+      )
+      .toEqual([])
+  }
+})
+
+it('the console has every route of a141603', async () => {
+  const routesOf = async (version: Release | 'main'): Promise<string[]> => {
+    const { createConsoleApp } = await load(version, 'src/console/app.ts')
+    const { routes } = createConsoleApp({ system: { consumers: [] }, dev: {} })
+    return routes.map(({ method, path }: Record<string, string>) => `${method} ${path}`)
+  }
+  const old = await routesOf('a141603')
+  expect(old).toContain('POST /api/redrive')
+  expect(await routesOf('main')).toEqual(expect.arrayContaining(old))
+})
