@@ -96,13 +96,19 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     return { ...(Select === 'COUNT' ? {} : { Items }), ...counts, ...(isWhole ? {} : { LastEvaluatedKey }) }
   }
 
-  const query = (input: QueryInput): object => {
-    count += 1
-    const { TableName, IndexName, ConsistentRead = false, ScanIndexForward = true } = input
+  const sourceOf = ({ TableName, IndexName, ConsistentRead }: QueryInput | ScanInput): Source => {
     const table = tableOf(TableName)
     const source = IndexName === undefined ? table.base : table.indexes.get(IndexName)
     if (source === undefined) throw invalid(`The table does not have the specified index: ${IndexName}`)
     if (source !== table.base && ConsistentRead) throw invalid('Consistent reads are not supported on indexes')
+    return source
+  }
+
+  const query = (input: QueryInput): object => {
+    count += 1
+    const { TableName, ConsistentRead = false, ScanIndexForward = true } = input
+    const table = tableOf(TableName)
+    const source = sourceOf(input)
     const expressions = createExpressions(input)
     const { partition, range, matches } = readKeyCondition(input.KeyConditionExpression, source, expressions)
     const order = compareItems(source, table.keyNames)
@@ -126,13 +132,14 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
   /** Returns partitions ordered by a hash, and their items by sort key. */
   const scan = (input: ScanInput): object => {
     count += 1
-    const { TableName, IndexName, Segment = 0, TotalSegments = 1, ConsistentRead = false } = input
+    const { TableName, Segment = 0, TotalSegments = 1, ConsistentRead = false } = input
     const { slots, keyNames, base } = tableOf(TableName)
-    if (IndexName !== undefined) throw invalid('This fake cannot scan an index')
+    const source = sourceOf(input)
     const placeOf = (item: DynamoItem): string =>
       `${hashOf(valueText(item[base.partition] ?? { NULL: true }))} ${keyText(item, keyNames)}`
     const all = [...slots.values()].map((slot) => seen(slot, ConsistentRead)).filter((item) => item !== undefined)
     const mine = all
+      .filter((item) => isIn(source, item))
       .map((item) => ({ item, place: placeOf(item) }))
       .filter(({ place }) => Number.parseInt(place, 16) % TotalSegments === Segment)
       .sort((one, other) => (one.place < other.place ? -1 : 1))
@@ -140,7 +147,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     // DynamoDB can end a page at any item.
     const whim = luck('page', count)
     const Limit = whim === 0 ? input.Limit : Math.min(1 + Math.floor(whim * 6), input.Limit ?? 6)
-    const found = { items: mine.map(({ item }) => item), isAfter, keyNames }
+    const found = { items: mine.map(({ item }) => item), isAfter, keyNames, shows: source.shows }
     return page({ ...input, Limit }, createExpressions(input), found)
   }
 
