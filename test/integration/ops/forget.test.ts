@@ -1,0 +1,113 @@
+import { expect, it } from 'vitest'
+import { discard, forget, listDeadLetters, pause, showEvent } from '../../../src/ops/index.ts'
+import { openFailingShop, upTo } from '../../support/failing-shop.ts'
+import { DAY, MINUTE } from '../../support/on-call.ts'
+
+const ANN = { by: 'ann' }
+const cloudEvent = (source: string, id: string, more = {}) =>
+  JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
+
+it('an event that dies after it was forgotten leaves nothing', async () => {
+  const shop = await openFailingShop()
+  await shop.write({ key: 'k', data: 'secret' })
+  await shop.relayPending()
+  const ref = { source: 'shop', key: 'k' }
+  expect((await forget(shop.system, ref, ANN)).remains).toMatchObject([
+    { where: 'queue', name: 'c.fifo', until: expect.any(Number) },
+  ])
+  await shop.run()
+  expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
+  expect(await shop.search('secret')).toEqual([])
+})
+
+it.each([false, true])(
+  'a hidden copy is reported each time, and never stored again (without letters: %s)',
+  async (withoutLetters) => {
+    const shop = await openFailingShop({ withoutLetters })
+    const ids = await shop.order(upTo(11), 'g')
+    const ref = { source: 'shop', key: '11' }
+    for (const _ of [1, 2])
+      expect((await forget(shop.system, ref, ANN)).remains).toMatchObject([{ where: 'dead-letter queue' }])
+    expect(shop.deadLetters.depth().visible).toBe(11)
+    await discard(shop.system, { ...ANN, select: { ids: [ids[0]] }, reason: 'a test' })
+    expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
+    expect((await listDeadLetters(shop.system)).items).toHaveLength(9)
+    expect(await shop.search('secret-11!')).toEqual([])
+  },
+)
+
+it('the message of a paused handler is reported, although another handler is done', async () => {
+  const shop = await openFailingShop({ names: ['mail', 'pay'] })
+  shop.fix()
+  await pause(shop.system, { ...ANN, name: 'c/pay' })
+  const [id] = await shop.order([1])
+  expect((await forget(shop.system, { id }, { ...ANN, undelivered: true })).remains).toMatchObject([{ where: 'queue' }])
+})
+
+it('the error text of an attempt is deleted, although a later one succeeded', async () => {
+  const shop = await openFailingShop({ handler: { maxAttempts: 8 } })
+  const [id] = await shop.order([1])
+  shop.fix()
+  await shop.run(MINUTE)
+  expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+  expect(await shop.search('secret')).toEqual([])
+})
+
+it('an event with the same key or the same id stays', async () => {
+  const shop = await openFailingShop()
+  const [id] = await shop.order(['k'])
+  shop.send(cloudEvent('shop', 'other', { subject: 'k' }))
+  shop.send(cloudEvent('crm', id))
+  await shop.run()
+  expect(await forget(shop.system, { id: 'shop/other' }, ANN)).toMatchObject({
+    row: 'not-found',
+    entries: 1,
+    messages: 1,
+  })
+  expect((await showEvent(shop.system, { id }, { data: true }))?.body).toContain('secret')
+  expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+  expect(await shop.search('of-crm')).toEqual(['ledger of c', 'c-dead.fifo'])
+})
+
+it('a stored letter is found by its key or group after its row and its copy are gone', async () => {
+  const shop = await openFailingShop()
+  await shop.order(['zoë 1'])
+  await shop.order([2, 3], 'g')
+  await shop.order([4], 'g2')
+  shop.skip(60 * DAY)
+  shop.deadLetters.purge()
+  const outbox = shop.fake.table(shop.system.outboxTable)
+  for (const { pk, sk } of outbox.items()) outbox.delete(pk?.S ?? '', sk?.S)
+  expect(await forget(shop.system, { source: 'shop', key: 'zoë 1' }, ANN)).toEqual({
+    row: 'not-found',
+    entries: 1,
+    messages: 0,
+  })
+  expect(await forget(shop.system, { source: 'shop', group: 'g' }, ANN)).toMatchObject({ entries: 2 })
+  expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
+})
+
+it('a row that only a scan would find is reported', async () => {
+  const shop = await openFailingShop()
+  const id = await shop.write({ key: 'k' })
+  await shop.relayPending()
+  shop.queue.purge()
+  expect(await forget(shop.system, { id }, ANN)).toMatchObject({ row: 'not-found', remains: [{ where: 'outbox' }] })
+  expect(await forget(shop.system, { id }, { ...ANN, onEstimate: () => true })).toEqual({
+    row: 'forgotten',
+    entries: 0,
+    messages: 0,
+  })
+})
+
+it('a group is refused as a whole if one event is not finished, and a missing sequence names no group', async () => {
+  const shop = await openFailingShop()
+  await shop.order([1], 'g')
+  await shop.write({ group: 'g' })
+  const group = { source: 'shop', group: 'g' }
+  await expect(forget(shop.system, group, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
+  await expect(forget(shop.system, { ...group, sequence: undefined } as never, ANN)).rejects.toMatchObject({
+    code: 'INVALID_SETTING',
+  })
+  expect(await shop.search('secret')).toEqual(['outbox', 'ledger of c', 'c-dead.fifo'])
+})
