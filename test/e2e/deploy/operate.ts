@@ -63,7 +63,7 @@ export async function redriveAll(): Promise<string> {
   const { code, json } = await outbox<RedriveSummary>(...REDRIVE)
   assert.deepEqual([code, json.kept, json.left, json.hidden], [0, 0, 0, 0])
   await expectEffects(mailsAsked(1))
-  assert.equal((await outbox<Listed>('dead-letters')).json.total, 0)
+  await eventually('no dead letters', async () => (await outbox<Listed>('dead-letters')).json.total === 0)
   return `${json.done} were left for the last run`
 }
 

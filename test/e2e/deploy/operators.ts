@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { systemClock } from '../../../src/clock.ts'
+import type { OutboxStatus } from '../../../src/ops/index.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { deleteShopItem, expectEffects, output, putShopItem, requestMails } from './sample.ts'
@@ -47,7 +48,7 @@ const expectDead = (total: number): Promise<void> =>
 /** The mail for one order can never be sent. For another one, the cause is fixed. */
 async function followAboutDeadLetters(shop: string): Promise<void> {
   for (const order of ['order/17', 'order/18']) await putShopItem(`BLOCKED#${order}`)
-  await requestMails('order/17', ['order/17'], { ...systemClock, id: () => ID })
+  await requestMails('order/17', ['order/17'], { ...systemClock, id: () => ID }, 'customer-9')
   await requestMails('order/18', ['order/18'])
   await expectDead(2)
   await deleteShopItem('BLOCKED#order/18')
@@ -56,6 +57,11 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
   await expectDead(1)
   await follow('docs/runbook.md#newdeadletters-deadletters', shop)
   await expectDead(0)
+  await eventually('empty queues, so that no data can remain in them', async () => {
+    const { consumers } = (await outbox<OutboxStatus>('status')).json
+    return consumers.every(({ queue }) => queue.visible + queue.inFlight === 0)
+  })
+  await follow('docs/operate.md#delete-personal-data', shop)
 }
 
 /** The queue refuses a long event, until it takes messages of any length again. */

@@ -88,9 +88,14 @@ export async function deleteShopItem(pk: string): Promise<void> {
 }
 
 /** Writes one event for each key: a mail about this order must be sent. */
-export async function requestMails(orderId: string, keys: readonly string[], clock = systemClock): Promise<void> {
+export async function requestMails(
+  orderId: string,
+  keys: readonly string[],
+  clock = systemClock,
+  group?: string,
+): Promise<void> {
   const data = { orderId, customerId: orderId }
-  const events = keys.map((key) => ConfirmationRequested.create({ source: SOURCE, key, data }))
+  const events = keys.map((key) => ConfirmationRequested.create({ source: SOURCE, key, group, data }))
   await createOutbox({ documentClient: dynamo, tableName: await output('OutboxTable'), clock }).transact({ events })
 }
 
