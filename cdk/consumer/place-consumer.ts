@@ -18,7 +18,7 @@ export function placeConsumer(
   { handler, queue, fifo = true }: OutboxConsumerProps,
 ): { readonly scope: Construct; readonly queueName?: string } {
   const stack = Stack.of(handler)
-  if (stack === Stack.of(outbox) || !Resource.isOwnedResource(handler)) return { scope: outbox }
+  if (isWithin(stack, Stack.of(outbox)) || !Resource.isOwnedResource(handler)) return { scope: outbox }
   if (isElsewhere(handler, Stack.of(outbox)))
     throw invalidSetting(
       `${outbox.node.path}/${id}: handler`,
@@ -31,4 +31,9 @@ export function placeConsumer(
   const name = `${deployedStack(stack).stackName}-${id}`
   const hash = sha256(`${stack.node.path}/${name}`).slice(0, 8)
   return { scope, queueName: `${name.replace(/[^\w-]/g, '-').slice(0, 66)}-${hash}${fifo ? '.fifo' : ''}` }
+}
+
+/** A nested stack can use what its parent creates. Moving such a consumer would replace its queues and its ledger. */
+function isWithin(stack: Stack | undefined, parent: Stack): boolean {
+  return stack !== undefined && (stack === parent || isWithin(stack.nestedStackParent, parent))
 }

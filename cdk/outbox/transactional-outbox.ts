@@ -198,7 +198,7 @@ export class TransactionalOutbox extends OutboxBase {
   /**
    * Creates a consumer and a route to it. Never change the `id`, because it is stored in rows. The consumer uses the
    * outbox's encryption key, removal policy and alarm settings, unless you set others. If `handler` is in another
-   * stack, the consumer is created there.
+   * stack that is not nested in this one, the consumer is created there.
    */
   addConsumer(id: string, { source, type, emitsEvents, handler, ...props }: AddConsumerProps): OutboxConsumer {
     const { encryptionKey, removalPolicy } = this.props

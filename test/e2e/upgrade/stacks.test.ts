@@ -1,4 +1,4 @@
-import { Stack } from 'aws-cdk-lib'
+import { NestedStack, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, it } from 'vitest'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
@@ -9,6 +9,7 @@ async function storesOf(version: Release | 'main', context: Record<string, unkno
   const stack = new Stack(createApp({ context }), 'Stack')
   const outbox = new TransactionalOutbox(stack, 'Outbox')
   outbox.addConsumer('Orders', { handler: someFunction(stack, 'Orders'), emitsEvents: true })
+  outbox.addConsumer('Nested', { handler: someFunction(new NestedStack(stack, 'Inner')) })
   new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack, 'Mail'), fifo: false })
   return storesIn(stack)
 }
