@@ -29,6 +29,17 @@ export const VARIABLES = {
 /** Set in every process that the command `dev` starts, so that messages can say how to start it. */
 export const DEV_VARIABLE = 'DYNAMODB_OUTBOX_DEV'
 
+/** The consumers that `dev` runs, for commands in its shell: values of `--consumer`, with spaces between them. */
+export const CONSUMERS_VARIABLE = 'DYNAMODB_OUTBOX_CONSUMERS'
+
+/** The address of a local AWS, as JSON. Set by the test kit and by `dev`. */
+export const ADDRESS_VARIABLE = 'LOCAL_AWS'
+
+/** Whether this process has the environment of the test kit or of `dev`. An app may use the variable for something else. */
+export function isLocal(): boolean {
+  return process.env[ADDRESS_VARIABLE]?.includes('"sqsEndpoint"') === true
+}
+
 /** Present on the global object once a process handles events. So `dev` never calls another function by mistake. */
 export const CONSUMER_MARK = 'dynamodb-outbox.consumer'
 

@@ -6,6 +6,7 @@ import { Command, Option } from 'commander'
 import { type DeployedOutbox, readDeployedOutboxes, SYSTEMS_PATH } from '../deployed-names.ts'
 import type { OutboxSystem } from '../ops/system.ts'
 import { given } from '../options.ts'
+import { CONSUMERS_VARIABLE } from '../settings.ts'
 import { explainError } from './explain-error.ts'
 import { EXIT, type ExitCode, type Io, usageError } from './io.ts'
 import { askCloudWatch } from './oldest-message.ts'
@@ -151,8 +152,11 @@ async function findByName(
   return { name: outboxTable ?? 'consumers', consumers, ...given({ outboxTable, relay, sweeper }) }
 }
 
-/** A shell that `dev` has started knows its consumer, like a deployed function. */
-function consumerIn({ OUTBOX_TABLE, LEDGER_TABLE, QUEUE_URL, DEAD_LETTER_QUEUE_URL }: Io['env']): readonly string[] {
+/** A shell that `dev` has started knows its consumers, and a deployed function knows its own. */
+function consumerIn(env: Io['env']): readonly string[] {
+  const several = env[CONSUMERS_VARIABLE]
+  if (several) return several.split(' ')
+  const { OUTBOX_TABLE, LEDGER_TABLE, QUEUE_URL, DEAD_LETTER_QUEUE_URL } = env
   if (!OUTBOX_TABLE || !LEDGER_TABLE || !QUEUE_URL || !DEAD_LETTER_QUEUE_URL) return []
   const name = QUEUE_URL.replace(/^.*\/|\.fifo$/g, '')
   return [`${name}=${LEDGER_TABLE},${QUEUE_URL},${DEAD_LETTER_QUEUE_URL}`]

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { GroupRef } from '../ops/forget/forget.ts'
 import type { EventRef } from '../ops/inspect/find-event.ts'
 import { resolveIds } from '../ops/inspect/resolve-ids.ts'
-import type { SearchOptions } from '../ops/inspect/search.ts'
+import { isSmallTable, type SearchOptions } from '../ops/inspect/search.ts'
 import type { OutboxSystem } from '../ops/system.ts'
 import { ID_HELP, KEY_HELP } from './command.ts'
 import { wholeNumber } from './flags.ts'
@@ -22,9 +22,9 @@ export const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
 
 /** Adds the arguments and options that name an event. */
-export function addEventName(command: Command): Command {
+export function addEventName(command: Command, first = '<id or source>'): Command {
   return command
-    .argument('<id or source>', ID_HELP)
+    .argument(first, ID_HELP)
     .argument('[key]', KEY_HELP)
     .option('--key <key>', 'after a source: exactly this key')
     .option('--group <group>', 'after a source: the group')
@@ -33,12 +33,10 @@ export function addEventName(command: Command): Command {
 }
 
 /** A lone argument is an id. Before a key or a group, it is the source. */
-export async function readEventName(
-  system: OutboxSystem,
+export function parseEventName(
   [first = '', short]: readonly string[],
   { key, group, sequence }: NameFlags,
-  search: SearchOptions,
-): Promise<EventRef | GroupRef> {
+): EventRef | GroupRef {
   if ([short, key, group].filter((name) => name !== undefined).length > 1)
     throw usageError('Name the event in one way: by a second argument, by --key, or by --group.')
   if ([first, short, key, group].includes('')) throw usageError('An id, source, key or group cannot be empty.')
@@ -49,18 +47,27 @@ export async function readEventName(
       : { source: first, group, sequence: wholeNumber('--sequence', sequence, 0) }
   if (key !== undefined) return { source: first, key, exact: true }
   if (short !== undefined) return { source: first, key: short }
-  const [id = first] = await resolveIds(system, [first], search)
-  return { id }
+  return { id: first }
 }
 
-/** Reading this much costs about 2,000 read units, and takes a second or two. */
-const SMALL_TABLE_BYTES = 16 * 1024 ** 2
+/** Like {@link parseEventName}, and completes the first characters of an id. */
+export async function readEventName(
+  system: OutboxSystem,
+  args: readonly string[],
+  flags: NameFlags,
+  search: SearchOptions,
+): Promise<EventRef | GroupRef> {
+  const name = parseEventName(args, flags)
+  if (!('id' in name)) return name
+  const [id = name.id] = await resolveIds(system, [name.id], search)
+  return { id }
+}
 
 /** How far a command searches if no key leads to an event: a small outbox table always, and any table with `--scan`. */
 export function searchOptions(io: Io, { scan = false }: Pick<NameFlags, 'scan'>): SearchOptions {
   return {
     signal: io.signal,
     scanLedgers: scan,
-    onEstimate: scan ? consentToScan(io) : ({ bytes }) => bytes <= SMALL_TABLE_BYTES,
+    onEstimate: scan ? consentToScan(io) : isSmallTable,
   }
 }

@@ -1,14 +1,19 @@
+import type { ConsumerOutline } from '../consumer/local-report.ts'
+import type { NewEvent } from '../event/event.ts'
+import type { Names } from '../ops/dead-letters/dead-item.ts'
 import type { DeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
 import type { Finding } from '../ops/doctor/deployment.ts'
-import type { RowSummary } from '../ops/inspect/row-summary.ts'
+import type { RetryList } from '../ops/inspect/list-retries.ts'
 import type { EventView } from '../ops/inspect/show-event.ts'
 import type { OutboxStatus, Pulse } from '../ops/inspect/status.ts'
+import type { MaybeUnchecked } from '../ops/unchecked.ts'
+import type { CommitResult } from '../outbox/commit.ts'
 import type { HandlerResult } from './describe-state.ts'
 
 export type About = {
   /** The page can change something only in `dev`. */
   readonly mode: 'dev' | 'console'
-  /** The name of the outbox, or the path of the handler's module. */
+  /** The name of the outbox, or the paths of the handlers' modules. */
   readonly title: string
   /** The command-line options that select this outbox, for the commands that the page shows. */
   readonly options: string
@@ -28,21 +33,108 @@ export type HandlerRun = {
   readonly handlers: readonly HandlerResult[]
 }
 
-/** An event in a list. */
-export type EventLine = Pick<RowSummary, 'id' | 'type' | 'source' | 'key' | 'state' | 'created'> & {
-  /** What its handlers did last, in `dev`. */
+/** A module that `dev` runs. `error`: why its current code does not load. */
+export type DevFile = {
+  readonly name: string
+  readonly file: string
+  readonly outline?: ConsumerOutline
+  readonly error?: string
+}
+
+/** What the page can see and do in `dev`. */
+export type DevTools = {
+  readonly files: () => readonly DevFile[]
+  /** The invocations for an event, the latest first. */
+  readonly runs: (id: string) => readonly HandlerRun[]
+  /** The events that no consumer has got. */
+  readonly unhandled: () => readonly { readonly id: string; readonly type: string }[]
+  readonly send: (event: NewEvent) => Promise<CommitResult>
+  /** Retries a failed event now, not at its next time. */
+  readonly retry: (id: string) => Promise<void>
+}
+
+/** An event in a list. Times are in ms since 1970. */
+export type EventLine = Names & {
+  readonly id: string
+  /** Of its row. */
+  readonly state: string
+  readonly created?: number
+  /** When an event for later is sent. */
+  readonly due?: number
+  /** The worst state of its handlers, if it is known. */
   readonly handled?: string
 }
 
-export type EventDetails = EventView & { readonly runs: readonly HandlerRun[] }
+export type EventList = MaybeUnchecked & { readonly events: readonly EventLine[]; readonly more: boolean }
+
+/** An attempt of a handler, or an act of an operator. */
+export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
+  readonly at: number
+  readonly state: string
+  readonly text: string
+  readonly ms?: number
+  readonly stack?: readonly string[]
+  readonly output?: string
+}
+
+export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'text'> & {
+  readonly nextAt?: number
+  /** The oldest first. */
+  readonly steps: readonly Step[]
+}
+
+/** One event of a chain, with all that happened to it. */
+export type EventStory = EventLine & {
+  readonly depth: number
+  readonly writtenBy?: string
+  /** What happened outside of handlers. */
+  readonly steps: readonly Step[]
+  readonly handlers: readonly HandlerStory[]
+}
+
+export type EventDetails = EventView & {
+  readonly runs: readonly HandlerRun[]
+  /** One page of its chain, or the event alone. */
+  readonly timeline: readonly EventStory[]
+  /** The pauses that it may wait for, as sentences. */
+  readonly notes: readonly string[]
+}
+
+export type MapHandler = {
+  readonly name: string
+  readonly takes: readonly string[]
+  readonly writes: readonly string[]
+}
+
+export type SystemMap = MaybeUnchecked & {
+  /** Sources whose events no known handler has written. */
+  readonly sources: readonly { readonly name: string; readonly types: readonly string[] }[]
+  readonly consumers: readonly {
+    readonly name: string
+    /** Its file in `dev`, or the routes that lead to it. */
+    readonly detail: string
+    readonly handlers: readonly MapHandler[]
+  }[]
+  /** Events go from this source or handler to that handler. */
+  readonly links: readonly { readonly kind: 'source' | 'handler'; readonly from: string; readonly to: string }[]
+  /** Destinations that are not the queue of a known consumer, with their routes. */
+  readonly others: readonly { readonly name: string; readonly detail: string }[]
+  /** Only a part of the ledgers was read, so a rare handler or link may be missing. */
+  readonly sampled: boolean
+}
 
 /** The answers of the server, by their path under `/api`. */
 export type Answers = {
   readonly about: About
   readonly pulse: Pulse
   readonly status: OutboxStatus
-  readonly events: { readonly events: readonly EventLine[]; readonly more: boolean }
+  readonly map: SystemMap
+  readonly events: EventList
   readonly event: EventDetails
+  readonly retries: RetryList
+  readonly timers: EventList
   readonly 'dead-letters': DeadLetters
   readonly findings: { readonly findings?: readonly Finding[] }
+  /** Only in `dev`: the latest event of a type, to start a new one from. Empty if there is none. */
+  readonly 'last-event': { readonly source?: string; readonly group?: string; readonly data?: unknown }
 }

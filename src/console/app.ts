@@ -3,28 +3,20 @@ import { readFile } from 'node:fs/promises'
 import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import { isOutboxError } from '../errors.ts'
-import { type NewEvent, sha256 } from '../event/event.ts'
+import { sha256 } from '../event/event.ts'
 import { listDeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
-import { discard, type RedriveOptions, redrive } from '../ops/dead-letters/redrive.ts'
-import type { Finding } from '../ops/doctor/deployment.ts'
-import { type EventRef, findRow } from '../ops/inspect/find-event.ts'
-import { listRows, scanFor } from '../ops/inspect/list-rows.ts'
-import { resolveIds } from '../ops/inspect/resolve-ids.ts'
-import type { RowSummary } from '../ops/inspect/row-summary.ts'
-import { showEvent } from '../ops/inspect/show-event.ts'
-import { readPulse, readStatus } from '../ops/inspect/status.ts'
-import { type CheckedSystem, checkSystem, type OutboxSystem } from '../ops/system.ts'
+import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../ops/dead-letters/redrive.ts'
+import { checkDeployment } from '../ops/doctor/check-deployment.ts'
+import type { Deployment } from '../ops/doctor/deployment.ts'
+import { listRetries } from '../ops/inspect/list-retries.ts'
+import { readPulse } from '../ops/inspect/status.ts'
+import { checkSystem, type OutboxSystem } from '../ops/system.ts'
 import { given } from '../options.ts'
-import type { About, Answers, EventLine, HandlerRun } from './api.ts'
-
-/** What the page can do in `dev`. */
-type DevTools = {
-  /** The invocations for an event, the latest first. */
-  readonly runs: (id: string) => readonly HandlerRun[]
-  readonly send: (event: NewEvent) => Promise<void>
-  /** Retries a failed event now, not at its next time. */
-  readonly retry: (id: string) => Promise<void>
-}
+import type { About, Answers, DevTools } from './api.ts'
+import { readEventDetails } from './views/event-details.ts'
+import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
+import { readHealth } from './views/health.ts'
+import { readMap } from './views/system-map.ts'
 
 export type ConsoleOptions = {
   readonly system: OutboxSystem
@@ -36,7 +28,8 @@ export type ConsoleOptions = {
   readonly page: URL
   /** Describes an error in one line, without data. */
   readonly explain: (error: unknown) => string
-  readonly findings?: () => Promise<readonly Finding[]>
+  /** Reads what is deployed, for the findings of `doctor` and the routes. */
+  readonly deployment?: () => Promise<Deployment>
   /** Without it, the page changes nothing. */
   readonly dev?: DevTools
 }
@@ -56,8 +49,8 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 } as const
 
-const MAX_ROWS = 200
-const MAX_SCANNED = 10_000
+/** Dead letters on a page. Their causes are counted among these. */
+const DEAD_LETTERS = 1000
 const MAX_BODY_BYTES = 2_000_000
 
 /**
@@ -94,7 +87,7 @@ function isSame(given: string, expected: string): boolean {
   return timingSafeEqual(Buffer.from(sha256(given)), Buffer.from(sha256(expected)))
 }
 
-function addReads(app: Hono, { system, about, findings, dev }: ConsoleOptions): void {
+function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions): void {
   const answer = <Name extends keyof Answers>(name: Name, read: (c: Context) => Promise<Answers[Name] | undefined>) =>
     app.get(`/api/${name}`, async (c) => {
       const found = await read(c)
@@ -102,67 +95,17 @@ function addReads(app: Hono, { system, about, findings, dev }: ConsoleOptions): 
     })
   answer('about', async () => about)
   answer('pulse', () => readPulse(system))
-  answer('status', () => readStatus(system))
-  answer('dead-letters', () => listDeadLetters(system))
-  answer('findings', async () => given({ findings: await findings?.() }))
-  answer('events', (c) => findEvents(system, c.req.query('find') ?? '', dev))
-  answer('event', async (c) => {
-    // A scan costs nothing on this machine.
-    const scan = dev === undefined ? {} : { onEstimate: () => true }
-    const view = await showEvent(system, await refOf(system, c), { data: c.req.query('data') === 'yes', ...scan })
-    return view && { ...view, runs: dev?.runs(view.id) ?? [] }
-  })
-}
-
-async function refOf(system: OutboxSystem, c: Context): Promise<EventRef> {
-  const { id = '', source, key = '' } = c.req.query()
-  if (source !== undefined) return { source, key }
-  const [whole = id] = await resolveIds(system, [id])
-  return { id: whole }
-}
-
-/**
- * Finds events by a part of their id, key or type, the newest first. If there are none, finds one by its whole key, or
- * by its source and key. Delivered events are searched only in `dev`.
- */
-async function findEvents(system: OutboxSystem, text: string, dev?: DevTools): Promise<Answers['events']> {
   const checked = checkSystem('console', system)
-  const lists =
-    dev === undefined
-      ? await Promise.all((['pending', 'waiting', 'dead'] as const).map((state) => listRows(system, { state })))
-      : [await scanFor(checked, { isWanted: () => true, limit: MAX_SCANNED, onEstimate: () => true })]
-  const rows = lists.flatMap((list) => list.rows)
-  const fits = ({ id, key = '', type = '' }: EventLine): boolean => [id, key, type].some((name) => name.includes(text))
-  const fitting = rows.filter(fits).sort((a, b) => (b.created ?? 0) - (a.created ?? 0))
-  const found = fitting.length > 0 ? fitting : await findByKey(checked, text, new Set(rows.map(({ source }) => source)))
-  return {
-    events: found.slice(0, MAX_ROWS).map(({ id, type, source, key, state, created }) => {
-      const handlers = dev?.runs(id)[0]?.handlers ?? []
-      const handled = (handlers.find(({ state }) => state !== 'done') ?? handlers[0])?.state
-      return { id, state, ...given({ type, source, key, created, handled }) }
-    }),
-    more: found.length > MAX_ROWS || lists.some(({ more }) => more),
-  }
-}
-
-/** The list shows the group of an ordered event instead of its key. So its key needs its own search. */
-async function findByKey(
-  system: CheckedSystem,
-  text: string,
-  sources: ReadonlySet<string | undefined>,
-): Promise<readonly RowSummary[]> {
-  const [first = '', ...rest] = text.split(' ')
-  const named = [...sources]
-    .map((source = '') => ({ source, key: text }))
-    .concat({ source: first, key: rest.join(' ') })
-  const refs = named.filter(({ source, key }) => source !== '' && key !== '')
-  // Text that cannot name an event finds nothing.
-  const found = await Promise.all(refs.map((ref) => findRow(system, ref, {}).catch(ignoreWrongName)))
-  return found.flatMap((row) => (row === undefined ? [] : [row.summary]))
-}
-
-function ignoreWrongName(error: unknown): undefined {
-  if (!isOutboxError(error)) throw error
+  const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
+  answer('status', () => readHealth(checked, dev))
+  answer('map', () => readMap(checked, dev?.files() ?? [], deployment))
+  answer('retries', (c) => listRetries(system, after(c)))
+  answer('timers', () => listTimers(checked))
+  answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
+  answer('findings', async () => given({ findings: deployment && checkDeployment(await deployment()) }))
+  answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
+  answer('event', (c) => readEventDetails(checked, c.req.query(), dev))
+  if (dev !== undefined) answer('last-event', (c) => readLastEvent(checked, c.req.query('type') ?? ''))
 }
 
 function addActions(app: Hono, system: OutboxSystem, { send, retry }: DevTools): void {
@@ -173,6 +116,12 @@ function addActions(app: Hono, system: OutboxSystem, { send, retry }: DevTools):
   act('send', send)
   act('retry', ({ id }: { readonly id: string }) => retry(id))
   const by = 'console'
-  act('redrive', (choice: Omit<RedriveOptions, 'by'>) => redrive(system, { ...choice, by }))
+  act('redrive', async (choice: Omit<RedriveOptions, 'by'>) => {
+    let overtaken = 0
+    const onOutcome = (outcome: RedriveOutcome): void => {
+      if (outcome.overtaken !== undefined) overtaken += 1
+    }
+    return { ...(await redrive(system, { ...choice, by, onOutcome })), overtaken }
+  })
   act('discard', (choice: Omit<RedriveOptions, 'by'>) => discard(system, { ...choice, by }))
 }

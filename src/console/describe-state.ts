@@ -1,35 +1,75 @@
-import { type LedgerRow, NEVER } from '../ledger/ledger-row.ts'
+import type { Committed } from '../consumer/local-report.ts'
+import { type LedgerRow, openState } from '../ledger/ledger-row.ts'
 import { given } from '../options.ts'
+import type { Thrown } from '../thrown.ts'
 
 /** What happened to an event in a handler, and what follows. The terminal and the page use the same words. */
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
-  /** One word, for lists and colors. */
-  readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'crashed' | 'running'
+  /** One word, for lists and colors. `closed`: an operator has ended it. */
+  readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'parked' | 'crashed' | 'running' | 'closed'
   readonly text: string
   /** Why it failed or waits. Absent after a success, although the row keeps the reason of an earlier attempt. */
   readonly failure?: string
+  readonly thrown?: Thrown
+  /** Only `dev` knows it. */
+  readonly committed?: Committed
 }
 
 /** How an invocation has ended. Only `dev` knows it. Without it, a handler without a result is still running. */
 export type Ending = { readonly timedOut: boolean; readonly output: string }
 
 export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
-  const { name, token, status, attempts, due, failure } = row
-  const ended = { name, token, ...given({ failure }) }
-  if (status === 'done') {
-    const text = threwAfterCommit(name, ending) ? 'done, but it threw after ctx.commit: this is not retried' : 'done'
-    return { name, token, state: 'done', text }
+  const { name, token, attempts, failure, errors, closed } = row
+  const thrown = errors?.findLast(({ attempt }) => attempt === attempts)
+  const failed = { name, token, ...given({ failure, thrown }) }
+  switch (openState(row)) {
+    case 'done': {
+      if (closed !== undefined) return { name, token, state: 'closed', text: `${closed}, not handled here` }
+      const text = threwAfterCommit(name, ending) ? 'done, but it threw after ctx.commit: this is not retried' : 'done'
+      return { name, token, state: 'done', text }
+    }
+    case 'dead':
+      return { ...failed, state: 'dead', text: `gave up after ${attempts} attempt${attempts === 1 ? '' : 's'}` }
+    case 'parked':
+      return { name, token, state: 'parked', text: 'parked behind a dead letter of its group' }
+    case 'waiting': {
+      const reason = given({ failure: failure?.replace(/^waits because of /, '') })
+      return { name, token, state: 'waits', text: 'waits, will be retried', ...reason }
+    }
+    case 'retrying':
+      return { ...failed, state: 'failed', text: 'failed, will be retried' }
+    case 'running':
+      if (ending === undefined) return { name, token, state: 'running', text: 'running' }
+      if (ending.timedOut) return { name, token, state: 'failed', text: 'timed out, will be retried' }
+      return { name, token, state: 'crashed', text: 'its process crashed, will be retried after a minute' }
   }
-  if (status === 'dead' || (status === 'failed' && due === NEVER))
-    return { ...ended, state: 'dead', text: `gave up after ${attempts} attempt${attempts === 1 ? '' : 's'}` }
-  if (status === 'failed') {
-    const [, reason] = /^waits because of (.+)/s.exec(failure ?? '') ?? []
-    if (reason !== undefined) return { ...ended, state: 'waits', text: 'waits, will be retried', failure: reason }
-    return { ...ended, state: 'failed', text: 'failed, will be retried' }
-  }
-  if (ending === undefined) return { name, token, state: 'running', text: 'running' }
-  if (ending.timedOut) return { name, token, state: 'failed', text: 'timed out, will be retried' }
-  return { name, token, state: 'crashed', text: 'its process crashed, will be retried after a minute' }
+}
+
+const WORST_FIRST: readonly HandlerResult['state'][] = [
+  'dead',
+  'crashed',
+  'failed',
+  'parked',
+  'waits',
+  'running',
+  'closed',
+  'done',
+]
+
+/** One word for all handlers of an event. It is `done` only if each of them is. */
+export function worstState(results: readonly Pick<HandlerResult, 'state'>[]): HandlerResult['state'] | undefined {
+  return WORST_FIRST.find((worst) => results.some(({ state }) => state === worst))
+}
+
+/** The frames and causes of an error, line by line. */
+export function stackOf(thrown: Thrown | undefined): readonly string[] {
+  if (thrown === undefined) return []
+  const at = (frame: string): string => `at ${frame}`
+  const causes = thrown.causes.flatMap(({ name, message, frames }) => [
+    `caused by ${name}: ${message}`,
+    ...frames.map(at),
+  ])
+  return [...thrown.frames.map(at), ...causes]
 }
 
 /** Only the log of the consumer says so. In the ledger, the event is done. */

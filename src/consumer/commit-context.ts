@@ -99,7 +99,7 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
 
   const committed = (items: readonly ClientWrite[], options: CommitOptions, outcome: CommitOutcome): CommitResult => {
     const { events = [], cancels = [] } = skipsEvents ? {} : options
-    context.report?.({ handler: claim.name, committed: { items, events, cancels } })
+    context.report?.({ id: claim.id, handler: claim.name, committed: { items, events, cancels } })
     if (skipsEvents) return skipped(context, options)
     // If the answer was lost, the ledger shows that the commit was written, but not which events were new.
     if (!('events' in outcome)) return { events: [], tooLate: [] }

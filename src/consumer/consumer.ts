@@ -5,7 +5,7 @@ import type { Ledger } from '../ledger/ledger.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
-import { DEV_VARIABLE, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
+import { isLocal, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
 import { runBatch } from './batch.ts'
 import { type Around, checkRegistry, type Handler } from './handler.ts'
@@ -107,7 +107,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   const { outbox = hasOwnOutbox ? createOutbox({ clock }) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   if (around !== undefined && typeof around !== 'function') throw invalidSetting('around', 'must be a function')
-  const { logErrorMessages = Boolean(process.env[DEV_VARIABLE]) } = options
+  const { logErrorMessages = isLocal() } = options
   if (typeof logErrorMessages !== 'boolean') throw invalidSetting('logErrorMessages', 'must be true or false')
   checkReading(options)
   checkRegistry(options, ledger, outbox)

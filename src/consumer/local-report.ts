@@ -25,7 +25,9 @@ export type Committed = {
   readonly cancels: NonNullable<CommitRequest['cancels']>
 }
 
-export type Report = { readonly outline: ConsumerOutline } | { readonly handler: string; readonly committed: Committed }
+export type Report =
+  | { readonly outline: ConsumerOutline }
+  | { readonly id: string; readonly handler: string; readonly committed: Committed }
 
 export type Reporter = (report: Report) => void
 

@@ -131,6 +131,7 @@ export function createStarters(
     const { deadLetterUrl } = queue
     if (deadLetterUrl === undefined) throw invalidSetting('queue', 'must be created with deadLetter: true')
     return createConsumer({
+      logErrorMessages: true,
       outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
       ...options,
       clock,

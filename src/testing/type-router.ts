@@ -33,7 +33,19 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
     const open = new Set(isTaken ? queues.filter((queue) => !known.has(queue)) : queues)
     if (open.size === 0 || kept.has(message.deduplicationId)) return
     kept.set(message.deduplicationId, { message, open })
-    if (!isTaken && known.size === queues.length) onUnhandled(describeUnhandled(message, [...known.values()]))
+  }
+
+  /** Only known once all consumers have said what they take. */
+  const unhandled = (): readonly OutgoingMessage[] =>
+    known.size < queues.length
+      ? []
+      : [...kept.values()].flatMap(({ message, open }) => (open.size === queues.length ? [message] : []))
+  const reported = new WeakSet<OutgoingMessage>()
+  const report = (): void => {
+    for (const message of unhandled().filter((one) => !reported.has(one))) {
+      reported.add(message)
+      onUnhandled(describeUnhandled(message, [...known.values()]))
+    }
   }
 
   const publish: Publisher['publish'] = async (messages, signal) => {
@@ -47,6 +59,7 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
       }
     }
     messages.forEach(keep)
+    report()
     return messages.map((message) => outcomes.get(message) ?? { status: 'accepted' })
   }
 
@@ -59,6 +72,7 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
       open.delete(queue)
       if (open.size === 0) kept.delete(id)
     }
+    report()
   }
 
   // One step at a time, so that a new event cannot overtake a kept one of its group.
@@ -75,7 +89,7 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
           to: { ...limits, name: 'consumers', publish: (...request) => steps.run(() => publish(...request)) },
         }),
       ),
-    unhandled: () => [...kept.values()].flatMap(({ message, open }) => (open.size === queues.length ? [message] : [])),
+    unhandled,
   }
 }
 

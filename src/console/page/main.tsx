@@ -1,45 +1,70 @@
 import { render } from 'preact'
+import { useEffect } from 'preact/hooks'
 import { LocationProvider, Route, Router, useLocation } from 'preact-iso/router'
-import { DeadLettersScreen } from './dead-letters.tsx'
-import { EventScreen } from './event.tsx'
-import { FlowScreen } from './flow.tsx'
-import { AboutContext, Failure } from './parts.tsx'
+import { AboutContext, Failure, useAbout } from './parts.tsx'
+import { DeadLettersScreen } from './screens/dead-letters.tsx'
+import { EventScreen } from './screens/event.tsx'
+import { OverviewScreen } from './screens/overview.tsx'
+import { RetriesScreen } from './screens/retries.tsx'
+import { TimersScreen } from './screens/timers.tsx'
 import { keepToken, useAnswer } from './server.ts'
-
-const SCREENS = { '/': 'Flow', '/dead-letters': 'Dead letters' } as const
+import { StatusContext, totalsOf } from './status.ts'
 
 function Page() {
-  const { path } = useLocation()
   const { data, error } = useAnswer('about')
-  const about = data.value
+  if (data.value === undefined)
+    return (
+      <main>
+        <Failure text={error.value} />
+      </main>
+    )
   return (
-    <>
+    <AboutContext.Provider value={data.value}>
+      <Screens />
+    </AboutContext.Provider>
+  )
+}
+
+function Screens() {
+  const { path } = useLocation()
+  const { title, isDev } = useAbout()
+  const { data, error } = useAnswer('status', { every: isDev ? 2000 : 30_000 })
+  const status = data.value
+  const totals = status && totalsOf(status)
+  useEffect(() => {
+    document.title = `${title} · dynamodb-outbox`
+  }, [title])
+  const screens = [
+    { address: '/', name: 'Overview' },
+    { address: '/retries', name: 'Retries', count: totals?.retrying, state: 'waits' },
+    { address: '/dead-letters', name: 'Dead letters', count: totals?.dead, state: 'dead' },
+    { address: '/timers', name: 'Timers', count: status?.waiting.count, state: '' },
+  ]
+  return (
+    <StatusContext.Provider value={{ status, error: error.value }}>
       <header>
-        <strong>{about?.title ?? 'dynamodb-outbox'}</strong>
+        <strong>{title}</strong>
         <nav aria-label="Screens">
-          {Object.entries(SCREENS).map(([address, name]) => (
+          {screens.map(({ address, name, count = 0, state }) => (
             <a key={address} href={address} aria-current={path === address ? 'page' : undefined}>
-              {name}
+              {name} {count > 0 && <span class={`state ${state}`}>{count.toLocaleString('en')}</span>}
             </a>
           ))}
         </nav>
-        <span class="mode">{about?.mode === 'dev' ? 'on this machine' : 'read only'}</span>
+        <span class="mode">{isDev ? 'on this machine' : 'read only'}</span>
       </header>
       <main>
-        <Failure text={error.value} />
-        {about !== undefined && (
-          <AboutContext.Provider value={about}>
-            <Router>
-              <Route path="/" component={FlowScreen} />
-              <Route path="/dead-letters" component={DeadLettersScreen} />
-              <Route path="/events/:id" component={EventScreen} />
-              <Route path="/events/:source/:key" component={EventScreen} />
-              <Route default component={FlowScreen} />
-            </Router>
-          </AboutContext.Provider>
-        )}
+        <Router>
+          <Route path="/retries" component={RetriesScreen} />
+          <Route path="/dead-letters" component={DeadLettersScreen} />
+          <Route path="/timers" component={TimersScreen} />
+          <Route path="/event" component={EventScreen} />
+          <Route path="/events/:id" component={EventScreen} />
+          <Route path="/events/:source/:key" component={EventScreen} />
+          <Route default component={OverviewScreen} />
+        </Router>
       </main>
-    </>
+    </StatusContext.Provider>
   )
 }
 

@@ -1,6 +1,8 @@
 import { useSignal } from '@preact/signals'
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext } from 'preact/hooks'
+import type { Names } from '../../ops/dead-letters/dead-item.ts'
+import { shellWord } from '../../ops/words.ts'
 import type { About } from '../api.ts'
 
 export const AboutContext = createContext<About>({ mode: 'console', title: '', options: '' })
@@ -35,19 +37,6 @@ function ago(ms: number): string {
   return RELATIVE.format(Math.trunc(ms / size), unit)
 }
 
-/** For example `12 ms` or `5 min`. */
-export function duration(ms: number): string {
-  const [value, unit] =
-    ms < 1000
-      ? [ms, 'ms']
-      : ms < 60_000
-        ? [ms / 1000, 's']
-        : ms < 3_600_000
-          ? [ms / 60_000, 'min']
-          : [ms / 3_600_000, 'h']
-  return `${Math.round(value)} ${unit}`
-}
-
 export function Failure({ text }: { readonly text: string | undefined }) {
   return <div role="alert">{text !== undefined && <p class="failure">{text}</p>}</div>
 }
@@ -79,11 +68,11 @@ export function Act({ run, children }: { readonly run: () => Promise<unknown>; r
   )
 }
 
-/** A command to copy, for actions that this page cannot do. */
-export function Command({ args }: { readonly args: readonly string[] }) {
+/** A command to copy, for actions that this page cannot do. A single text must be quoted already. */
+export function Command({ args }: { readonly args: readonly string[] | string }) {
   const { options } = useAbout()
   const copied = useSignal(false)
-  const line = `npx dynamodb-outbox ${args.map(quoted).join(' ')}${options}`
+  const line = `npx dynamodb-outbox ${typeof args === 'string' ? args : args.map(shellWord).join(' ')}${options}`
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(line)
     copied.value = true
@@ -98,7 +87,74 @@ export function Command({ args }: { readonly args: readonly string[] }) {
   )
 }
 
-/** Quotes text for a POSIX shell. */
-function quoted(text: string): string {
-  return /^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
+/** The id is in the query, because a browser would change a path such as `..`. */
+export function eventAddress(id: string, more: Readonly<Record<string, string>> = {}): string {
+  return `/event?${new URLSearchParams({ id, ...more })}`
+}
+
+export function EventLink({ id, type }: { readonly id: string; readonly type?: string | undefined }) {
+  return <a href={eventAddress(id)}>{type ?? id}</a>
+}
+
+/** How people know an event: by its key, or its place in its group. */
+export function nameOf({ id, key, group, sequence }: Names & { readonly id: string }): string {
+  if (key !== undefined && key !== id) return key
+  return group === undefined ? id.slice(0, 8) : `${group} ${sequence}`
+}
+
+/** What a view could not look at. */
+export function Unchecked({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
+  return (
+    <>
+      {parts.map((part) => (
+        <p key={part} class="note">
+          Not checked: {part}.
+        </p>
+      ))}
+    </>
+  )
+}
+
+type TableProps<Row> = {
+  /** Undefined while they are read. */
+  readonly rows: readonly Row[] | undefined
+  readonly columns: Readonly<Record<string, (row: Row) => ComponentChildren>>
+  /** What to say if there are no rows. */
+  readonly empty: string
+}
+
+export function Table<Row>({ rows, columns, empty }: TableProps<Row>) {
+  if (rows === undefined) return null
+  if (rows.length === 0) return <p class="empty">{empty}</p>
+  return (
+    <table>
+      <thead>
+        <tr>
+          {Object.keys(columns).map((head) => (
+            <th key={head}>{head}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {rows.map((row, n) => (
+          <tr key={n}>
+            {Object.entries(columns).map(([head, cell]) => (
+              <td key={head} data-head={head}>
+                {cell(row)}
+              </td>
+            ))}
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  )
+}
+
+/** Leads to the next page of a listing. */
+export function NextPage({ path, after }: { readonly path: string; readonly after: string | undefined }) {
+  return after === undefined ? null : (
+    <p>
+      <a href={`${path}?${new URLSearchParams({ after })}`}>Next page</a>
+    </p>
+  )
 }

@@ -10,7 +10,7 @@ const TOKEN = 'token'
 export function keepToken(): void {
   if (location.hash.length < 2) return
   localStorage.setItem(TOKEN, location.hash.slice(1))
-  history.replaceState(null, '', location.pathname)
+  history.replaceState(null, '', location.pathname + location.search)
 }
 
 /** Throws the server's error message. */
@@ -28,7 +28,7 @@ export function act<Result = object>(action: string, input: object): Promise<Res
   return request(action, { method: 'POST', body: JSON.stringify(input) }) as Promise<Result>
 }
 
-type Loaded<Data> = {
+export type Loaded<Data> = {
   readonly data: ReadonlySignal<Data | undefined>
   readonly error: ReadonlySignal<string | undefined>
   readonly again: () => Promise<void>
@@ -36,17 +36,15 @@ type Loaded<Data> = {
 
 type Query = Readonly<Record<string, string | undefined>>
 
-type Reading<Data> = {
+type Reading = {
   /** Reads again after this time, in ms, while the page is visible. Default: reads once. */
   readonly every?: number | undefined
-  /** Stops reading again when this returns true. */
-  readonly until?: (data: Data) => boolean
   readonly query?: Query
 }
 
 export function useAnswer<Name extends keyof Answers>(
   name: Name,
-  { every, until, query = {} }: Reading<Answers[Name]> = {},
+  { every, query = {} }: Reading = {},
 ): Loaded<Answers[Name]> {
   const data = useSignal<Answers[Name] | undefined>(undefined)
   const error = useSignal<string | undefined>(undefined)
@@ -54,8 +52,6 @@ export function useAnswer<Name extends keyof Answers>(
   const path = `${name}?${new URLSearchParams(given)}`
   const latest = useRef(path)
   latest.current = path
-  const isLast = data.value !== undefined && until?.(data.value) === true
-  const pause = isLast ? undefined : every
   const again = async (): Promise<void> => {
     try {
       const answer = (await request(path)) as Answers[Name]
@@ -72,11 +68,11 @@ export function useAnswer<Name extends keyof Answers>(
     const read = async (): Promise<void> => {
       clearTimeout(timer)
       await again()
-      if (pause !== undefined && !ended && !document.hidden) timer = setTimeout(read, pause)
+      if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, every)
     }
     const look = (): void => {
       clearTimeout(timer)
-      if (pause !== undefined && !document.hidden) void read()
+      if (every !== undefined && !document.hidden) void read()
     }
     document.addEventListener('visibilitychange', look)
     void read()
@@ -85,6 +81,11 @@ export function useAnswer<Name extends keyof Answers>(
       clearTimeout(timer)
       document.removeEventListener('visibilitychange', look)
     }
-  }, [path, pause])
+  }, [path, every])
   return { data, error, again }
+}
+
+/** Reads once, outside of rendering. */
+export function read<Name extends keyof Answers>(name: Name, query: Record<string, string>): Promise<Answers[Name]> {
+  return request(`${name}?${new URLSearchParams(query)}`) as Promise<Answers[Name]>
 }

@@ -35,6 +35,14 @@ export type Search = SearchOptions & { readonly unchecked: Unchecked }
 
 const AT_ONCE = 8
 
+/** Reading this much costs about 2,000 read units, and takes a second or two. */
+const SMALL_TABLE_BYTES = 16 * 1024 ** 2
+
+/** Agrees to scan a table for which that costs next to nothing. */
+export function isSmallTable({ bytes }: { readonly bytes: number }): boolean {
+  return bytes <= SMALL_TABLE_BYTES
+}
+
 /** Searches the rows that are not relayed yet. `mayFit` decides from the index, whose `id` can be missing. */
 export async function searchIndex(
   system: CheckedSystem,

@@ -2,7 +2,7 @@ import { DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-s
 import { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../clock.ts'
 import { checkOptions, invalidSetting } from '../../options.ts'
-import { VARIABLES } from '../../settings.ts'
+import { ADDRESS_VARIABLE, VARIABLES } from '../../settings.ts'
 import { scaledClock, type TimeScale } from '../clocks.ts'
 import { withoutProfiles } from '../profiles.ts'
 import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda-events.ts'
@@ -33,9 +33,6 @@ export type LocalAwsConnection = {
   readonly clock: Clock
   readonly close: () => void
 }
-
-/** The variable with the address as JSON. Every process of a `processFunction` has it. */
-const ADDRESS_VARIABLE = 'LOCAL_AWS'
 
 /**
  * Connects to a local AWS that another process has started. In a module that `processFunction` runs, you need no

@@ -22,6 +22,8 @@ beforeAll(async () => {
   const about = { title: 'shop', options: '' } as const
   const dev = {
     runs: () => [],
+    files: () => [],
+    unhandled: () => [],
     send: async (event: typeof EVENT) => void (await outbox.transact({ events: [event] })),
     retry: async () => {},
   }
@@ -110,6 +112,8 @@ it('redrives the dead letters of one cause after a dry run, and reports a wrong 
 it.each([
   [[], "missing required argument 'file'"],
   [['gone.ts'], 'There is no file gone.ts'],
+  [['package.json', 'gone.ts'], 'There is no file gone.ts'],
+  [['package.json', '--index', 'shop/byDay=day'], 'for a table of --table'],
   [['src'], 'There is no file src'],
   [['package.json', '--table', 'shop'], '--table must be name=partitionKey'],
   [['package.json', '--table', 'shop=pk', 'npm', 'start'], 'Put -- between the tables and the command of your app'],

@@ -2,8 +2,9 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { startDev } from '../../../src/console/dev.ts'
-import { watchSources } from '../../../src/console/watch-sources.ts'
+import { splitArguments } from '../../../src/cli/commands/dev.ts'
+import { startDev } from '../../../src/console/dev/start-dev.ts'
+import { watchSources } from '../../../src/console/dev/watch-sources.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 
@@ -43,7 +44,7 @@ it.each([
   const printed: string[] = []
   const print = (text: string): void => void printed.push(text)
   const [page, command] = [new URL('file:///'), [process.execPath, app]]
-  const dev = await startDev({ entry, tables: {}, port: 0, command, print, page, explain: String })
+  const dev = await startDev({ files: [entry], tables: {}, port: 0, command, print, page, explain: String })
   const describe = (): string => `${message} in ${printed.join('')}`
   try {
     await waitFor(() => printed.join('').includes(message), { timeoutMs: 40_000, describe })
@@ -59,4 +60,14 @@ it('does not load changed code after the end', async () => {
   await waitFor(() => clock.sleepers() > 0 || writeFileSync(entry, ''))
   await stop()
   expect(clock.sleepers()).toBe(0)
+})
+
+it.each([
+  ['src/pool.ts src/pages.ts', ['src/pool.ts', 'src/pages.ts'], []],
+  ['src/pool.ts ./src/pool.ts', ['./src/pool.ts'], []],
+  ['src/pool.ts -- src/pages.ts', ['src/pool.ts'], ['src/pages.ts']],
+  ['src/pool.ts src/pages.ts node app.js', ['src/pool.ts', 'src/pages.ts'], ['node', 'app.js']],
+  ['src/pool.ts -- npm start -- x.ts', ['src/pool.ts'], ['npm', 'start', '--', 'x.ts']],
+])('dev %s tells files from the command', (line, files, command) => {
+  expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })
 })

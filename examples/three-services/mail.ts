@@ -1,0 +1,9 @@
+import { createConsumer, on } from 'dynamodb-outbox/consumer'
+import { OrderPlaced, OrderShipped } from './events.ts'
+
+const notify = on([OrderPlaced, OrderShipped], 'notify', async ({ type, data }, ctx) => {
+  const mail = { pk: `mail/${data.orderId}/${type}`, to: data.email }
+  await ctx.commit([{ Put: { TableName: process.env.SHOP_TABLE, Item: mail } }])
+})
+
+export const handler = createConsumer({ name: 'mail', handlers: [notify] })

@@ -1,0 +1,82 @@
+import { readFileSync, statSync } from 'node:fs'
+import { resolve } from 'node:path'
+import type { Command } from 'commander'
+import type { AppTable, AppTables } from '../../testing/dynamodb/app-tables.ts'
+import { createCommand } from '../command.ts'
+import { explainError } from '../explain-error.ts'
+import { type Io, usageError } from '../io.ts'
+import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
+
+type DevFlags = ServeFlags & { readonly table?: readonly string[]; readonly index?: readonly string[] }
+
+export function devCommand(io: Io): Command {
+  const about = {
+    name: 'dev',
+    summary: 'run your consumers on this machine, with a page in your browser',
+    examples: [
+      'dev ship-order.ts --table shop=pk',
+      'dev payment.ts shipping.ts --table shop=pk -- npm start',
+      'dev ship-order.ts --table orders=id --index orders/byCustomer=customer,total:N',
+    ],
+  }
+  const dev: Command = createCommand<DevFlags>(about, io, async (options, args) => {
+    // Commander drops the `--`. Only the words as they were typed show where it stood.
+    const typed: readonly string[] = Reflect.get(dev.parent ?? dev, 'rawArgs')
+    const settings = {
+      ...splitArguments(args, typed),
+      tables: parseTables(options),
+      port: portOf(options),
+      print: (text: string) => void process.stdout.write(text),
+      page: PAGE,
+      explain: explainError,
+    }
+    const { startDev } = await import('../../console/dev/start-dev.ts')
+    return untilInterrupted(await startDev(settings).catch(refusePort), { io, options, path: '/' })
+  })
+    .usage('[options] <file...> [-- command...]')
+    .argument('<file>', 'one or more modules. Each exports the Lambda handler of a consumer')
+    .argument('[command...]', 'after --: the command that starts your app, with the same environment')
+    .option('--table <name=key...>', 'a table of your app: orders=orderId, or prices=item,version:N for a number')
+    .option('--index <table/name=key...>', 'a global secondary index: orders/byCustomer=customerId')
+  return addServeOptions(dev)
+}
+
+const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true
+
+/** The files end at `--`, or at the first word that is not the name of a module. */
+export function splitArguments(
+  args: readonly string[],
+  typed: readonly string[],
+): Record<'files' | 'command', readonly string[]> {
+  const dashes = typed.indexOf('--')
+  const beforeDashes = dashes < 0 ? args.length : args.length - (typed.length - dashes - 1)
+  const isProgram = (word: string): boolean =>
+    !/\.[cm]?[jt]sx?$/.test(word) || (isFile(word) && readFileSync(word, 'utf8').startsWith('#!'))
+  const end = args.findIndex((word, n) => n > 0 && (n >= beforeDashes || isProgram(word)))
+  const files = end < 0 ? args : args.slice(0, end)
+  const missing = files.find((file) => !isFile(file))
+  if (missing !== undefined) throw usageError(`There is no file ${missing}. Name the module that exports your handler.`)
+  return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }
+}
+
+function parseTables({ table = [], index = [] }: DevFlags): AppTables {
+  const tables = new Map<string, AppTable>()
+  for (const text of table) {
+    const [, name = '', keys = ''] = /^([\w.-]{3,255})=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
+    if (name === '')
+      throw usageError(
+        '--table must be name=partitionKey, or name=partitionKey,sortKey. Name your files before it. Put -- between the tables and the command of your app.',
+      )
+    tables.set(name, { keys: keys.split(',') })
+  }
+  for (const text of index) {
+    const [, owner = '', name = '', keys = ''] = /^([\w.-]+)\/([\w.-]{3,255})=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
+    const known = tables.get(owner)
+    if (known === undefined)
+      throw usageError(
+        '--index must be table/name=partitionKey, or table/name=partitionKey,sortKey, for a table of --table.',
+      )
+    tables.set(owner, { ...known, indexes: { ...known.indexes, [name]: keys.split(',') } })
+  }
+  return Object.fromEntries(tables)
+}

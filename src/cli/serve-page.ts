@@ -1,0 +1,51 @@
+import { spawn } from 'node:child_process'
+import type { Command } from 'commander'
+import { EXIT, type ExitCode, type Io, printJson, usageError } from './io.ts'
+
+/** The built page. The build puts it beside this command. */
+export const PAGE = new URL('./console/', import.meta.url)
+
+export function addServeOptions(command: Command): Command {
+  return command
+    .option('--port <number>', 'the port on 127.0.0.1; default: 4870, or any free port')
+    .option('--no-open', 'do not open a browser')
+}
+
+export type ServeFlags = { readonly port?: string; readonly open: boolean; readonly json?: boolean }
+
+export function portOf({ port }: ServeFlags): number | undefined {
+  if (port === undefined) return undefined
+  if (/^\d{1,5}$/.test(port) && Number(port) < 65_536) return Number(port)
+  throw usageError('--port must be a whole number from 0 to 65535.')
+}
+
+export function refusePort(error: unknown): never {
+  if ((error as { readonly code?: unknown })?.code !== 'EADDRINUSE') throw error
+  throw usageError('This port is already in use. Use another --port, or leave it out.')
+}
+
+type Running = { readonly url: (path?: string) => string; readonly stop: () => Promise<void> }
+type Shown = { readonly io: Io; readonly options: ServeFlags; readonly path: string }
+
+export async function untilInterrupted({ url, stop }: Running, { io, options, path }: Shown): Promise<ExitCode> {
+  const address = url(path)
+  if (options.json) printJson(io, { url: address })
+  else io.out(`${address}\nPress Ctrl-C to stop.\n`)
+  if (options.open && io.isTerminal) openBrowser(address)
+  if (!io.signal.aborted) await new Promise((resolve) => io.signal.addEventListener('abort', resolve, { once: true }))
+  await stop()
+  return EXIT.ok
+}
+
+const OPENERS: Readonly<Record<string, readonly string[]>> = {
+  darwin: ['open'],
+  win32: ['rundll32', 'url.dll,FileProtocolHandler'],
+}
+
+/** Does nothing if there is no browser. The address is printed too. */
+function openBrowser(address: string): void {
+  const [file = '', ...args] = OPENERS[process.platform] ?? ['xdg-open']
+  spawn(file, [...args, address], { stdio: 'ignore', detached: true })
+    .on('error', () => {})
+    .unref()
+}

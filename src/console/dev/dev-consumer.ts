@@ -1,0 +1,108 @@
+import { createRequire } from 'node:module'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
+import { makeDue } from '../../ledger/dynamo-transactions.ts'
+import { readEvent } from '../../ops/ledger/read-event.ts'
+import type { ConsumerResources } from '../../ops/system.ts'
+import { createSqsPublisher } from '../../relay/sqs-publisher.ts'
+import { consumerEnvironment, DEV_VARIABLE } from '../../settings.ts'
+import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
+import { runnerOf } from '../../testing/lambda/connect-sources.ts'
+import type { Runner } from '../../testing/lambda/function.ts'
+import type { SqsEvent } from '../../testing/lambda/lambda-events.ts'
+import { processFunction } from '../../testing/lambda/process-function.ts'
+import type { LocalAws } from '../../testing/local-aws.ts'
+import type { TypeRouter } from '../../testing/type-router.ts'
+import type { DevFile } from '../api.ts'
+import { withHint } from './hints.ts'
+import { createJournal, type Journal } from './journal.ts'
+import { reloadingRunner } from './reloading-runner.ts'
+
+export type DevConsumer = Pick<Journal, 'runs'> & {
+  readonly resources: ConsumerResources
+  readonly env: Readonly<Record<string, string>>
+  readonly describe: () => DevFile
+  /** Loads the current code, and routes its types to it. Never rejects. */
+  readonly load: () => Promise<void>
+  /** Makes the failed handlers of an event due now, then makes its message visible. */
+  readonly retry: (id: string) => Promise<void>
+}
+
+type Entry = { readonly file: string; readonly name: string; readonly ledgerTable: string }
+
+/** Gives one module a queue, and runs its handler in child processes. */
+export async function startDevConsumer(
+  aws: LocalAws,
+  router: TypeRouter,
+  { file, name, ledgerTable }: Entry,
+  print: (text: string) => void,
+): Promise<DevConsumer> {
+  const queue = await aws.createQueue(name, { deadLetter: true })
+  const resources = { name, ledgerTable, queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
+  const env = environmentOf(aws, resources)
+  const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
+  const journal = createJournal(ledger, print)
+  const nodeArgs = loaderOf(file)
+  const onOutput = (text: string, requestId?: string): void => {
+    journal.addOutput(text, requestId)
+    print(text)
+  }
+  const code = processFunction({ module: resolve(file), env, nodeArgs, onOutput })
+  const runner = reloadingRunner(() => runnerOf<SqsEvent>(code, aws))
+  const observed = { ...runner, prepare: async () => journal.observe(await runner.prepare()) }
+  const consumer = { ...code, createRunner: <Event>() => observed as Runner<Event> }
+  // With one event in each invocation, all output belongs to that event.
+  aws.startConsumer({ queue, consumer, mapping: { name, batchSize: 1 } })
+  const setTakes = router.add(createSqsPublisher({ client: aws.sqs, queueUrl: queue.url }))
+
+  const retry = async (id: string): Promise<void> => {
+    const { handlings } = await readEvent(ledger, id)
+    const due = await Promise.all(handlings.map((handling) => makeDue(ledger, handling)))
+    const ReceiptHandle = journal.receiptHandle(id)
+    if (ReceiptHandle === undefined || !(due.includes(true) || journal.crashed().includes(id))) return
+    await aws.sqs.send(new ChangeMessageVisibilityCommand({ QueueUrl: queue.url, ReceiptHandle, VisibilityTimeout: 0 }))
+  }
+
+  let described: DevFile = { name, file }
+  let loads = 0
+  const load = async (): Promise<void> => {
+    const own = ++loads
+    runner.reload()
+    try {
+      const takes = await askConsumer(runner, aws.clock)
+      if (own !== loads) return
+      described = { name, file, ...(takes !== 'everything' && { outline: takes }) }
+      await setTakes(takes)
+      await Promise.allSettled(journal.crashed().map(retry))
+    } catch (thrown) {
+      if (own !== loads) return
+      const error = withHint((thrown as Error).message)
+      described = { ...described, error }
+      const isPlainNode = nodeArgs.length === 0 && /tsx?$/.test(file)
+      print(
+        `${name}: ${error}\n${isPlainNode ? 'If Node cannot load your TypeScript: npm install --save-dev tsx\n' : ''}`,
+      )
+    }
+  }
+  return { resources, env, runs: journal.runs, describe: () => described, load, retry }
+}
+
+/** The variables that the constructs set for a consumer. If your shell has set the name of a table, that name is kept. */
+function environmentOf({ env, outboxTable }: LocalAws, resources: ConsumerResources): Record<string, string> {
+  const isSet = (variable: string): boolean => variable.endsWith('_TABLE') && process.env[variable] !== undefined
+  return {
+    ...Object.fromEntries(Object.entries(env).filter(([variable]) => !isSet(variable))),
+    ...consumerEnvironment({ ...resources, outboxTable }),
+    [DEV_VARIABLE]: 'yes',
+  }
+}
+
+/** Node runs simple TypeScript by itself. If the project has `tsx`, it runs the rest. */
+function loaderOf(file: string): readonly string[] {
+  try {
+    return ['--import', pathToFileURL(createRequire(resolve(file)).resolve('tsx')).href]
+  } catch {
+    return []
+  }
+}

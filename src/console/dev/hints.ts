@@ -1,0 +1,16 @@
+const EXPORTS = 'createConsumer|on|permanentError|retryLater|createOutbox|defineEvent'
+const HINTS: readonly (readonly [error: RegExp, hint: string])[] = [
+  [
+    /ResourceNotFoundException/,
+    'A table is missing. Start this command with --table name=key for each table of your handlers.',
+  ],
+  [
+    new RegExp(`(^|: |\\(0 ?, \\w+\\.)(${EXPORTS})\\)? is not a function|export named '(${EXPORTS})'`),
+    'Import createConsumer, on and permanentError from dynamodb-outbox/consumer, and createOutbox and defineEvent from dynamodb-outbox.',
+  ],
+]
+
+/** Adds what to do, if the error is a common mistake. */
+export function withHint(error: string): string {
+  return [error, ...HINTS.flatMap(([pattern, hint]) => (pattern.test(error) ? [hint] : []))].join('\n')
+}

@@ -1,0 +1,103 @@
+import type { Committed, Report } from '../../consumer/local-report.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { readDeadLetter } from '../../ops/dead-letters/read-copy.ts'
+import { readEvent } from '../../ops/ledger/read-event.ts'
+import { given } from '../../options.ts'
+import type { Run } from '../../testing/lambda/function.ts'
+import type { SqsEvent } from '../../testing/lambda/lambda-events.ts'
+import type { HandlerRun } from '../api.ts'
+import { describeState, stackOf } from '../describe-state.ts'
+import { withHint } from './hints.ts'
+
+const MAX_REQUESTS = 2000
+const MAX_OUTPUT = 50_000
+
+type Request = HandlerRun & {
+  readonly eventId: string
+  /** The latest one of an event can make its message visible again. */
+  readonly receiptHandle: string
+}
+
+export type Journal = {
+  /** Wraps a run of the function, so that it is recorded. */
+  readonly observe: (run: Run<SqsEvent>) => Run<SqsEvent>
+  readonly addOutput: (text: string, requestId?: string) => void
+  /** The latest first. Leaves out invocations in which no handler ran, because the event had to wait. */
+  readonly runs: (id: string) => readonly HandlerRun[]
+  readonly receiptHandle: (id: string) => string | undefined
+  /** Events whose last invocation crashed, or could not load the module. */
+  readonly crashed: () => readonly string[]
+}
+
+/**
+ * Records what the handlers of one consumer did with each event. Each invocation has only one event, so all its output
+ * belongs to that event.
+ */
+export function createJournal(ledger: LedgerTable, print: (text: string) => void): Journal {
+  const requests = new Map<string, Request>()
+  const versions = new Set<string>()
+
+  /** The rows that an invocation has changed. Token and status identify one version of a row. */
+  const changedRows = async (id: string): Promise<readonly LedgerRow[]> => {
+    const versionOf = ({ token, status }: LedgerRow): string => `${token} ${status}`
+    const rows = (await readEvent(ledger, id)).handlings.flatMap(({ row }) => row ?? [])
+    const changed = rows.filter((row) => !versions.has(versionOf(row)))
+    for (const row of changed) versions.add(versionOf(row))
+    return changed
+  }
+  const change = (requestId: string, changes: Partial<Request>): void => {
+    const known = requests.get(requestId)
+    if (known !== undefined) requests.set(requestId, { ...known, ...changes })
+  }
+  const requestsOf = (id: string): readonly Request[] =>
+    [...requests.values()].filter(({ eventId }) => eventId === id).reverse()
+
+  const observe: Journal['observe'] = (run) => async (invocation) => {
+    const { event, requestId, ended } = invocation
+    const [record] = event.Records
+    if (record === undefined) return run(invocation)
+    const { id: eventId } = readDeadLetter({ Body: record.body, MessageId: record.messageId })
+    const at = ledger.clock.now()
+    requests.set(requestId, { eventId, receiptHandle: record.receiptHandle, at, ms: 0, output: '', handlers: [] })
+    for (const oldest of requests.keys()) if (requests.size > MAX_REQUESTS) requests.delete(oldest)
+    const commits = new Map<string, Committed>()
+    const report = (said: Report): void => {
+      // A handler that holds its group also runs parked events in this invocation.
+      if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
+    }
+    let timedOut = false
+    try {
+      return await run({ ...invocation, report })
+    } catch (error) {
+      timedOut = ended.aborted
+      change(requestId, { error: withHint((error as Error).message) })
+      throw error
+    } finally {
+      const ms = ledger.clock.now() - at
+      const handlers = (await changedRows(eventId)).map((row) => {
+        // Read this late, because output can come after the response.
+        const result = describeState(row, { timedOut, output: requests.get(requestId)?.output ?? '' })
+        const failure = result.failure && withHint(result.failure)
+        return { ...result, ...given({ failure, committed: commits.get(row.name) }) }
+      })
+      change(requestId, { ms, handlers })
+      for (const { name, text, failure, thrown } of handlers) {
+        print(`${eventId.slice(0, 8)} ${name} (${ms} ms): ${text}${failure === undefined ? '' : `: ${failure}`}\n`)
+        for (const line of stackOf(thrown)) print(`  ${line}\n`)
+      }
+    }
+  }
+
+  return {
+    observe,
+    addOutput: (text, requestId = '') =>
+      change(requestId, { output: `${requests.get(requestId)?.output}${text}`.slice(-MAX_OUTPUT) }),
+    runs: (id) => requestsOf(id).filter(({ handlers, error }) => handlers.length > 0 || error !== undefined),
+    receiptHandle: (id) => requestsOf(id)[0]?.receiptHandle,
+    crashed: () => {
+      const last = new Map([...requests.values()].map((request) => [request.eventId, request]))
+      return [...last.values()].flatMap(({ eventId, error }) => (error === undefined ? [] : [eventId]))
+    },
+  }
+}

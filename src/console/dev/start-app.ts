@@ -1,0 +1,35 @@
+import { spawn } from 'node:child_process'
+import type { Clock } from '../../clock.ts'
+
+/** Time for an app to end by itself, in ms. */
+const ENDING_MS = 2000
+
+/** Returns the function that stops the app. */
+export function startApp(
+  [file = '', ...args]: readonly string[],
+  env: Record<string, string>,
+  clock: Clock,
+  print: (text: string) => void,
+): () => void {
+  const ended = new AbortController()
+  const end = (what: string): void => {
+    ended.abort()
+    print(`${file} ${what}. Your handlers still run. Press Ctrl-C to stop them.\n`)
+  }
+  const app = spawn(file, args, {
+    env: { ...process.env, ...env },
+    stdio: 'inherit',
+    // On Windows, npm is a script, and only a shell can run it.
+    shell: process.platform === 'win32',
+  })
+    .on('error', ({ message }) => end(`did not start: ${message}`))
+    .on('exit', () => end('has ended'))
+  return () => {
+    app.kill()
+    // A shell ignores the first signal.
+    void clock.sleep(ENDING_MS, ended.signal).then(
+      () => app.kill('SIGHUP'),
+      () => {},
+    )
+  }
+}

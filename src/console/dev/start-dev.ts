@@ -1,0 +1,113 @@
+import { parse, resolve } from 'node:path'
+import { readDeadLetter } from '../../ops/dead-letters/read-copy.ts'
+import { createOutbox } from '../../outbox/create-outbox.ts'
+import { CONSUMERS_VARIABLE } from '../../settings.ts'
+import { createTables } from '../../table/dynamo-create-tables.ts'
+import type { AppTables } from '../../testing/dynamodb/app-tables.ts'
+import { type LocalAws, startLocalAws } from '../../testing/local-aws.ts'
+import { createTypeRouter, type TypeRouter } from '../../testing/type-router.ts'
+import type { ConsoleOptions } from '../app.ts'
+import { type RunningConsole, serveConsole } from '../serve.ts'
+import { type DevConsumer, startDevConsumer } from './dev-consumer.ts'
+import { withHint } from './hints.ts'
+import { startApp } from './start-app.ts'
+import { watchSources } from './watch-sources.ts'
+
+type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
+  /** The paths of the modules that export `handler`. */
+  readonly files: readonly string[]
+  /** The tables of the app. They are created empty. */
+  readonly tables: AppTables
+  readonly port: number | undefined
+  /** The command that starts the app. It gets the same environment as the first handler. May be empty. */
+  readonly command: readonly string[]
+  /** Gets everything that the handlers print. */
+  readonly print: (text: string) => void
+}
+
+const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
+
+/**
+ * Starts DynamoDB, SQS, relay, sweeper, the handlers of the modules and the console on this machine. Throws
+ * `ENGINE_MISSING` if no DynamoDB engine is installed.
+ */
+export async function startDev(options: DevOptions): Promise<Pick<RunningConsole, 'url' | 'stop'>> {
+  const { files, tables, port, command, explain, page } = options
+  const ending: (() => unknown)[] = []
+  /** `stop` ends handlers that are running. That is not an error. */
+  const print = (text: string): void => {
+    if (ending.length > 0) options.print(text)
+  }
+  const aws = await startLocalAws({
+    tables,
+    onFunctionError: (name, error) => print(`${name}: ${withHint(String((error as Error)?.message ?? error))}\n`),
+  })
+  ending.push(() => aws.stop())
+  const stop = async (): Promise<void> => {
+    for (const end of ending.splice(0).reverse()) await end()
+  }
+  try {
+    const router = createTypeRouter((notice) => print(`${notice}\n`))
+    const consumers: DevConsumer[] = []
+    for (const [n, file] of files.entries()) {
+      // Each consumer has its own ledger, as in a deployment.
+      const ledgerTable = n === 0 ? aws.ledgerTable : `${aws.ledgerTable}-${n + 1}`
+      if (n > 0) await createTables({ client: aws.dynamo, outboxTable: aws.outboxTable, ledgerTable })
+      consumers.push(await startDevConsumer(aws, router, { file, name: nameOf(file, files), ledgerTable }, print))
+    }
+    const load = (): Promise<unknown> => Promise.all(consumers.map((consumer) => consumer.load()))
+    const reload = (): void => {
+      void load()
+      print('dev: the code has changed. New attempts run the new code.\n')
+    }
+    void load()
+    ending.push(watchSources(process.cwd(), aws.clock, reload))
+    const routes = router.routes()
+    await aws.startRelay({ routes, logger: QUIET })
+    aws.startSweeper({ routes, logger: QUIET })
+    const about = { mode: 'dev', title: files.join(', '), options: '' } as const
+    const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
+    ending.push(console.stop)
+    if (command.length > 0) ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
+    return { url: console.url, stop }
+  } catch (error) {
+    await stop()
+    throw error
+  }
+}
+
+/** The name of a file's queue: its own name, or that of its folder if other files have the same name. */
+function nameOf(file: string, files: readonly string[]): string {
+  const plain = (name: string): string => name.replace(/[^\w-]/g, '-').slice(0, 60)
+  const ownName = (path: string): string => plain(parse(path).name)
+  const folderName = (path: string): string => plain(parse(resolve(path, '..')).base)
+  const naming = [ownName, folderName].find((name) => new Set(files.map(name)).size === files.length)
+  return naming?.(file) ?? `${ownName(file)}-${files.indexOf(file) + 1}`
+}
+
+function appEnvironment(consumers: readonly DevConsumer[]): Record<string, string> {
+  const specs = consumers.map(
+    ({ resources: { name, ledgerTable, queueUrl, deadLetterQueueUrl } }) =>
+      `${name}=${ledgerTable},${queueUrl},${deadLetterQueueUrl}`,
+  )
+  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: specs.join(' ') }
+}
+
+function consoleOf(
+  { dynamo, sqs, clock, outboxTable }: LocalAws,
+  router: TypeRouter,
+  consumers: readonly DevConsumer[],
+): Pick<ConsoleOptions, 'system' | 'dev'> {
+  const outbox = createOutbox({ client: dynamo, tableName: outboxTable })
+  return {
+    system: { dynamo, sqs, clock, outboxTable, consumers: consumers.map(({ resources }) => resources) },
+    dev: {
+      files: () => consumers.map(({ describe }) => describe()),
+      runs: (id) => consumers.flatMap(({ runs }) => runs(id)).sort((a, b) => b.at - a.at),
+      unhandled: () =>
+        router.unhandled().map(({ body, type = '' }) => ({ id: readDeadLetter({ Body: body }).id, type })),
+      send: (event) => outbox.transact({ events: [event] }),
+      retry: async (id) => void (await Promise.all(consumers.map(({ retry }) => retry(id)))),
+    },
+  }
+}

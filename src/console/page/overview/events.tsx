@@ -1,0 +1,56 @@
+import { useSignal } from '@preact/signals'
+import { EventLink, Failure, nameOf, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
+import { useAnswer } from '../server.ts'
+
+export function Events() {
+  const { isDev } = useAbout()
+  const find = useSignal<string | undefined>(isDev ? '' : undefined)
+  const search = (event: SubmitEvent): void => {
+    event.preventDefault()
+    find.value = String(new FormData(event.currentTarget as HTMLFormElement).get('find')).trim()
+  }
+  return (
+    <section>
+      <div class="line">
+        <h2>Events</h2>
+        <search>
+          <form onSubmit={search}>
+            <input name="find" type="search" aria-label="Id, type, key or group" placeholder="Id, type, key or group" />
+            <button type="submit">Search</button>
+          </form>
+        </search>
+      </div>
+      {find.value !== undefined && <Found find={find.value} />}
+      {!isDev && (
+        <p class="note">
+          Finds events that wait, fail or are dead. For any other, enter its whole id, or its source, a space and its
+          key.
+        </p>
+      )}
+    </section>
+  )
+}
+
+function Found({ find }: { readonly find: string }) {
+  const { isDev } = useAbout()
+  const { data, error } = useAnswer('events', { every: isDev ? 1500 : undefined, query: { find } })
+  const { events, more, unchecked } = data.value ?? {}
+  return (
+    <>
+      <Failure text={error.value} />
+      <Table
+        rows={events}
+        empty={find === '' && isDev ? 'No events yet.' : 'No events found.'}
+        columns={{
+          Type: EventLink,
+          Source: ({ source }) => source,
+          Key: nameOf,
+          State: ({ handled, state }) => <State name={handled ?? state} />,
+          Since: ({ created }) => <Time at={created} />,
+        }}
+      />
+      {more && <p class="note">There are more events than were searched or shown. Enter a source and a whole key.</p>}
+      <Unchecked parts={unchecked} />
+    </>
+  )
+}

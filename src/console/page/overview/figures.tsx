@@ -1,0 +1,68 @@
+import { useRef } from 'preact/hooks'
+import { duration } from '../../../ops/words.ts'
+import type { Answers } from '../../api.ts'
+import { Time } from '../parts.tsx'
+import { totalsOf } from '../status.ts'
+
+/** Shows how many events are in each place. */
+export function Figures({ status }: { readonly status: Answers['status'] }) {
+  const { pending, waiting, workers, consumers, sweepers, dead } = status
+  const totals = totalsOf(status)
+  const queued = consumers.reduce((sum, { queue }) => sum + queue.visible + queue.inFlight, 0)
+  return (
+    <>
+      <div class="figures">
+        <Figure name="to be sent" count={pending.count} more={pending.capped} />
+        {workers.map(({ source, count, capped }) => (
+          <Figure key={source} name={`for workers of ${source}`} count={count} more={capped} />
+        ))}
+        <Figure name="in queues" count={consumers.some(({ queue }) => queue.unread) ? undefined : queued} />
+        <Figure name="retrying" count={totals.retrying} bad />
+        <Figure name="dead" count={totals.dead} more={dead.capped} bad />
+        <Figure name="parked" count={totals.parked} bad />
+        <Figure name="for later" count={waiting.count} more={waiting.capped} />
+      </div>
+      <p class="note">
+        {pending.oldestMs !== undefined && `The oldest event to be sent has waited for ${duration(pending.oldestMs)}. `}
+        {sweepers.map(({ region, at }) => (
+          <span key={region}>
+            The sweeper in {region} ran <Time at={at} />.{' '}
+          </span>
+        ))}
+      </p>
+    </>
+  )
+}
+
+type FigureProps = {
+  readonly name: string
+  readonly count: number | undefined
+  /** Whether there are more than `count`. */
+  readonly more?: boolean | undefined
+  readonly bad?: boolean
+}
+
+function Figure({ name, count, more, bad }: FigureProps) {
+  const rate = useRate(count)
+  return (
+    <div class={bad && count ? 'figure bad' : 'figure'}>
+      <b>
+        {count?.toLocaleString('en') ?? '?'}
+        {more && '+'}
+      </b>{' '}
+      {name}
+      {rate !== 0 && <small> {`${rate > 0 ? '+' : '−'}${Math.abs(rate).toLocaleString('en')} a minute`}</small>}
+    </div>
+  )
+}
+
+const RATE_MS = 60_000
+
+/** How much a number has changed in the last minute. */
+function useRate(count: number | undefined): number {
+  const seen = useRef<{ readonly at: number; readonly count: number }[]>([])
+  if (count === undefined) return 0
+  const now = Date.now()
+  seen.current = [...seen.current.filter(({ at }) => now - at < RATE_MS), { at: now, count }]
+  return count - (seen.current[0]?.count ?? count)
+}

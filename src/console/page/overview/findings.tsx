@@ -1,0 +1,30 @@
+import { Failure, State } from '../parts.tsx'
+import { useAnswer } from '../server.ts'
+
+/** Shows the findings of `doctor`. */
+export function Findings() {
+  const { data, error } = useAnswer('findings')
+  const findings = data.value?.findings
+  if (findings === undefined && error.value === undefined) return null
+  return (
+    <section>
+      <h2>Deployment</h2>
+      <Failure text={error.value} />
+      {findings?.length === 0 && <p>No problems found.</p>}
+      {findings?.map(({ severity, resource, wrong, effect, property, command }) => (
+        <details key={`${resource} ${wrong}`}>
+          <summary>
+            <State name={severity} /> {resource} {wrong}
+          </summary>
+          <p>{effect}</p>
+          <p>
+            In CDK: <code>{property}</code>
+          </p>
+          <p>
+            Fix: <code>{command}</code>
+          </p>
+        </details>
+      ))}
+    </section>
+  )
+}

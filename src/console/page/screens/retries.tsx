@@ -1,0 +1,65 @@
+import { useContext } from 'preact/hooks'
+import { useLocation } from 'preact-iso/router'
+import {
+  Act,
+  Command,
+  EventLink,
+  Failure,
+  NextPage,
+  nameOf,
+  State,
+  Table,
+  Time,
+  Unchecked,
+  useAbout,
+} from '../parts.tsx'
+import { act, useAnswer } from '../server.ts'
+import { StatusContext } from '../status.ts'
+
+export function RetriesScreen() {
+  const { isDev } = useAbout()
+  const { query } = useLocation()
+  const { data, error } = useAnswer('retries', { every: isDev ? 1500 : 30_000, query })
+  const pauses = useContext(StatusContext).status?.concerns.filter(({ kind }) => kind === 'paused') ?? []
+  return (
+    <>
+      <h1>Retries</h1>
+      <Failure text={error.value} />
+      {pauses.map(({ text, command }) => (
+        <section key={text}>
+          <p>
+            <State name="paused" /> {text}.
+          </p>
+          {command !== undefined && <Command args={command} />}
+        </section>
+      ))}
+      <section>
+        <Table
+          rows={data.value?.items}
+          empty="No retries found."
+          columns={{
+            Event: (retry) => (
+              <>
+                {EventLink(retry)} <small>{nameOf(retry)}</small>
+              </>
+            ),
+            Handler: ({ handler }) => handler,
+            Why: ({ reason }) => <span class="failure">{reason}</span>,
+            Attempts: ({ attempts }) => attempts,
+            Since: ({ since }) => <Time at={since} />,
+            Next: ({ id, state, nextAt }) =>
+              state === 'running' ? (
+                <State name={state} />
+              ) : (
+                <>
+                  <Time at={nextAt} /> {isDev && <Act run={() => act('retry', { id })}>Try now</Act>}
+                </>
+              ),
+          }}
+        />
+        <Unchecked parts={data.value?.unchecked} />
+        <NextPage path="/retries" after={data.value?.next} />
+      </section>
+    </>
+  )
+}

@@ -1,0 +1,31 @@
+import { time } from '../../../ops/words.ts'
+import { EventLink, Failure, nameOf, Table, Time, useAbout } from '../parts.tsx'
+import { useAnswer } from '../server.ts'
+
+export function TimersScreen() {
+  const { isDev } = useAbout()
+  const { data, error } = useAnswer('timers', { every: isDev ? 1500 : 30_000 })
+  return (
+    <>
+      <h1>Timers</h1>
+      <Failure text={error.value} />
+      <section>
+        <Table
+          rows={data.value?.events}
+          empty="No event waits for a later time."
+          columns={{
+            Type: EventLink,
+            Source: ({ source }) => source,
+            Key: nameOf,
+            Fires: ({ due = 0 }) => (
+              <>
+                {time(due)} <Time at={due} />
+              </>
+            ),
+          }}
+        />
+        {data.value?.more && <p class="note">These are the next ones. More events wait behind them.</p>}
+      </section>
+    </>
+  )
+}

@@ -1,0 +1,20 @@
+import { createContext } from 'preact'
+import type { Answers } from '../api.ts'
+
+type Status = Answers['status']
+
+/** The last status, which all screens share. With `error`, it is out of date. */
+export const StatusContext = createContext<{
+  readonly status?: Status | undefined
+  readonly error?: string | undefined
+}>({})
+
+export function totalsOf({ handlers, dead, consumers }: Status): Record<'retrying' | 'dead' | 'parked', number> {
+  const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
+  const copies = sum(consumers.map(({ deadLetters }) => deadLetters.visible + deadLetters.inFlight))
+  return {
+    retrying: sum(handlers.map(({ retrying, waiting }) => retrying + waiting)),
+    dead: dead.count + (sum(handlers.map((handler) => handler.dead)) || copies),
+    parked: sum(handlers.map(({ parked }) => parked)),
+  }
+}

@@ -1,0 +1,145 @@
+import { namesOf } from '../../ops/dead-letters/dead-item.ts'
+import type { HandlerState } from '../../ops/dynamo-ledger-rows.ts'
+import type { ChainEvent } from '../../ops/inspect/chain.ts'
+import { pauseText } from '../../ops/inspect/concerns.ts'
+import type { EventRef } from '../../ops/inspect/find-event.ts'
+import { resolveIds } from '../../ops/inspect/resolve-ids.ts'
+import type { HistoryEntry } from '../../ops/inspect/row-summary.ts'
+import { isSmallTable, type SearchOptions } from '../../ops/inspect/search.ts'
+import { type EventView, showEvent } from '../../ops/inspect/show-event.ts'
+import type { CheckedSystem } from '../../ops/system.ts'
+import { given } from '../../options.ts'
+import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from '../api.ts'
+import { describeState, stackOf, worstState } from '../describe-state.ts'
+
+type Query = Readonly<Record<string, string | undefined>>
+
+/** Reads an event, and tells one page of its chain as a timeline. */
+export async function readEventDetails(
+  system: CheckedSystem,
+  query: Query,
+  dev: DevTools | undefined,
+): Promise<EventDetails | undefined> {
+  const search =
+    query['scan'] === undefined ? { onEstimate: isSmallTable } : { onEstimate: () => true, scanLedgers: true }
+  const shown = { data: query['data'] === 'yes', page: Number(query['page'] ?? 1) }
+  const view = await showEvent(system, await refOf(system, query, search), { ...search, ...shown })
+  if (view === undefined) return undefined
+  const { id, event, row, handlers, chain, pauses = [] } = view
+  const alone = {
+    id,
+    depth: 0,
+    handlers,
+    ...namesOf(event ?? row),
+    ...given({ state: row?.state, created: row?.created }),
+  }
+  const timeline = (chain?.events ?? [alone]).map((one) => storyOf(one, one.id === id ? ownSteps(view) : [], dev))
+  return { ...view, runs: dev?.runs(id) ?? [], timeline, notes: pauses.map(pauseText) }
+}
+
+async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {
+  const { id = '', source, key = '', exact, group, sequence } = query
+  if (source !== undefined)
+    return group === undefined
+      ? { source, key, exact: exact !== undefined }
+      : { source, group, sequence: Number(sequence) }
+  const [whole = id] = await resolveIds(system, [id], search)
+  return { id: whole }
+}
+
+/** The handlers in `dev` that take this type, and have not started. */
+export function awaitedHandlers(
+  files: readonly DevFile[],
+  type: string | undefined,
+  started: readonly { readonly name: string }[],
+): readonly string[] {
+  return files
+    .flatMap(({ outline }) => outline ?? [])
+    .flatMap(({ name, handlers }) =>
+      handlers.filter(({ types }) => types.includes(type ?? '')).map((one) => `${name}/${one.name}`),
+    )
+    .filter((name) => !started.some((one) => one.name === name))
+}
+
+function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefined): EventStory {
+  const runs = dev?.runs(event.id).toReversed() ?? []
+  const awaited = event.state === 'relayed' ? awaitedHandlers(dev?.files() ?? [], event.type, event.handlers) : []
+  const handlers = [
+    ...event.handlers.map((row) => handlerStory(row, runs)),
+    ...awaited.map((name): HandlerStory => ({ name, state: 'waits', text: 'has not started', steps: [] })),
+  ]
+  const crashes = runs
+    .filter((run) => run.handlers.length === 0)
+    .map(({ at, error, output }) => ({
+      at,
+      state: 'failed',
+      text: 'the function failed',
+      output,
+      ...given({ failure: error }),
+    }))
+  const isDead = own.some(({ state }) => state === 'dead')
+  const handled = dev?.unhandled().some(({ id }) => id === event.id)
+    ? 'unhandled'
+    : isDead
+      ? 'dead'
+      : worstState(handlers)
+  return {
+    ...event,
+    state: event.state ?? 'unknown',
+    ...given({ handled }),
+    handlers,
+    steps: inOrder([...own, ...crashes]),
+  }
+}
+
+/** What happened to the row of an event, and to messages that no ledger row accounts for. */
+function ownSteps({ row, deadLetters, handlers }: EventView): readonly Step[] {
+  const steps = deadLetters
+    .filter(({ handler }) => !handlers.some(({ name }) => name === handler))
+    .map(
+      ({ since, handler, reason }): Step => ({ at: since, state: 'dead', text: `${handler} gave up`, failure: reason }),
+    )
+  if (row === undefined) return steps
+  const { state, created = 0, due = 0, failure, history } = row
+  if (state === 'dead') steps.push({ at: created, state, text: 'dead in the outbox table', ...given({ failure }) })
+  if (state === 'waiting') steps.push({ at: due, state, text: 'will be sent' })
+  return [...steps, ...history.map(actStep)]
+}
+
+function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerStory {
+  const seen = runs.flatMap(({ at, ms, output, handlers }) =>
+    // The handlers of one invocation share its output.
+    handlers.flatMap((result, n) =>
+      result.name === row.name ? [{ ...result, at, ms, output: n === 0 ? output : '' }] : [],
+    ),
+  )
+  const stored = describeState(row)
+  // A run that has ended knows more than the ledger, for example that its process crashed.
+  const { name, state, text } =
+    (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
+  const attempts =
+    seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
+  const nextAt = stored.state === 'failed' || stored.state === 'waits' ? row.due : undefined
+  return { name, state, text, ...given({ nextAt }), steps: inOrder([...attempts, ...row.history.map(actStep)]) }
+}
+
+/** The ledger keeps the last failed attempts, and the last change. */
+function storedSteps(row: HandlerState): readonly Step[] {
+  const failed = (row.errors ?? []).map((error) => ({
+    at: error.at,
+    state: 'failed',
+    text: `attempt ${error.attempt} failed`,
+    failure: `${error.name}: ${error.message}`,
+    stack: stackOf(error),
+  }))
+  const { state, text, failure, thrown } = describeState(row)
+  return thrown === undefined ? [...failed, { at: row.changed, state, text, ...given({ failure }) }] : failed
+}
+
+function actStep({ at, action, by, reason }: HistoryEntry): Step {
+  return { at, state: action, text: `${action} by ${by}${reason === undefined ? '' : `: ${reason}`}` }
+}
+
+function inOrder(steps: readonly Step[]): readonly Step[] {
+  return steps.toSorted((a, b) => a.at - b.at)
+}

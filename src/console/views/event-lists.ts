@@ -1,0 +1,123 @@
+import { isOutboxError } from '../../errors.ts'
+import { decodeBody } from '../../event/codec.ts'
+import { type Names, namesOf } from '../../ops/dead-letters/dead-item.ts'
+import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
+import { readRow } from '../../ops/dynamo-outbox-rows.ts'
+import { findRow, readKnown } from '../../ops/inspect/find-event.ts'
+import { listRetries } from '../../ops/inspect/list-retries.ts'
+import { listRows, type RowList, scanFor } from '../../ops/inspect/list-rows.ts'
+import type { RowSummary } from '../../ops/inspect/row-summary.ts'
+import type { CheckedSystem } from '../../ops/system.ts'
+import { given } from '../../options.ts'
+import type { Answers, DevTools, EventLine, EventList } from '../api.ts'
+import { describeState, worstState } from '../describe-state.ts'
+import { awaitedHandlers } from './event-details.ts'
+import { sampleLedgers } from './sample-ledgers.ts'
+
+const MAX_LINES = 200
+/** So many events of each open state are searched. */
+const MAX_SEARCHED = 1000
+const MAX_SCANNED = 10_000
+
+/**
+ * Finds events by a part of their id, type, source, key or group, the newest first. If there are none, finds one by its
+ * whole id or key, or by its source and key. Handled events are searched only in `dev`.
+ */
+export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
+  const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
+  const wanted = text.toLowerCase()
+  const fits = ({ id, type, source, key, group }: EventLine): boolean =>
+    [id, type, source, key, group].some((name) => name?.toLowerCase().includes(wanted))
+  const fitting = events.filter(fits).sort(newestFirst)
+  const found = fitting.length > 0 || text === '' ? fitting : await findByName(system, text, events)
+  return { ...searched, events: found.slice(0, MAX_LINES), more: searched.more || found.length > MAX_LINES }
+}
+
+/** Events that wait for their time, the next one first. */
+export async function listTimers(system: CheckedSystem): Promise<EventList> {
+  const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_LINES })
+  return { events: rows.map(lineOf), more }
+}
+
+export async function readLastEvent(system: CheckedSystem, type: string): Promise<Answers['last-event']> {
+  const [last] = (await scanLocalRows(system)).rows.filter((row) => row.type === type).sort(newestFirst)
+  const decoded = decodeBody((last && (await readRow(system, last))?.body) ?? '')
+  if (!decoded.ok) return {}
+  const { source, group, data } = decoded.event
+  return { source, data, ...given({ group }) }
+}
+
+function newestFirst(a: Pick<EventLine, 'created'>, b: Pick<EventLine, 'created'>): number {
+  return (b.created ?? 0) - (a.created ?? 0)
+}
+
+function lineOf({ id, state, type, source, key, group, created, due }: RowSummary): EventLine {
+  return { id, state, ...given({ type, source, key, group, created, due: state === 'waiting' ? due : undefined }) }
+}
+
+/** A scan costs nothing on this machine. */
+function scanLocalRows(system: CheckedSystem): Promise<RowList> {
+  return scanFor(system, { isWanted: () => true, limit: MAX_SCANNED, onEstimate: () => true })
+}
+
+async function listLocalEvents(system: CheckedSystem, dev: DevTools): Promise<EventList> {
+  const [{ rows, more }, ledger] = await Promise.all([scanLocalRows(system), sampleLedgers(system, true)])
+  const handlings = Map.groupBy(ledger.rows, ({ id }) => id)
+  const unhandled = new Set(dev.unhandled().map(({ id }) => id))
+  const events = rows.map((row) => {
+    const own = handlings.get(row.id) ?? []
+    const results = own.map((one) => describeState(one))
+    const isAwaited = awaitedHandlers(dev.files(), row.type, own).length > 0
+    const worst = worstState(results)
+    const handled = unhandled.has(row.id) ? 'unhandled' : worst === 'done' && isAwaited ? 'running' : worst
+    return { ...lineOf(row), ...given({ handled, key: own[0]?.event?.key }) }
+  })
+  return { events, more }
+}
+
+async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
+  const limit = MAX_SEARCHED
+  const [retries, dead, ...lists] = await Promise.all([
+    listRetries(system, { limit }),
+    listDeadLetters(system, { limit }),
+    ...(['pending', 'waiting', 'dead'] as const).map((state) => listRows(system, { state, limit })),
+  ])
+  const failed = [...retries.items, ...dead.items].map(
+    (item): EventLine => ({
+      ...namesOf(item),
+      id: item.id,
+      state: 'relayed',
+      handled: item.state ?? 'dead',
+      created: item.since,
+    }),
+  )
+  const lines = [...failed, ...lists.flatMap(({ rows }) => rows.map(lineOf))]
+  return {
+    events: [...new Map(lines.map((line) => [line.id, line])).values()],
+    more: (retries.next ?? dead.next) !== undefined || dead.hidden > 0 || lists.some(({ more }) => more),
+    unchecked: [...new Set([...(retries.unchecked ?? []), ...(dead.unchecked ?? [])])],
+  }
+}
+
+/** Sources and keys can have spaces, so the source may end at any of the first few. */
+const SOURCE_WORDS = 4
+
+async function findByName(system: CheckedSystem, text: string, known: readonly Names[]): Promise<readonly EventLine[]> {
+  const words = text.split(' ')
+  const refs = [
+    ...Array.from(new Set(known.flatMap(({ source }) => source ?? [])), (source) => ({ source, key: text })),
+    ...words
+      .slice(1, SOURCE_WORDS + 1)
+      .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), key: words.slice(n + 1).join(' ') })),
+  ]
+  const byId = await readKnown(system, text)
+  if (byId.handlings.length > 0)
+    return [{ ...namesOf(byId.names), id: text, state: byId.row?.summary.state ?? 'relayed' }]
+  const rows = await Promise.all(refs.map((ref) => findRow(system, ref, {}).catch(ignoreWrongName)))
+  return rows.flatMap((row) => (row === undefined ? [] : [lineOf(row.summary)]))
+}
+
+/** Text that cannot name an event finds nothing. */
+function ignoreWrongName(error: unknown): undefined {
+  if (!isOutboxError(error) || error.retryable) throw error
+}
