@@ -35,16 +35,24 @@ export const ACTIONS = {
     'dynamodb:UpdateItem',
     'dynamodb:UpdateTimeToLive',
   ],
+  operateLedger: [
+    'dynamodb:BatchGetItem',
+    'dynamodb:DescribeTable',
+    'dynamodb:DescribeTimeToLive',
+    'dynamodb:Query',
+    'dynamodb:Scan',
+    'dynamodb:UpdateItem',
+    'dynamodb:UpdateTimeToLive',
+  ],
   operateQueue: ['sqs:GetQueueAttributes', 'sqs:GetQueueUrl', 'sqs:SetQueueAttributes'],
   readQueue: ['sqs:GetQueueAttributes'],
   operateFunction: ['lambda:GetFunctionConfiguration'],
   operateMapping: ['lambda:GetEventSourceMapping', 'lambda:UpdateEventSourceMapping'],
   parameters: ['ssm:GetParametersByPath'],
-  lists: ['cloudwatch:DescribeAlarms', 'lambda:ListEventSourceMappings'],
+  lists: ['cloudwatch:DescribeAlarms', 'cloudwatch:GetMetricStatistics', 'lambda:ListEventSourceMappings'],
   topics: ['sns:GetTopicAttributes'],
   logs: ['logs:FilterLogEvents'],
   schedule: ['scheduler:GetSchedule'],
-  index: ['dynamodb:Query'],
   stream: ['dynamodb:DescribeStream', 'dynamodb:GetRecords', 'dynamodb:GetShardIterator'],
   streams: ['dynamodb:ListStreams'],
   ledger: ['dynamodb:BatchGetItem', 'dynamodb:PartiQLInsert', 'dynamodb:PartiQLUpdate', 'dynamodb:UpdateItem'],
@@ -70,15 +78,21 @@ export function allow(grantee: IGrantable, actions: readonly string[], ...resour
   return Grant.addToPrincipal({ grantee, actions: [...actions], resourceArns })
 }
 
-/** Grants actions on a table. `index`: the grantee may query it. `key`: actions on the customer-managed key, if any. */
-export function grantOnTable(
-  table: ITable,
-  grantee: IGrantable,
-  { actions, index, key }: { actions: readonly string[]; index?: TableDefinition['index']; key: readonly string[] },
-): Grant {
+type TableUse = {
+  readonly actions: readonly string[]
+  /** An index that the grantee may query. */
+  readonly index?: TableDefinition['index']
+  readonly scansIndex?: boolean
+  /** Actions on the customer-managed key, if there is one. */
+  readonly key: readonly string[]
+}
+
+/** Grants actions on a table. */
+export function grantOnTable(table: ITable, grantee: IGrantable, { actions, index, scansIndex, key }: TableUse): Grant {
+  const onIndex = ['dynamodb:Query', ...(scansIndex ? ['dynamodb:Scan'] : [])]
   const grant = allow(grantee, actions, table.tableArn)
   const withIndex =
-    index === undefined ? grant : grant.combine(allow(grantee, ACTIONS.index, `${table.tableArn}/index/${index.name}`))
+    index === undefined ? grant : grant.combine(allow(grantee, onIndex, `${table.tableArn}/index/${index.name}`))
   return withKey(withIndex, grantee, { key: table.encryptionKey, actions: key })
 }
 

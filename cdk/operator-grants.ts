@@ -12,7 +12,7 @@ export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
   // AWS does not document whether the last slash of a path counts.
   return (
     allow(grantee, ACTIONS.parameters, path.slice(0, -1), path)
-      // AWS has no narrower resource for lists of mappings and of composite alarms.
+      // AWS has no narrower resource for metrics, and for lists of mappings and of composite alarms.
       .combine(allow(grantee, ACTIONS.lists, '*'))
       // Anyone can give an alarm another topic later.
       .combine(allow(grantee, ACTIONS.topics, stack.formatArn({ service: 'sns', resource: '*' })))

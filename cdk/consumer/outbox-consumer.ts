@@ -187,7 +187,7 @@ export class OutboxConsumer extends Construct {
    */
   grantOperate(grantee: IGrantable): Grant {
     const { queue, deadLetterQueue, ledgerTable } = this
-    const onLedger = { actions: ACTIONS.operate, index: LEDGER_TABLE.index, key: ACTIONS.writeKey }
+    const onLedger = { actions: ACTIONS.operateLedger, index: LEDGER_TABLE.index, key: ACTIONS.writeKey }
     const grant = grantOnQueue(deadLetterQueue, grantee, { actions: ACTIONS.receive, key: ACTIONS.receiveKey })
       .combine(allow(grantee, ACTIONS.operateQueue, queue.queueArn, deadLetterQueue.queueArn))
       .combine(grantOnTable(ledgerTable, grantee, onLedger))

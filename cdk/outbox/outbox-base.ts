@@ -30,8 +30,8 @@ export type ITransactionalOutbox = Construct & {
    */
   readonly grantEnqueue: (grantee: IGrantable) => Grant
   /**
-   * Lets the grantee read rows: `dynamodb:GetItem`, `BatchGetItem`, `Query`, `Scan` and `DescribeTable`, and `Query` on
-   * the index.
+   * Lets the grantee read rows: `dynamodb:GetItem`, `BatchGetItem`, `Query`, `Scan` and `DescribeTable`, and `Query` and
+   * `Scan` on the index.
    */
   readonly grantRead: (grantee: IGrantable) => Grant
   /** Lets the grantee use the command and follow the runbook for this outbox. Each consumer has its own grant. */
@@ -62,12 +62,17 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
 
   /** Lets the grantee read events. */
   grantRead(grantee: IGrantable): Grant {
-    return grantOnTable(this.table, grantee, { actions: ACTIONS.read, index: OUTBOX_TABLE.index, key: ACTIONS.readKey })
+    return grantOnTable(this.table, grantee, {
+      actions: ACTIONS.read,
+      index: OUTBOX_TABLE.index,
+      scansIndex: true,
+      key: ACTIONS.readKey,
+    })
   }
 
   /** Lets the grantee use the command on the outbox table. */
   grantOperate(grantee: IGrantable): Grant {
-    const onTable = { actions: ACTIONS.operate, index: OUTBOX_TABLE.index, key: ACTIONS.writeKey }
+    const onTable = { actions: ACTIONS.operate, index: OUTBOX_TABLE.index, scansIndex: true, key: ACTIONS.writeKey }
     return grantOnTable(this.table, grantee, onTable).combine(grantDiscovery(this, grantee))
   }
 

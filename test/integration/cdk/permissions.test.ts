@@ -73,7 +73,7 @@ describe('permissions', () => {
     ])
     expect(may('Reader')).toEqual([
       `Allow ${READING} on OutboxTable.Arn`,
-      'Allow dynamodb:Query on OutboxTable.Arn/index/pending',
+      'Allow dynamodb:Query, dynamodb:Scan on OutboxTable.Arn/index/pending',
     ])
     expect(may('Sender')).toEqual(['Allow sqs:SendMessage on OutboxOrdersQueue.Arn'])
   })

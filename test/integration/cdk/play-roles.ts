@@ -1,0 +1,172 @@
+import { DescribeTableCommand, DynamoDBClient, UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
+import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
+import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
+import { expect, vi } from 'vitest'
+import { systemClock } from '../../../src/clock.ts'
+import { createConsumer, createLedger, createSqsQueue, on, permanentError } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { createEventBridgePublisher } from '../../../src/relay/event-bridge-publisher.ts'
+import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
+import { VARIABLES } from '../../../src/settings.ts'
+import { createFakeEventBridge, type LocalAws } from '../../../src/testing/index.ts'
+import { connectHints, createHintQueues } from '../../../src/testing/local-hints.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { awsError } from '../../support/faults.ts'
+import { asRole, recordRequests } from './record-requests.ts'
+
+const EVENT = { source: 'shop', type: 'order.placed', data: {} }
+
+/** Runs the code of each role of `synthesizeRoles` on local engines. Returns the permissions that each one needed. */
+export async function playRoles(aws: LocalAws): Promise<ReadonlyMap<string, ReadonlySet<string>>> {
+  const world = await createWorld(aws)
+  await deliverEvents(world)
+  await operate(world)
+  return world.needed
+}
+
+type World = Awaited<ReturnType<typeof createWorld>>
+
+async function createWorld(aws: LocalAws) {
+  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  const { outboxTable, ledgerTable } = aws
+  const queue = await aws.createQueue('shop', { deadLetter: true })
+  const { url: queueUrl, deadLetterUrl: deadLetterQueueUrl = '' } = queue
+  const hints = await createHintQueues(aws, 'relay')
+  const { Table } = await aws.dynamo.send(new DescribeTableCommand({ TableName: outboxTable }))
+  const names = {
+    OutboxTable: outboxTable,
+    OutboxShopLedger: ledgerTable,
+    OutboxShopQueue: queueUrl,
+    OutboxShopDeadLetterQueue: deadLetterQueueUrl,
+    OutboxRelayHandOvers: hints.handOverQueueUrl,
+    OutboxRelayWakeUps: hints.wakeUpQueueUrl,
+  }
+  const idOf = (name: string) =>
+    Object.entries(names).find(([, own]) => own === name || own.endsWith(`/${name}`))?.[0] ?? name
+  const arnOf = (url: string) => queue.arn.replace(/[^:]+$/, url.replace(/.*\//, ''))
+  const mappings: Record<string, object> = {
+    Handler: { OutboxShopMapping: queue.arn },
+    OutboxRelay: {
+      OutboxRelayMapping: Table?.LatestStreamArn,
+      OutboxRelayHandOversMapping: arnOf(hints.handOverQueueUrl),
+      OutboxRelayWakeUpsMapping: arnOf(hints.wakeUpQueueUrl),
+    },
+  }
+  const parameters = [
+    { kind: 'outbox', outboxTable, relay: 'OutboxRelay', sweeper: 'OutboxSweeper' },
+    { kind: 'consumer', name: 'shop', handler: 'Handler', ledgerTable, queueUrl, deadLetterQueueUrl },
+  ]
+  const Variables = {
+    [VARIABLES.handOverQueueUrl]: hints.handOverQueueUrl,
+    [VARIABLES.wakeUpQueueUrl]: hints.wakeUpQueueUrl,
+  }
+  for (const client of [aws.dynamo, aws.sqs]) asRole('test', client)
+  const recorded = recordRequests(idOf, {
+    'ssm:GetParametersByPath': () => ({
+      Parameters: parameters.map((one) => ({ Name: `/dynamodb-outbox/Stack/${one.kind}`, Value: JSON.stringify(one) })),
+    }),
+    'lambda:GetFunctionConfiguration': () => ({ Environment: { Variables } }),
+    'lambda:ListEventSourceMappings': ({ FunctionName = '' }) => ({
+      EventSourceMappings: Object.entries(mappings[FunctionName] ?? {}).map(([UUID, EventSourceArn]) => ({
+        UUID,
+        EventSourceArn,
+        State: 'Disabled',
+      })),
+    }),
+    'cloudwatch:DescribeAlarms': () => ({
+      MetricAlarms: [{ Dimensions: [{ Value: outboxTable }], AlarmActions: ['arn:aws:sns:r:1:pager'] }],
+    }),
+  })
+  return { aws, queue, deadLetterQueueUrl, hints, ...recorded }
+}
+
+async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): Promise<void> {
+  const { outboxTable: tableName } = aws
+  const writerAt = (now: number) =>
+    createOutbox({
+      client: asRole('Writer', new DynamoDBClient()),
+      tableName,
+      clock: { ...systemClock, now: () => now },
+    })
+  const bus = createFakeEventBridge({
+    buses: ['Bus'],
+    refuseEntry: ({ DetailType }) => (DetailType === 'refused' ? { code: 'MalformedDetail' } : undefined),
+  })
+  const sendingAs = (role: string) => {
+    const sqs = asRole(role, new SQSClient())
+    const to = [
+      createSqsPublisher({ client: sqs, queueUrl: queue.url }),
+      createEventBridgePublisher({ client: asRole(role, new EventBridgeClient(bus.config)), busName: 'Bus' }),
+    ]
+    const client = asRole(role, new DynamoDBClient())
+    return { client, tableName, routes: [{ to }], hints: createSqsHints({ client: sqs, ...hints }) }
+  }
+  const soon = (key: string) => ({ ...EVENT, key, deliverAt: new Date(Date.now() + 45_000) })
+  const busyGroup = (group: string) => Array.from({ length: 30 }, () => ({ ...EVENT, group }))
+
+  // At midnight, a writer also checks a number of the other day. These events are old enough for the sweeper.
+  const midnight = new Date().setUTCHours(-24, 0, 0, 0)
+  await writerAt(midnight).transact({ events: [EVENT, ...busyGroup('old'), soon('swept')] })
+  await createSweeper(sendingAs('OutboxSweeperRole'))()
+
+  const writer = writerAt(Date.now())
+  const dying = ['a', 'b', 'c'].map((key) => ({ ...EVENT, type: 'dies', key, group: key }))
+  await writer.transact({ events: [...dying, ...busyGroup('busy'), { ...EVENT, type: 'refused' }, soon('timer')] })
+  // The relay must ask whether the numbers in between exist.
+  for (const sequence of [1, 5]) await writer.transact({ events: [{ ...EVENT, group: 'gap', sequence }] })
+  // A transaction whose outcome only its rows can tell.
+  const send = () => Promise.reject(awsError('IdempotentParameterMismatchException'))
+  await expect(writer.transact({ events: [EVENT], send })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+
+  const relay = createRelay(sendingAs('OutboxRelayRole'))
+  await aws.connectStream({ handler: relay })
+  connectHints(aws, hints, relay)
+  const dies = on('dies', 'pay', () => Promise.reject(permanentError('no')))
+  const consumer = createConsumer({
+    name: 'shop',
+    handlers: [on('order.placed', 'ship', () => {}), on('refused', 'note', () => {}), dies],
+    ledger: createLedger({ client: asRole('HandlerServiceRole', new DynamoDBClient()), tableName: aws.ledgerTable }),
+    queue: createSqsQueue({ client: asRole('HandlerServiceRole', new SQSClient()), deadLetterQueueUrl }),
+  })
+  const source = aws.startConsumer({ queue, consumer })
+  await aws.idle({ timeoutMs: 40_000 })
+  await source.stop()
+  await writer.transact({ cancels: [{ source: 'shop', key: 'timer' }] })
+}
+
+async function operate({ aws, queue, deadLetterQueueUrl, command }: World): Promise<void> {
+  const type = async (line: string) => {
+    const env = { DYNAMODB_OUTBOX_BY: 'ann', AWS_ENDPOINT_URL_CLOUDWATCH: aws.address.sqsEndpoint }
+    const { code, err } = await runCommand(line.split(' '), env)
+    expect(code, `${line}: ${err}`).toBeLessThan(EXIT.refused)
+  }
+  const looks = ['status', 'dead-letters', 'show shop a', 'list --state dead', 'list --state relayed --scan']
+  command.role = 'Reader'
+  for (const line of looks) await type(`${line} --outbox-table ${aws.outboxTable}`)
+
+  // Work for `doctor --fix`.
+  const TimeToLiveSpecification = { Enabled: false, AttributeName: 'expires' }
+  for (const TableName of [aws.outboxTable, aws.ledgerTable])
+    await aws.dynamo.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }))
+  await aws.sqs.send(
+    new SetQueueAttributesCommand({ QueueUrl: deadLetterQueueUrl, Attributes: { MessageRetentionPeriod: '3600' } }),
+  )
+
+  command.role = 'Operator'
+  const queueNames = [queue.url, deadLetterQueueUrl].map((url) => url.replace(/.*\//, ''))
+  for (const line of [
+    ...looks,
+    `status --consumer shop=${aws.ledgerTable},${queueNames}`,
+    'list --state retrying',
+    'discard --group a --reason test --yes',
+    'forget shop b --undelivered --related --yes',
+    'redrive --all --yes',
+    'replay --source shop --missing --handler shop/new --from 1h --per-second 1000 --yes',
+    'pause shop --reason test --yes',
+    'doctor --fix --yes',
+  ])
+    await type(line)
+  const { pauses } = JSON.parse((await runCommand(['status', '--json'])).out)
+  expect(pauses, 'doctor --fix leaves a pause alone').toHaveLength(1)
+  await type('resume shop --yes')
+}
