@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+
+export const ROOT = join(import.meta.dirname, '../../..')
+const PICTURES = join(ROOT, 'docs/images')
+const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
+const PHONE = { width: 360, height: 740 }
+export const DESK = { width: 1180, height: 720 }
+
+export type Command = {
+  readonly child: ChildProcess
+  readonly url: string
+  /** Resolves once the command prints this. */
+  readonly says: (text: string) => Promise<void>
+}
+
+/** Starts the built command, and waits for the address that it prints. */
+export async function start(
+  [name = '', ...args]: readonly string[],
+  cwd: string,
+  env: NodeJS.ProcessEnv = {},
+): Promise<Command> {
+  const child = spawn(process.execPath, [join(ROOT, 'dist/cli.mjs'), name, '--port', '0', ...args], {
+    cwd,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  let said = ''
+  child.stdout.setEncoding('utf8').on('data', (text: string) => {
+    said += text
+  })
+  const says = async (text: string): Promise<void> => {
+    while (!said.includes(text)) {
+      if (child.exitCode !== null) throw new Error(`\`${name}\` has ended:\n${said}`)
+      await Promise.race([once(child.stdout, 'data'), once(child, 'exit')])
+    }
+  }
+  await says('Ctrl-C')
+  return { child, url: said.match(/http:\S+#\S+/)?.[0] ?? '', says }
+}
+
+export async function stop({ child }: Command): Promise<void> {
+  child.kill('SIGINT')
+  if (child.exitCode === null) await once(child, 'exit')
+}
+
+export async function send(page: Page, fields: Readonly<Record<string, string>>): Promise<void> {
+  for (const [name, value] of Object.entries(fields)) await page.locator(`.send [name=${name}]`).fill(value)
+  await page.getByRole('button', { name: 'Send' }).click()
+  await shows(page, 'Sent.')
+}
+
+/** In both colour schemes, and as wide as a phone. */
+export async function examine(page: Page, name: string): Promise<void> {
+  for (const colorScheme of ['dark', 'light'] as const) {
+    await page.emulateMedia({ colorScheme })
+    await page.setViewportSize(PHONE)
+    const width = await page.evaluate('document.documentElement.scrollWidth')
+    assert.ok(Number(width) <= PHONE.width, `${name} is ${width} pixels wide on a phone`)
+    // The page's own policy lets no foreign script in; this one comes through the debugger.
+    await page.evaluate(await readFile(AXE, 'utf8'))
+    const { violations } = (await page.evaluate('axe.run()')) as {
+      violations: { id: string; nodes: { html: string }[] }[]
+    }
+    const found = violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
+    assert.deepEqual(found, [], `${name}, ${colorScheme}`)
+  }
+  await takePicture(page, process.env['SCREENSHOTS'], `${name}-narrow`)
+  await page.setViewportSize(DESK)
+  await page.evaluate('scrollTo(0, 0)')
+  await takePicture(page, process.env['SCREENSHOTS'], name)
+  if (process.argv.includes('--pictures') && existsSync(join(PICTURES, `${name}.png`)))
+    await takePicture(page, PICTURES, name)
+  say(`${name}: no accessibility faults`)
+}
+
+export function say(line: string): void {
+  process.stdout.write(`${line}\n`)
+}
+
+async function takePicture(page: Page, folder: string | undefined, name: string): Promise<void> {
+  if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true })
+}
+
+export const shows = (page: Page, text: string | RegExp) =>
+  page.getByText(text).filter({ visible: true }).first().waitFor()
+export const open = (page: Page, name: string) => page.getByRole('navigation').getByRole('link', { name }).click()
+export const press = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click()
+
+/** After `--`: saves the environment that `dev` gives an app. */
+export const SAVE_ENV = ['--', 'node', '-e', `require('fs').writeFileSync('env.json', JSON.stringify(process.env))`]
+export const savedEnv = async (folder: string) => JSON.parse(await readFile(join(folder, 'env.json'), 'utf8'))

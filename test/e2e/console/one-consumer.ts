@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+
+import { type Command, examine, open, press, ROOT, SAVE_ENV, savedEnv, say, send, shows, start, stop } from './kit.ts'
+
+/** README's handler, which cannot ship tea until it is fixed. */
+const handlerCode = (fixed: boolean): string => `
+import { createConsumer, on } from ${JSON.stringify(join(ROOT, 'src/consumer/index.ts'))}
+
+const ship = ({ data }) => {
+  console.log('Shipping', data.item)
+  if (data.item === 'tea' && !${fixed}) throw new Error('The truck is full')
+}
+export const handler = createConsumer({
+  name: 'shop',
+  handlers: [
+    on('order.placed', 'ship', ship, { backoff: { firstSeconds: 300 } }),
+    on('order.paid', 'invoice', ship, { maxAttempts: 1 }),
+  ],
+})
+`
+
+async function tryDev(page: Page, folder: string, { url, says }: Command): Promise<void> {
+  await page.goto(url)
+  assert.equal(new URL(page.url()).hash, '', 'the token stays in the address')
+  for (const item of ['coffee', 'tea'])
+    await send(page, { source: 'shop', type: 'order.placed', key: `order-${item}`, data: JSON.stringify({ item }) })
+  for (const key of ['payment-1', 'payment-2'])
+    await send(page, { source: 'shop', type: 'order.paid', key, data: '{"item":"tea"}' })
+  for (const state of ['done', 'failed', 'dead']) await page.locator(`td .${state}`).first().waitFor()
+
+  await page.getByRole('row', { name: 'order-tea' }).getByRole('link').click()
+  await shows(page, 'The truck is full')
+  await page.getByText('Output').click()
+  await shows(page, 'Shipping tea')
+  await page.getByText('Output').click()
+  await writeFile(join(folder, 'ship-order.js'), handlerCode(true))
+  await says('the code has changed')
+  await page.getByRole('button', { name: 'Try now' }).click()
+  await page.locator('.handling .done').waitFor()
+  assert.equal(await page.locator('.timeline .failure').count(), 1)
+  await shows(page, '"item": "tea"')
+  await examine(page, 'event')
+  say('a failed event is handled after its handler was fixed')
+
+  await open(page, 'Dead letters')
+  await shows(page, '2 × shop/invoice')
+  await examine(page, 'dead-letters')
+}
+
+async function redriveInDev(page: Page): Promise<void> {
+  await open(page, 'Overview')
+  await page.getByRole('row', { name: 'payment-2' }).getByRole('link').click()
+  await press(page, 'Redrive …')
+  await press(page, 'Redrive')
+  await page.locator('.handling .done').waitFor()
+  await open(page, 'Dead letters')
+  await page.getByRole('button', { name: 'Redrive …' }).click()
+  await page.getByText('Send 1 dead letter again?').waitFor()
+  await page.getByRole('button', { name: 'Redrive', exact: true }).click()
+  await page.getByText('No dead letters.').waitFor()
+  await open(page, 'Overview')
+  await page.getByRole('row', { name: 'payment-1' }).locator('.done').waitFor()
+  say('a cause of dead letters is redriven, and its event handled')
+}
+
+/** The same outbox, as if it were deployed: the page only reads, and has the commands for the rest. */
+async function tryConsole(page: Page, folder: string): Promise<void> {
+  const env = await savedEnv(folder)
+  const { OUTBOX_TABLE, LEDGER_TABLE, QUEUE_URL, DEAD_LETTER_QUEUE_URL } = env
+  const consumer = `shop=${LEDGER_TABLE},${QUEUE_URL},${DEAD_LETTER_QUEUE_URL}`
+  const args = ['console', 'shop', 'payment-1', '--outbox-table', OUTBOX_TABLE, '--consumer', consumer]
+  const command = await start(args, folder, env)
+  try {
+    await page.goto(command.url)
+    await page.getByText('shop/invoice gave up').waitFor()
+    await shows(page, /ship-order\.js:6/)
+    assert.equal(await page.getByText('"item": "tea"').count(), 0)
+    await press(page, 'Show the data')
+    await shows(page, '"item": "tea"')
+    await page.getByText(/npx dynamodb-outbox redrive \S+ --handler shop\/invoice --outbox-table/).waitFor()
+    await open(page, 'Dead letters')
+    await page.getByText(/redrive --handler shop\/invoice --failure 'Error: The truck is full'/).waitFor()
+    assert.equal(await page.getByRole('button', { name: 'Redrive' }).count(), 0)
+    await open(page, 'Overview')
+    await shows(page, /Something is wrong, for \d/)
+    await page.getByRole('searchbox').fill('order.paid')
+    await press(page, 'Search')
+    await page.getByRole('row', { name: 'payment-2' }).locator('.dead').waitFor()
+    await examine(page, 'deployed')
+    await page.goto(command.url.replace('127.0.0.1', 'localhost'))
+    await page.getByText('Open http://127.0.0.1').waitFor()
+    say('console shows a deployed outbox, and changes nothing')
+  } finally {
+    await stop(command)
+  }
+}
+
+/** A handler fails, its code is fixed, and its dead letters are redriven. */
+export async function fixOneConsumer(page: Page, folder: string): Promise<void> {
+  await writeFile(join(folder, 'ship-order.js'), handlerCode(false))
+  const dev = await start(['dev', 'ship-order.js', ...SAVE_ENV], folder)
+  try {
+    await tryDev(page, folder, dev)
+    await tryConsole(page, folder)
+    await page.goto(dev.url)
+    await redriveInDev(page)
+  } finally {
+    await stop(dev)
+  }
+  await shows(page, 'The state is unknown')
+}

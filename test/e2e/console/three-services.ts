@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { cp, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import { examine, open, press, ROOT, say, send, shows, start, stop } from './kit.ts'
+
+const ORDER = JSON.stringify({ orderId: '17', email: 'customer@example.org', total: 12 }, undefined, 2)
+
+/** The example with three services, with the mistake that its page suggests. */
+export async function followOneOrder(page: Page, folder: string): Promise<void> {
+  await cp(join(ROOT, 'examples/three-services'), folder, { recursive: true })
+  const shipping = join(folder, 'shipping.ts')
+  const code = await readFile(shipping, 'utf8')
+  await writeFile(shipping, code.replace('address?.zip', 'address.zip'))
+  const { scripts } = JSON.parse(await readFile(join(folder, 'package.json'), 'utf8'))
+  const dev = await start(scripts.dev.split(' ').slice(1), folder)
+  try {
+    await page.goto(dev.url)
+    await shows(page, 'Nothing needs attention')
+    await send(page, { type: 'order.placed', key: 'placed/17', data: ORDER })
+    await page.locator('.verdict').getByText("reading 'zip'").waitFor()
+    await shows(page, 'takes order.paid from payment/charge')
+    await examine(page, 'overview')
+
+    await page.getByRole('link', { name: 'Follow it' }).click()
+    await shows(page, /shipping\.ts:5:\d+/)
+    await shows(page, '1 event failed')
+    await examine(page, 'chain')
+    await page.getByText('Committed 1 item and 1 event').click()
+    await shows(page, '"pk": "payment/17"')
+    await writeFile(shipping, code)
+    await dev.says('the code has changed')
+    // The next attempt may have come by itself.
+    await page.evaluate(`document.querySelector('.handling button')?.click()`)
+    await shows(page, '3 events done')
+
+    await open(page, 'Overview')
+    await shows(page, 'Nothing needs attention')
+    await shows(page, 'takes order.placed, order.shipped from shipping/ship, shop')
+    assert.equal(await page.locator('.lanes path').count(), 4, 'one arrow for each way that an event has taken')
+    await press(page, 'order.paid')
+    await page.waitForFunction(
+      () => Reflect.get(globalThis, 'document').querySelector('[name=source]').value === 'payment',
+    )
+    assert.equal(await page.locator('[name=data]').inputValue(), ORDER)
+    await examine(page, 'finished')
+    say('an order fails in shipping with file and line, and its chain finishes after the fix')
+  } finally {
+    await stop(dev)
+  }
+}
