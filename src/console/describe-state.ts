@@ -1,3 +1,4 @@
+import { pathToFileURL } from 'node:url'
 import type { Committed } from '../consumer/local-report.ts'
 import { type LedgerRow, openState } from '../ledger/ledger-row.ts'
 import { given } from '../options.ts'
@@ -61,15 +62,21 @@ export function worstState(results: readonly Pick<HandlerResult, 'state'>[]): Ha
   return WORST_FIRST.find((worst) => results.some(({ state }) => state === worst))
 }
 
-/** The frames and causes of an error, line by line. */
+/** The frame of this package that calls a handler, if it is not bundled. */
+const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.consumer.handler\.ts)/
+
+/** The handler's own frames and the causes of an error, line by line. Paths are relative to the working folder. */
 export function stackOf(thrown: Thrown | undefined): readonly string[] {
   if (thrown === undefined) return []
-  const at = (frame: string): string => `at ${frame}`
+  const here = pathToFileURL('./').href
+  const at = (frame: string): string => `at ${frame.replace(here, '')}`
   const causes = thrown.causes.flatMap(({ name, message, frames }) => [
     `caused by ${name}: ${message}`,
     ...frames.map(at),
   ])
-  return [...thrown.frames.map(at), ...causes]
+  const consumer = thrown.frames.findIndex((frame) => CALLS_HANDLER.test(frame))
+  const own = consumer > 0 ? thrown.frames.slice(0, consumer) : thrown.frames
+  return [...own.map(at), ...causes]
 }
 
 /** Only the log of the consumer says so. In the ledger, the event is done. */

@@ -99,7 +99,7 @@ export function EventLink({ id, type }: { readonly id: string; readonly type?: s
 /** How people know an event: by its key, or its place in its group. */
 export function nameOf({ id, key, group, sequence }: Names & { readonly id: string }): string {
   if (key !== undefined && key !== id) return key
-  return group === undefined ? id.slice(0, 8) : `${group} ${sequence}`
+  return group === undefined ? id : `${group} ${sequence}`
 }
 
 /** What a view could not look at. */

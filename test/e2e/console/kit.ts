@@ -95,4 +95,9 @@ export const press = (page: Page, name: string) => page.getByRole('button', { na
 
 /** After `--`: saves the environment that `dev` gives an app. */
 export const SAVE_ENV = ['--', 'node', '-e', `require('fs').writeFileSync('env.json', JSON.stringify(process.env))`]
-export const savedEnv = async (folder: string) => JSON.parse(await readFile(join(folder, 'env.json'), 'utf8'))
+
+/** Services without a local engine get the address of the local SQS, which refuses their requests. */
+export async function savedEnv(folder: string) {
+  const env = JSON.parse(await readFile(join(folder, 'env.json'), 'utf8'))
+  return { ...env, AWS_ENDPOINT_URL: env.AWS_ENDPOINT_URL_SQS }
+}

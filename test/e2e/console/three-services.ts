@@ -19,7 +19,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     await shows(page, 'Nothing needs attention')
     await send(page, { type: 'order.placed', key: 'placed/17', data: ORDER })
     await page.locator('.verdict').getByText("reading 'zip'").waitFor()
-    await shows(page, 'takes order.paid from payment/charge')
+    await shows(page, 'takes order.paid · fed by payment/charge')
     await examine(page, 'overview')
 
     await page.getByRole('link', { name: 'Follow it' }).click()
@@ -36,7 +36,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
 
     await open(page, 'Overview')
     await shows(page, 'Nothing needs attention')
-    await shows(page, 'takes order.placed, order.shipped from shipping/ship, shop')
+    await shows(page, 'takes order.placed, order.shipped · fed by shipping/ship, shop')
     assert.equal(await page.locator('.lanes path').count(), 4, 'one arrow for each way that an event has taken')
     await press(page, 'order.paid')
     await page.waitForFunction(

@@ -50,8 +50,8 @@ function Figure({ name, count, more, bad }: FigureProps) {
         {count?.toLocaleString('en') ?? '?'}
         {more && '+'}
       </b>{' '}
-      {name}
-      {rate !== 0 && <small> {`${rate > 0 ? '+' : '−'}${Math.abs(rate).toLocaleString('en')} a minute`}</small>}
+      {rate !== 0 && <small> {`${rate > 0 ? '+' : '−'}${Math.abs(rate).toLocaleString('en')}/min`}</small>}
+      <div>{name}</div>
     </div>
   )
 }

@@ -113,7 +113,7 @@ function HandlerRow({
       </div>
       <small>
         {takes.length > 0 && `takes ${takes.join(', ')}`}
-        {from.length > 0 && ` from ${from.join(', ')}`}
+        {from.length > 0 && ` · fed by ${from.join(', ')}`}
         {writes.length > 0 && ` · writes ${writes.join(', ')}`}
       </small>
     </>
