@@ -1,4 +1,4 @@
-import { jitter, waitSeconds } from '../backoff.ts'
+import { jitter, waitSeconds, yieldSeconds } from '../backoff.ts'
 import { permanentError } from '../errors.ts'
 import { causeOf } from '../event/cause.ts'
 import { sha256 } from '../event/event.ts'
@@ -61,10 +61,15 @@ export function claimRequest(run: HandlerRun): ClaimRequest {
   return { ...job, id, round, lease, alone, parked, early, about, life: event?.life }
 }
 
-/** The event asks again after the usual wait, because an operator may end the pause at any time. */
-function waitForResume({ telemetry, clock }: RunDependencies, { receiveCount }: HandlerRun): RunOutcome {
+/** Events come back within this time after a pause, in seconds. Not all at once: the other service may still be down. */
+const AFTER_PAUSE_SECONDS = 180
+
+/** The event asks again after the usual wait at the latest, because an operator may end the pause at any time. */
+function waitForResume({ ledger, telemetry, clock }: RunDependencies, { job, receiveCount }: HandlerRun): RunOutcome {
   telemetry.count('deferred')
-  return { status: 'retry', due: spread(waitSeconds(receiveCount), clock) }
+  const left = ((ledger.pauses?.until(job.name) ?? 0) - clock.now()) / 1000
+  const seconds = Math.min(waitSeconds(receiveCount), left + AFTER_PAUSE_SECONDS)
+  return { status: 'retry', due: spread(Math.max(seconds, yieldSeconds(receiveCount)), clock) }
 }
 
 /** If the letter of a finished event cannot be emptied, the message comes back, and finds the row done. */

@@ -9,7 +9,6 @@ import {
   type ItemKey,
   type LedgerTable,
   parseHold,
-  parsePartKey,
   partKey,
   positionKey,
   rowKey,
@@ -38,11 +37,6 @@ export async function readRows(
   keys: readonly LedgerKey[],
 ): Promise<readonly (LedgerRow | undefined)[]> {
   return (await readItems(table, keys.map(rowKey))).map((item) => parseLedgerRow(item ?? {}))
-}
-
-export async function readLetter(table: LedgerTable, key: LedgerKey): Promise<Letter | undefined> {
-  const [first] = await readItems(table, [partKey(key, 0)])
-  return wholeLetter(table, key, first)
 }
 
 async function wholeLetter(table: LedgerTable, key: LedgerKey, first: Item = {}): Promise<Letter | undefined> {
@@ -113,26 +107,4 @@ export async function readPartition(table: LedgerTable, pk: string): Promise<rea
   const items: Item[] = []
   for await (const page of queryPages(table, { ...query, ConsistentRead: true })) items.push(...page)
   return items
-}
-
-type EventItems = {
-  /** `history` is what operators have stored in the row. */
-  readonly rows: readonly (LedgerRow & { readonly history: unknown })[]
-  readonly letters: readonly (LedgerKey & { readonly parts: number })[]
-  readonly forgotten: boolean
-}
-
-/** Everything that the ledger has about one event. */
-export async function readEventItems(table: LedgerTable, id: string): Promise<EventItems> {
-  const items = await readPartition(table, id)
-  const parts = items.filter(({ data }) => data !== undefined).flatMap((item) => parsePartKey(item) ?? [])
-  const lastParts = new Map(parts.map(({ name, part }) => [name, part]))
-  return {
-    rows: items.flatMap((item) => {
-      const row = parseLedgerRow(item)
-      return row === undefined ? [] : [{ ...row, history: item['history'] }]
-    }),
-    letters: [...lastParts].map(([name, part]) => ({ id, name, parts: part + 1 })),
-    forgotten: items.some(isTombstone),
-  }
 }

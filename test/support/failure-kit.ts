@@ -1,10 +1,11 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { rerunAttributes } from '../../src/consumer/dead-letter.ts'
 import { type ConsumerOptions, createLedger } from '../../src/consumer/index.ts'
-import { readEventItems, readLetter, readRows } from '../../src/ledger/dynamo-reads.ts'
+import { readRows } from '../../src/ledger/dynamo-reads.ts'
 import { closeRow, transact } from '../../src/ledger/dynamo-transactions.ts'
 import type { LedgerKey } from '../../src/ledger/ledger-row.ts'
 import { listOpen, type OpenEntry } from '../../src/ledger/list-open.ts'
+import { readEvent, readHandling } from '../../src/ops/ledger/read-event.ts'
 import { createOutbox } from '../../src/outbox/create-outbox.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { createConsumerKit, type KitOptions, rowNames, type TestEvent } from './consumer-kit.ts'
@@ -76,7 +77,7 @@ export function createFailureKit(options: KitOptions, on?: { client: DynamoDBCli
       }
     },
     key: (event: TestEvent, handler = 'pay') => ({ id: eventId(rowNames(event)), name: `shop/${handler}` }),
-    letters: async ({ id }: LedgerKey) => (await readEventItems(table, id)).letters,
+    letters: async ({ id }: LedgerKey) => (await readEvent(table, id)).handlings.filter(({ parts }) => parts > 0),
     list: async (list: 'dead' | 'retrying', more: Partial<Parameters<typeof listOpen>[1]> = {}) => {
       const entries: OpenEntry[] = []
       for await (const entry of listOpen(table, { list, ...more })) entries.push(entry)
@@ -86,7 +87,7 @@ export function createFailureKit(options: KitOptions, on?: { client: DynamoDBCli
       transact(table, closeRow({ ...key, row: await rowOf(key) }, { as: 'discarded', now: clock.now() })),
     /** Sends a stored letter to the queue. */
     sendLetter: async (key: LedgerKey, round: number) => {
-      const letter = await readLetter(table, key)
+      const letter = (await readHandling(table, key))?.letter()
       if (letter === undefined) throw new Error('no letter')
       const all = Object.entries(rerunAttributes(letter, { round, handlers: [key.name], attempts: 1, id: key.id }))
       sqs.queue.accept({

@@ -1,8 +1,10 @@
+import { randomBytes } from 'node:crypto'
 import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { firstInHold } from '../../../src/ledger/dynamo-reads.ts'
 import { tombstone, transact } from '../../../src/ledger/dynamo-transactions.ts'
 import { FOREVER } from '../../../src/ledger/ledger-row.ts'
+import { runs } from '../../model/runs.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { HELD_MS } from '../../support/consumer-kit.ts'
 import { createFailureKit, DAY } from '../../support/failure-kit.ts'
@@ -86,6 +88,17 @@ describe('a held group', () => {
     await kit.sendLetter(key(2), 1)
     await kit.drain()
     expect(prices).toEqual([1, 2, 3])
+  })
+
+  it('parks and runs a message that takes several items', async () => {
+    const { kit, before, deliver, fix } = setup()
+    const data = randomBytes(700_000).toString('base64')
+    await deliver(2)
+    await kit.send({ ...price(3), data })
+    await kit.drain()
+    expect(await kit.list('dead')).toMatchObject([{ parts: 1 }, { parts: 2 }])
+    await fix()
+    expect(before.mock.lastCall?.[0].data === data).toBe(true)
   })
 
   it('does not park a forgotten event', async () => {
@@ -182,7 +195,7 @@ describe('a held group', () => {
     }
   })
 
-  it('runs 5,000 parked events in order while new ones arrive, with requests in line with their number', {
+  it('runs up to 5,000 parked events in order while new ones arrive, with requests in line with their number', {
     timeout: 120_000,
   }, async () => {
     const requestsEach = async (parked: number) => {
@@ -202,7 +215,7 @@ describe('a held group', () => {
       expect(kit.clock.now() - begun).toBe((sent - 1) * 200)
       return kit.wire.requests.length / sent
     }
-    expect(await requestsEach(5000)).toBeLessThan(1.05 * (await requestsEach(200)))
+    expect(await requestsEach(runs(5000).numRuns)).toBeLessThan(1.05 * (await requestsEach(200)))
   })
 })
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
-import { readLetter, readPartition } from '../../../src/ledger/dynamo-reads.ts'
+import { readPartition } from '../../../src/ledger/dynamo-reads.ts'
 import { tombstone, transact } from '../../../src/ledger/dynamo-transactions.ts'
 import { FOREVER } from '../../../src/ledger/ledger-row.ts'
 import { isIndexMissing } from '../../../src/ledger/list-open.ts'
@@ -63,7 +63,7 @@ describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
     await kit.drain()
     const key = { id: String(kit.lines.at(-1)?.fields.eventId), name: 'shop/-' }
     expect(await kit.list('dead')).toMatchObject([{ ...key, parts: 3 }])
-    expect((await readLetter(kit.table, key))?.body === body).toBe(true)
+    expect((await kit.letters(key))[0]?.letter()?.body === body).toBe(true)
     await kit.discard(key)
     expect(await kit.letters(key)).toEqual([])
   })

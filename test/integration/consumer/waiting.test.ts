@@ -1,0 +1,191 @@
+import { describe, expect, it, vi } from 'vitest'
+import {
+  type ConsumerQueue,
+  type HandleFunction,
+  type HandlerOptions,
+  on,
+  processOnce,
+  type RetryLaterOptions,
+  retryLater,
+} from '../../../src/consumer/index.ts'
+import { endPause, listPauses, setPause } from '../../../src/ledger/dynamo-pauses.ts'
+import { runs } from '../../model/runs.ts'
+import { describeOnBoth } from '../../support/both-dynamos.ts'
+import { START } from '../../support/consumer-kit.ts'
+import { createFailureKit, DAY } from '../../support/failure-kit.ts'
+
+const HOUR = 3_600_000
+
+function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFailureKit>[1]) {
+  const pay = vi.fn<HandleFunction>()
+  return { pay, kit: createFailureKit({ handlers: [on('order.placed', 'pay', pay, options)] }, table) }
+}
+
+describe('1,000 events in 100 groups are charged once and in order', { timeout: 140_000 }, () => {
+  const rideOut = async (ms: number, wait: RetryLaterOptions, groups = 100) => {
+    const charged = new Map<unknown, unknown[]>()
+    const later = retryLater(wait)
+    let refused = 0
+    const pay: HandleFunction = ({ group, sequence }) => {
+      if (kit.clock.now() >= START + ms) return charged.set(group, [...(charged.get(group) ?? []), sequence])
+      refused += 1
+      throw later
+    }
+    const kit = createFailureKit({ handlers: [on('order.placed', 'pay', pay)] })
+    // The SDK would take most of the time.
+    const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
+      entries.map((one) =>
+        kit.sqs.queue.changeVisibility(one.receiptHandle, one.seconds * 1000) === 'ok' ? 'changed' : 'lost',
+      )
+    kit.deploy({ queue: { ...kit.options.queue, setVisibility } }, 5)
+    await kit.send(
+      ...Array.from({ length: 10 * groups }, (_, n) => ({ group: `g${n % groups}`, n: Math.floor(n / groups) + 1 })),
+    )
+    while (kit.counts.get('handled') !== 10 * groups && kit.clock.now() < START + ms + DAY)
+      if ((await kit.invoke()).received === 0) await kit.clock.advance(ms / 2000)
+    expect([...charged.values()]).toEqual(Array(groups).fill([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]))
+    expect([kit.deadLetters(), kit.counts.get('failed')]).toEqual([[], undefined])
+    return { refused, lateMs: kit.clock.now() - START - ms }
+  }
+
+  it('within 10 minutes after an outage of 3 hours, with a tenth of the calls if all wait', async () => {
+    const each = await rideOut(3 * HOUR, { seconds: 300 })
+    const all = await rideOut(3 * HOUR, { seconds: 300, all: true })
+    expect(Math.max(each.lateMs, all.lateMs)).toBeLessThan(600_000)
+    expect(all.refused).toBeLessThan(each.refused / 10)
+  })
+
+  it('after an outage of 3 days', async () => {
+    expect((await rideOut(3 * DAY, { seconds: 60, all: true }, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
+  })
+})
+
+describe('retryLater', () => {
+  it.each([
+    [90, 90],
+    [0, 1],
+    [2.5, 2.5],
+    ['120', 120],
+    [new Date(START + 600_000).toUTCString(), 600],
+    [new Date(0).toUTCString(), 1],
+    [null, 5],
+    ['soon', 5],
+    [200_000, 200_000],
+  ])('waits for seconds: %j, without using an attempt', async (seconds, least) => {
+    const { kit, pay } = setup({ maxAttempts: 1 })
+    pay.mockRejectedValueOnce(retryLater({ seconds, reason: 'answered 429' }))
+    await kit.send({ n: 1 })
+    await kit.invoke()
+    expect(await kit.list('retrying')).toMatchObject([{ state: 'waiting', row: { failure: 'answered 429' } }])
+    await kit.drain(3 * DAY)
+    expect(pay.mock.calls.map(([, { attempt }]) => attempt)).toEqual([1, 1])
+    expect((kit.clock.now() - START) / 1000).toSatisfy((waited) => waited >= least && waited <= least * 1.2 + 1)
+  })
+
+  it.each([{ seconds: -1 }, { seconds: Number.NaN }, { seconds: 1e9 }, { all: 1 }, { second: 5 }, 30])(
+    'refuses %o',
+    (bad) => {
+      expect(() => retryLater(bad as never)).toThrow(/^retryLater/)
+    },
+  )
+
+  it.each(['waits', 'is paused'])('makes dead letters before SQS deletes a group that %s', async (how) => {
+    const { kit, pay } = setup()
+    pay.mockRejectedValue(retryLater({ seconds: 1 }))
+    if (how === 'is paused') await setPause(kit.table, 'shop', { by: 'ada', since: START })
+    await kit.send(...Array.from({ length: 12 }, (_, n) => ({ group: 'a', n: n + 1 })))
+    await kit.drain(13 * DAY)
+    expect([kit.left(), kit.deadLetters()]).toEqual([12, []])
+    await kit.drain(2 * DAY)
+    expect(await kit.list('dead')).toMatchObject(
+      Array(12).fill({ parts: 1, row: { failure: expect.stringContaining('about to delete') } }),
+    )
+  })
+
+  it('works in processOnce, and pauses other processes', async () => {
+    const { kit } = setup()
+    const { clock, logger } = kit.options
+    const once = (eventId: string, run: () => unknown) =>
+      processOnce(
+        kit.newLedger(),
+        { consumer: 'c', handler: 'h', eventId, maxAttempts: 1, clock, logger } as never,
+        run,
+      )
+    const waited = await once('a', () => Promise.reject(retryLater({ seconds: 60, all: true })))
+    expect(waited).toMatchObject({ status: 'later', due: START + 66_000 })
+    expect(await once('b', () => 1)).toMatchObject({ status: 'later' })
+    await kit.clock.advance(66_000)
+    for (const id of ['a', 'b']) expect(await once(id, () => 1)).toEqual({ status: 'handled', result: 1 })
+  })
+})
+
+describeOnBoth('a pause', 'ledgerTable', (open) => {
+  it('of an operator outlasts that of the handler, and holds while it cannot be read', async () => {
+    const { kit, pay } = setup({}, await open())
+    const operator = { by: 'ada', since: START }
+    await setPause(kit.table, 'shop/pay', operator)
+    for (const ms of [9000, 1000]) await kit.newLedger().pauses?.extend('shop/pay', START + ms, 'event-1')
+    expect(await listPauses(kit.table)).toEqual([{ name: 'shop/pay', operator, until: START + 9000 }])
+    await kit.send({ n: 1 })
+    await kit.drain(60_000)
+    kit.wire.around = (action, send) => (action === 'BatchGetItem' ? Promise.reject(new Error('down')) : send())
+    await kit.drain(600_000)
+    expect(pay).not.toHaveBeenCalled()
+    kit.wire.around = (_, send) => send()
+    await endPause(kit.table, 'shop/pay')
+    await kit.drain(360_000)
+    expect([pay.mock.calls.length, await listPauses(kit.table)]).toEqual([1, []])
+  })
+})
+
+it('an event that succeeds takes two writes, and pauses are read once in 10 seconds', async () => {
+  const { kit } = setup()
+  for (let n = 1; n <= 20; n++) {
+    await kit.send({ group: 'a', n })
+    await kit.invoke()
+    await kit.clock.advance(1000)
+  }
+  const tenEvents = ['BatchGetItem', ...Array(20).fill('BatchExecuteStatement')]
+  expect(kit.wire.requests).toEqual([...tenEvents, ...tenEvents])
+  expect(
+    kit.fake
+      .table('ledger')
+      .items()
+      .map(({ openShard }) => openShard),
+  ).toEqual(Array(20).fill(undefined))
+})
+
+describe('a retry', () => {
+  const delays = async (backoff: NonNullable<HandlerOptions['backoff']>) => {
+    const { kit, pay } = setup({ backoff })
+    pay.mockRejectedValue(new Error('no'))
+    await kit.send({ n: 1 }, { n: 2 }, { n: 3 })
+    await kit.invoke()
+    return (await kit.list('retrying')).map(({ row }) => ((row?.due ?? 0) - START) / 1000)
+  }
+
+  it('waits for a first delay that is longer than the default cap', async () => {
+    expect(await delays({ firstSeconds: 3600 })).toEqual([3600, 3600, 3600])
+  })
+
+  it('is spread by jitter', async () => {
+    const spread = await delays({ firstSeconds: 100, jitter: true })
+    expect(new Set(spread.filter((seconds) => seconds >= 50 && seconds <= 100)).size).toBe(3)
+  })
+
+  it.each([
+    [20, 'done'],
+    [40, 'dead'],
+  ])('is free if an earlier event took the time: a handler of %i s is %s', async (seconds, status) => {
+    const { kit, pay } = setup({ maxAttempts: 1 })
+    pay.mockImplementation(async ({ sequence }, { signal }) => {
+      for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
+        await kit.clock.advance(1000)
+        signal.throwIfAborted()
+      }
+    })
+    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
+    await kit.drain()
+    expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
+  })
+})
