@@ -66,7 +66,7 @@ export const METRICS = {
   replacedRows: { name: 'ReplacedRows', unit: 'Count' },
   /** How late the most overdue event with `deliverAt` is. Only reported if that is more than 10 seconds. */
   overdueTimerMs: { name: 'OverdueTimerMs', unit: 'Milliseconds', gauge: true },
-  /** Age of the oldest pending row. A redrive starts it again. */
+  /** Age of the oldest pending row, or `OverdueTimerMs` if that is more. A redrive starts it again. */
   oldestPendingMs: { name: 'OldestPendingMs', unit: 'Milliseconds', gauge: true },
   /** Pending rows. At most 500 of each shard are counted. */
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },

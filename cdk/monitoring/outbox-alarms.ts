@@ -43,17 +43,8 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
       datapoints: [3, 3],
       // Only the sweeper measures the age. If it stops, SweeperNotRun goes off, and this alarm must not change.
       missing: TreatMissingData.IGNORE,
-      meaning: `An event has waited in the table for ${oldest.toMinutes()} minutes. It is not lost. Perhaps a destination is down, the relay has stopped, or a permission or route is missing.`,
+      meaning: `An event has waited in the table for ${oldest.toMinutes()} minutes. It is not lost. Perhaps a destination is down, the table is throttled, the relay has stopped, or a permission or route is missing.`,
       next: `dynamodb-outbox doctor; ${tailLogs(relay)}`,
-    },
-    {
-      id: 'OverdueTimers',
-      metric: outbox.metric('overdueTimerMs', { period: Duration.minutes(1) }),
-      threshold: oldest.toMilliseconds(),
-      datapoints: [3, 3],
-      missing: TreatMissingData.NOT_BREACHING,
-      meaning: `An event still waits ${oldest.toMinutes()} minutes after its deliverAt. It is not lost. Perhaps the table is throttled, or a permission is missing.`,
-      next: `dynamodb-outbox doctor; ${tailLogs(sweeper)}`,
     },
     ...(watched.globalTable ? [replacedAlarm(watched)] : []),
     ...deadLetterAlarms('DeadRows', {

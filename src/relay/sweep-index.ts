@@ -1,15 +1,6 @@
 import { errorName } from '../errors.ts'
 import type { IndexEntry } from '../table/queries.ts'
-import {
-  ALL_PENDING_SHARDS,
-  DUE_HORIZON_MS,
-  GRACE_MS,
-  isDueAt,
-  isOrderedKey,
-  keyText,
-  type RowKey,
-  rowNames,
-} from '../table/row.ts'
+import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, keyText, rowNames } from '../table/row.ts'
 import type { RelayRun } from './run.ts'
 
 /** How many entries of a shard one read returns. All 64 shards together have at most 32,000 entries, or about 10 MB. */
@@ -95,17 +86,16 @@ export function isHeldUp(run: RelayRun, { type, ...key }: IndexEntry): boolean {
  * Returns what to do for the entries that are due. If one row of a group is due, the whole group is sent, because the
  * rows that are not due yet come after it anyway.
  *
- * `seen` contains the work of this run so far. It is left out, and the new work is added to `seen`.
+ * `seen` contains the rows without a group that this run has planned so far. They are left out, and the new ones are added.
  */
 export function planSweep(entries: readonly IndexEntry[], now: number, seen: Set<string>): SweepWork {
-  const fresh = entries.filter((entry) => isDueAt(entry.due, now) && !seen.has(workName(entry)))
-  for (const entry of fresh) seen.add(workName(entry))
-  // By key, because two reads of a shard can return the same entry.
-  const unordered = new Map(fresh.filter((entry) => !isOrderedKey(entry)).map((entry) => [keyText(entry), entry]))
-  return { unordered: [...unordered.values()], groups: Map.groupBy(fresh.filter(isOrderedKey), ({ pk }) => pk) }
-}
-
-/** All rows of a group are one piece of work. */
-function workName(key: RowKey): string {
-  return isOrderedKey(key) ? `group ${key.pk}` : keyText(key)
+  const due = entries.filter((entry) => isDueAt(entry.due, now))
+  const unordered: IndexEntry[] = []
+  for (const entry of due) {
+    // Two reads of a shard can return the same entry.
+    if (isOrderedKey(entry) || seen.has(keyText(entry))) continue
+    seen.add(keyText(entry))
+    unordered.push(entry)
+  }
+  return { unordered, groups: Map.groupBy(due.filter(isOrderedKey), ({ pk }) => pk) }
 }

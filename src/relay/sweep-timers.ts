@@ -9,6 +9,8 @@ import type { ShardCursor } from './sweep-index.ts'
 
 /** More than one, so that a slow request does not delay the next timers. */
 const CONCURRENT_MOMENTS = 3
+/** A timer that is due for less than this is probably being fired. It only gets another wake-up. ms */
+const WAKING_MS = 2_000
 const PAGE_ENTRIES = 500
 /** For how many timers a run waits at most. Their keys take about 50 MB. The next run finds the others. */
 const MOST_AWAITED = 200_000
@@ -26,8 +28,8 @@ export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
   const awaited: IndexEntry[] = []
   let overdueMs = 0
   for await (const entries of waitingEntries(run, until, reasons)) {
-    const now = run.clock.now()
-    const { due = [], later = [] } = Object.groupBy(entries, (entry) => (entry.due <= now ? 'due' : 'later'))
+    const missed = run.clock.now() - (run.hints.wakeUp === undefined ? 0 : WAKING_MS)
+    const { due = [], later = [] } = Object.groupBy(entries, (entry) => (entry.due <= missed ? 'due' : 'later'))
     const [late, left] = await Promise.all([fireTimers(run, due), sendWakeUps(run, later)])
     overdueMs = Math.max(overdueMs, late)
     awaited.push(...left.filter((entry) => entry.due <= run.end))

@@ -3,7 +3,7 @@ import { given } from '../options.ts'
 import { createPool } from '../pool.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { RowImage } from '../table/read-row.ts'
-import { ALL_DEAD_SHARDS, isOrderedKey, type RowKey } from '../table/row.ts'
+import { ALL_DEAD_SHARDS, type RowKey } from '../table/row.ts'
 import { ACTIVE_MS, relayGroup } from './relay-group.ts'
 import { openLane, relayRows } from './relay-rows.ts'
 import { createRowPages } from './row-pages.ts'
@@ -93,14 +93,13 @@ export async function sweep(run: RelayRun, region: string): Promise<SweepReport>
   const first = await lookAtShards(run, rotated(run.clock.now()))
   const now = run.clock.now()
   const gauges = { pending: first.entries.length, oldestPendingMs: oldestAge(first.entries, now) }
-  if (first.unread === 0) {
-    run.telemetry.count('pendingRows', gauges.pending)
-    run.telemetry.count('oldestPendingMs', gauges.oldestPendingMs)
-  }
+  if (first.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
   const drained = await drain(run, first, groupsEnd)
   const timers = await sweptTimers
   const overdueTimerMs = timers.overdueMs > OVERDUE_MS ? timers.overdueMs : undefined
   if (overdueTimerMs !== undefined) run.telemetry.count('overdueTimerMs', overdueTimerMs)
+  // So one alarm watches all events that should have been sent.
+  if (first.unread === 0) run.telemetry.count('oldestPendingMs', Math.max(gauges.oldestPendingMs, overdueTimerMs ?? 0))
   const unread = first.unread + drained.failed + timers.unread
   const dead = unread === 0 ? await beat(run, region, gauges) : undefined
   run.telemetry.count('swept', run.counted('relayed'))
@@ -157,11 +156,7 @@ async function drain(run: RelayRun, first: Look, groupsEnd: number): Promise<{ f
   const seen = new Set<string>()
   for (let look = first; ; look = await lookAtShards(run, look.next)) {
     if (look !== first) result.failed += look.unread
-    const { ordered = [], single = [] } = Object.groupBy(look.entries, (entry) =>
-      isOrderedKey(entry) ? 'ordered' : 'single',
-    )
-    const { unordered } = planSweep(single, run.clock.now(), seen)
-    const { groups } = planSweep(ordered, run.clock.now(), new Set())
+    const { unordered, groups } = planSweep(look.entries, run.clock.now(), seen)
     await Promise.all([pages.add(sendable(run, unordered)), startGroups(groups)])
     if (look.next.length === 0 || run.over()) break
   }

@@ -1,4 +1,3 @@
-import { VARIABLES } from '../../settings.ts'
 import { METRICS } from '../../telemetry.ts'
 import { type AlarmFacts, type Deployment, type Finding, notChecked, type TopicFacts } from './deployment.ts'
 
@@ -11,7 +10,7 @@ export function checkAlarms(deployment: Deployment): readonly Finding[] {
   ]
 }
 
-function findMissing({ names, consumers, alarms, relay, outboxTable: table }: Deployment): readonly Finding[] {
+function findMissing({ names, consumers, alarms, outboxTable: table }: Deployment): readonly Finding[] {
   const { outboxTable } = names
   const has = (metric: string, of: string): boolean =>
     alarms.some((alarm) => alarm.metric === metric && alarm.of.includes(of))
@@ -22,10 +21,6 @@ function findMissing({ names, consumers, alarms, relay, outboxTable: table }: De
           { metric: METRICS.oldestPendingMs.name, of: outboxTable, unseen: 'events that are not delivered' },
           { metric: METRICS.deadRowsTotal.name, of: outboxTable, unseen: 'dead rows' },
           { metric: METRICS.pendingRows.name, of: outboxTable, unseen: 'a sweeper that has stopped' },
-          // An older sweeper, which knows no wake-ups, does not report this metric.
-          ...(relay?.environment[VARIABLES.wakeUpQueueUrl]
-            ? [{ metric: METRICS.overdueTimerMs.name, of: outboxTable, unseen: 'overdue timers' }]
-            : []),
           ...(table?.hasReplicas
             ? [{ metric: METRICS.replacedRows.name, of: outboxTable, unseen: 'events that lost their order' }]
             : []),

@@ -22,7 +22,7 @@ const OUTAGE_MS = Array.from({ length: DEFAULT_MAX_ATTEMPTS - 1 }, (_, n) =>
 const JUNK = [
   { pk: 'K#junk/no-body', body: new Uint8Array(100) },
   { pk: 'K#junk/number', body: 5 },
-  { pk: 'K#junk/an odd name' },
+  { pk: 'K#junk/two\nlines' },
   { pk: 'nonsense', sk: '😀', body: { a: [1, new Set(['x'])] } },
   { pk: 'K#junk/accepted', accepted: new Set([1, 2]) },
   { pk: 'K#junk/redrives', redrives: -1 },

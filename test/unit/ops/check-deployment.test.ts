@@ -243,7 +243,7 @@ describe('with hints and replicas, doctor', () => {
     sweeper: fn('sweeper', variables),
     hintQueues: [queue('over.fifo'), queue('wake', { fifo: false })],
     relayMappings: [over, wake, stream],
-    alarms: [...sound.alarms, alarm('OverdueTimerMs', 'orders'), alarm('ReplacedRows', 'orders')],
+    alarms: [...sound.alarms, alarm('ReplacedRows', 'orders')],
   }
   const filtered = (filters: string[]) => ({ relayMappings: [over, wake, { ...stream, filters }] })
   const ALL = { FilterCriteria: { Filters: stream.filters.map((Pattern) => ({ Pattern })) } }

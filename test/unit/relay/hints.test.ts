@@ -146,6 +146,7 @@ describe('a timer', () => {
     world.store.fail(method)
     expect(await world.sweep()).toMatchObject({ relayed: 0, overdueTimerMs: 3_600_000 })
     expect(world.counts.get('overdueTimerMs')).toBe(3_600_000)
+    expect(world.counts.get('oldestPendingMs')).toBe(3_600_000)
     world.store.fix()
     await world.sweep()
     world.store.put(world.timer('elsewhere', -3_600_000, { region: 'eu-west-1' }))
@@ -154,7 +155,7 @@ describe('a timer', () => {
 
   it('without a Region becomes dead, instead of waiting without end', async () => {
     const world = withHints()
-    const row = world.timer('a', 0, { extra: { region: undefined } })
+    const row = world.timer('a', -5000, { extra: { region: undefined } })
     world.store.put(row)
     await world.sweep()
     expect(stateOf(world.store.get(keyOfRow(row)))).toBe('dead')
