@@ -10,11 +10,20 @@ export const ROLES = [
   'consumer-main',
   'consumer-side',
   'consumer-plain',
+  'worker',
   'operator',
 ] as const
 export type Role = (typeof ROLES)[number]
 
-export type HandlerName = 'main/apply' | 'main/notify' | 'side/mirror' | 'side/echo' | 'plain/record' | 'plain/ring'
+export type HandlerName =
+  | 'main/apply'
+  | 'main/notify'
+  | 'side/mirror'
+  | 'side/echo'
+  | 'plain/record'
+  | 'plain/ring'
+  | 'desk/file'
+  | 'desk/copy'
 /** Where the rows of a type go, and which handlers must have handled each event in the end. */
 type TypeRule = { readonly to: readonly QueueName[]; readonly handlers: readonly HandlerName[] }
 
@@ -29,10 +38,27 @@ export const TYPES: Readonly<Record<string, TypeRule>> = {
   bell: { to: ['plain'], handlers: ['plain/ring'] },
   follow: { to: ['side'], handlers: ['side/mirror'] },
   trail: { to: ['side'], handlers: ['side/echo'] },
+  task: { to: [], handlers: ['desk/file', 'desk/copy'] },
 }
 
+/** Events of this source are of the type `task`, and go to the workers, which have the same name. */
+export const WORKER_SOURCE = 'desk'
+/** This handler holds a group behind its dead letter. */
+export const HOLDING: HandlerName = 'main/apply'
+/** What an operator does in turn, apart from redrives. */
+export const ACTS = ['pause', 'forget', 'discard', 'forget', 'discard'] as const
+export type Act = (typeof ACTS)[number]
+/** Stands for data of the event in the texts of errors. */
+export const SECRET = 'ann@example.com'
+
 /** These handlers write their effect with `ctx.commit`. The others act outside of AWS, at least once. */
-export const COMMITTING: ReadonlySet<string> = new Set<HandlerName>(['main/apply', 'side/mirror', 'plain/record'])
+export const COMMITTING: ReadonlySet<string> = new Set<HandlerName>([
+  'main/apply',
+  'side/mirror',
+  'plain/record',
+  'desk/file',
+  'desk/copy',
+])
 
 /** How a handler misbehaves, and how likely that is. */
 export const TROUBLES = {
@@ -42,9 +68,11 @@ export const TROUBLES = {
   poison: 0.002,
   /** Throws a permanent error until then. */
   permanent: 0.003,
+  /** Often asks to be retried later until then, sometimes for all events. */
+  waits: 0.006,
   /** Takes most of its function's time. */
   slow: 0.003,
-  /** Takes longer than its function may run, in its first attempt. */
+  /** Never returns in its first attempt. */
   hangs: 0.001,
   /** Kills its process in its first attempt. */
   crashes: 0.002,

@@ -11,13 +11,14 @@ import type { JournalLine } from './audit/books.ts'
 import { randomFor } from './faults/decide-fault.ts'
 import { startFaultLayer } from './faults/fault-layer.ts'
 import type { Counts } from './faults/kills.ts'
-import { EFFECTS_TABLE, FUNCTION_MS, QUEUES, type QueueName, SIDE_MAX_BYTES } from './plan.ts'
+import { ACTS, EFFECTS_TABLE, FUNCTION_MS, QUEUES, type QueueName, SIDE_MAX_BYTES } from './plan.ts'
 import { createCrew, crewFunction, type Spares } from './processes.ts'
 
 /** The share of processes with a correct clock, and how far the other clocks are off at most, in ms. */
 const RIGHT_CLOCKS = 0.4
 const SKEW_MS = 150_000
 const WRITERS = 3
+const WORKERS = 2
 /** How many transactions a writer sends at once. */
 const LANES = 3
 /** Writers wait while there are more messages than this. */
@@ -113,7 +114,14 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
         [`${name}-dead`, count(queues[name].deadLetterQueueUrl)],
       ]),
     )
-  const operator = crew.resident('operator')
+  const [operator, colleague] = [crew.resident('operator'), crew.resident('operator')]
+  let acts = 0
+  let isOpen = true
+  /** A worker runs until it is killed, and is then replaced. */
+  const employ = async (worker = crew.resident('worker')): Promise<void> => {
+    while (isOpen) await worker('invoke', { event: {}, functionName: 'worker', requestId: '', deadline: 0 })
+  }
+  for (let n = 0; n < WORKERS; n += 1) void employ()
 
   return {
     aws,
@@ -137,6 +145,9 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     },
     /** Redrives a share of all dead letters. */
     redrive: (share: number) => operator('redrive', share),
+    /** Forgets, discards or pauses, beside the operator who redrives. */
+    intervene: () => colleague('intervene', ACTS[acts++ % ACTS.length] ?? 'pause'),
+    finish: () => colleague('finish', undefined),
     /** Reads the stream again from its beginning until the signal aborts, while the other mapping is still running. */
     replayStream: async (signal: AbortSignal): Promise<void> => {
       const replay = await connectRelay(1)
@@ -150,6 +161,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
       writeFileSync(fixed, '')
     },
     close: async (): Promise<void> => {
+      isOpen = false
       crew.disband()
       await aws.stop()
       await layer.stop()

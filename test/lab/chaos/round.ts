@@ -1,14 +1,16 @@
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
-import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../../src/table/row.ts'
+import { listOpen } from '../../../src/ledger/list-open.ts'
+import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, workerShards } from '../../../src/table/row.ts'
 import { audit, type Breach } from './audit/audit.ts'
 import { type Books, readBooks } from './audit/books.ts'
 import { STORMY } from './faults/decide-fault.ts'
-import { FAR_MS } from './plan.ts'
+import { ACTS, FAR_MS, WORKER_SOURCE } from './plan.ts'
 import { openRig, type Rig, type RigOptions } from './rig.ts'
 
 /** ms of the clock. */
 const REPLAY_EVERY_MS = 300_000
 const REDRIVE_EVERY_MS = 40_000
+const INTERVENE_EVERY_MS = 5000
 /** How long a replay of the stream lasts, ms of real time. */
 const REPLAY_MS = 2500
 /**
@@ -21,6 +23,7 @@ const TRACED = 5
 
 export type RoundResult = {
   readonly events: number
+  readonly journal: Books['journal']
   /** The first ones have a trace with everything that is known about their events. */
   readonly breaches: readonly (Breach & { readonly trace: readonly string[] })[]
 }
@@ -30,22 +33,27 @@ export async function runRound(options: RigOptions, seconds: number): Promise<Ro
   const rig = await openRig(options)
   try {
     await rage(rig, seconds)
-    rig.fix()
     await rig.layer.quiet()
     await rig.crew.thawed()
+    // Under faults, few commands get to their end. These do, and handlers still fail beside them.
+    await Promise.all(ACTS.map(() => rig.intervene()))
+    rig.fix()
+    await rig.finish()
+    // Redrives delete letters. So data that has come back is looked for before them too.
+    const early = audit(await readBooks(rig.aws, rig.journal, {})).filter(({ kind }) => kind === 'reappeared')
     await drain(rig)
     const books = await readBooks(rig.aws, rig.journal, rig.left())
-    const breaches = audit(books).map((breach, n) => {
+    const breaches = [...early, ...audit(books)].map((breach, n) => {
       return { ...breach, trace: n < TRACED ? traceOf(rig, books, breach) : [] }
     })
-    return { events: books.rows.length, breaches }
+    return { events: books.rows.length, journal: books.journal, breaches }
   } finally {
     await rig.close()
   }
 }
 
 async function rage(
-  { aws: { clock, address }, layer, write, redrive, replayStream }: Rig,
+  { aws: { clock, address }, layer, write, redrive, intervene, replayStream }: Rig,
   seconds: number,
 ): Promise<void> {
   const over = AbortSignal.timeout(seconds * 1000)
@@ -59,7 +67,7 @@ async function rage(
   const redriving = every(REDRIVE_EVERY_MS, () => redrive(0.5))
   const replay = () => replayStream(AbortSignal.any([over, AbortSignal.timeout(REPLAY_MS)]))
   const replaying = every(Math.min(REPLAY_EVERY_MS, (seconds * 1000 * address.scale.speed) / 3), replay)
-  await Promise.all([write(over), redriving, replaying])
+  await Promise.all([write(over), redriving, replaying, every(INTERVENE_EVERY_MS, intervene)])
 }
 
 /** Redrives dead letters, and waits until everything is done or nothing changes any more. */
@@ -69,9 +77,16 @@ async function drain({ aws, left, pending, redrive }: Rig): Promise<void> {
   let last = ''
   for (let quiet = 0; quiet < 2 && clock.now() - moved < PATIENCE_MS; ) {
     const letters = Object.entries(left()).reduce((sum, [name, count]) => sum + (name.endsWith('-dead') ? count : 0), 0)
-    const dead = letters + (await countRows(aws, ALL_DEAD_SHARDS))
+    const ledger = { client: aws.dynamo, tableName: aws.ledgerTable, clock }
+    let stored = 0
+    for await (const _ of listOpen(ledger, { list: 'dead' })) stored += 1
+    const dead = letters + stored + (await countRows(aws, ALL_DEAD_SHARDS))
     if (dead > 0) await redrive(1)
-    const todo = [...pending(), dead, await countRows(aws, [...ALL_WAITING_SHARDS, ...ALL_PENDING_SHARDS])].join()
+    const todo = [
+      ...pending(),
+      dead,
+      await countRows(aws, [...ALL_WAITING_SHARDS, ...ALL_PENDING_SHARDS, ...workerShards(WORKER_SOURCE)]),
+    ].join()
     quiet = todo === '0,0' ? quiet + 1 : 0
     if (todo !== last) moved = clock.now()
     last = todo

@@ -11,12 +11,12 @@ import { type RoundResult, runRound } from './round.ts'
 /**
  * `npm run chaos [-- --seconds N] [--seed S] [--speed X] [--json]` runs everything with faults and crashes.
  *
- * Writers, relay, sweeper, consumers and an operator run in their own processes, on local engines. Their requests fail,
- * they are killed and frozen, and their clocks are wrong. The seed decides when. Then everything is delivered, and the
- * stored data is checked.
+ * Writers, relay, sweeper, consumers, workers and operators run in their own processes, on local engines. Their
+ * requests fail, they are killed and frozen, and their clocks are wrong. The seed decides when. Then everything is
+ * delivered, and the stored data is checked.
  *
- * The exit code is 1 if an event was lost, doubled, reordered, stuck, or dead before its last attempt. It is also 1 if
- * nothing happened.
+ * The exit code is 1 if an event was lost, doubled, reordered, stuck, or dead before its last attempt, or if forgotten
+ * data has reappeared. It is also 1 if nothing happened.
  */
 
 /** Each round has its own engines, because the local DynamoDB gets slower the more records its streams have. */
@@ -65,17 +65,23 @@ async function main(): Promise<void> {
 
   const breaches = rounds.flatMap((round) => round.breaches)
   const broken = (kind: Breach['kind']): number => breaches.filter((breach) => breach.kind === kind).length
+  const noted = (kind: string): number =>
+    rounds.flatMap(({ journal }) => journal.filter((line) => line.kind === kind)).length
   const figures = {
     seed,
     events: rounds.reduce((sum, { events }) => sum + events, 0),
     requests: counts.requests,
     faults: [...counts.faults.values()].reduce((sum, times) => sum + times, 0),
     kills: counts.kills,
+    discarded: noted('discarded'),
+    forgotten: noted('forgotten'),
+    paused: noted('paused'),
     lost: broken('lost'),
     doubled: broken('doubled'),
     reordered: broken('reordered'),
     deadUnrun: broken('deadUnrun'),
     stuck: broken('stuck'),
+    reappeared: broken('reappeared'),
   }
   process.stdout.write(values.json ? `${JSON.stringify(figures)}\n` : renderTables(figures, counts))
   if (breaches.length > 0) process.stderr.write(renderBreaches(breaches, seed))

@@ -64,6 +64,7 @@ const whole = {
     outcome('w#1.4', 'CONDITION_FAILED'),
     ...handled.filter(([, handler]) => !COMMITTING.has(handler)).map(([row, handler]) => outside(row, handler)),
   ],
+  data: [{ id: step.id, place: 'row' }],
   left: { main: 0, 'main-dead': 0 },
 } satisfies Books
 const { entries, effects, transactions, journal } = whole
@@ -94,6 +95,8 @@ const withLines = (...lines: JournalLine[]): Partial<Books> => ({ journal: [...j
 const four = Array.from({ length: 4 }, () => failure(step, 'main/apply'))
 const death: JournalLine = { kind: 'death', ids: [ping.id] }
 const late = { effects: changed(effects, step, { late: true }) }
+const passed = { journal: [...without(journal, pair), outside(pair, 'main/notify')] }
+const forgotten = withLines({ kind: 'forgotten', id: step.id })
 const spent = { entries: changed(entries, ping, { attempts: 1 }) }
 const second = rowOf('trail', 'shop', { group: 't1', sequence: 8 }, { of: step.id })
 
@@ -110,8 +113,13 @@ describe('The audit finds nothing wrong', () => {
     ['if a writer does not know what became of its transaction', withLines(outcome('w#1.2', 'OUTCOME_UNKNOWN'))],
     ['if a keyed event was there already, and was not needed', { transactions: [...transactions, spare] }],
     ['if a handler acts outside a second time', withLines(outside(pair, 'main/notify'))],
-    ['if a later event has passed a dead row', { ...late, rows: changed(rows, step, { redrives: 1 }) }],
-    ['if a later event has passed a dead letter', { ...late, entries: changed(entries, step, { round: 1 }) }],
+    ['if a later event has passed a dead row', { ...passed, rows: changed(rows, pair, { redrives: 1 }) }],
+    ['if a later event has passed a dead letter', { ...passed, entries: changed(entries, pair, { round: 1 }) }],
+    [
+      'if an event that was given up has no effect',
+      { effects: without(effects, note), ...withLines({ kind: 'giving up', act: 'discard', id: note.id, body: '' }) },
+    ],
+    ['if nothing is left of a forgotten event', { ...forgotten, data: [] }],
     ['if an event that is too long becomes a dead letter', { rows: changed(rows, ping, long) }],
     ['if an attempt was spent on a failure', { ...spent, ...withLines(failure(ping, 'main/notify')) }],
     ['if an attempt was spent on a crash', { ...spent, ...withLines(death) }],
@@ -177,6 +185,21 @@ describe('The audit finds', () => {
 
     ['reordered: main/apply handled a later one before', late],
     ['reordered: main/apply handled a later one before', overtaken],
+    ['reordered: main/apply handled a later one before', { ...late, entries: changed(entries, step, { round: 1 }) }],
+    [
+      'reordered: main/notify acted on 3 before 2',
+      { ...passed, entries: changed(entries, pair, { round: 1 }, 'main/apply') },
+    ],
+    ['reappeared: its row has data after it was forgotten', forgotten],
+    [
+      'reappeared: its letter has data after it was forgotten',
+      { ...forgotten, data: [{ id: step.id, place: 'letter' }] },
+    ],
+    ['stuck: its letter is still stored', { data: [{ id: step.id, place: 'letter' }] }],
+    [
+      'doubled: main/apply has handled it, although it was discarded',
+      withLines({ kind: 'discarded', id: step.id, handler: 'main/apply' }),
+    ],
     [
       'reordered: main/notify acted on 3 before 2',
       { journal: [...without(journal, pair), outside(pair, 'main/notify')] },

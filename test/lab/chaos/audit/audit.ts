@@ -1,9 +1,9 @@
-import { COMMITTING, FAR_MS, MAX_ATTEMPTS, TYPES } from '../plan.ts'
+import { COMMITTING, FAR_MS, HOLDING, MAX_ATTEMPTS, TYPES, WORKER_SOURCE } from '../plan.ts'
 import type { Books, StoredEntry, StoredRow } from './books.ts'
 
 /** Something that went wrong. */
 export type Breach = {
-  readonly kind: 'lost' | 'doubled' | 'reordered' | 'deadUnrun' | 'stuck'
+  readonly kind: 'lost' | 'doubled' | 'reordered' | 'deadUnrun' | 'stuck' | 'reappeared'
   readonly what: string
   readonly id?: string | undefined
   readonly tx?: string | undefined
@@ -27,6 +27,7 @@ export function audit(books: Books): readonly Breach[] {
     auditFollowUps,
     auditOrder,
     auditDeadLetters,
+    auditOperators,
     auditEnds,
   ])
     check(index, report)
@@ -50,6 +51,9 @@ function indexBooks(books: Books) {
     committed: new Set(books.transactions.map(({ tx }) => tx)),
     outcomes: linesOf('outcome'),
     letters: linesOf('letter'),
+    givenUp: new Set(linesOf('giving up').map(({ id }) => id)),
+    forgotten: new Set(linesOf('forgotten').map(({ id }) => id)),
+    discarded: linesOf('discarded'),
     outside: linesOf('effect'),
     outsideOf: byName(linesOf('effect')),
     failures: Map.groupBy(linesOf('failure'), nameOf),
@@ -129,10 +133,10 @@ function auditTimers({ rows, entries }: Index, report: Report): void {
 }
 
 /** Each event has its effects: once if it was committed, at least once outside of AWS. No other event has any. */
-function auditEffects({ rows, rowOf, effects, effectOf, outsideOf }: Index, report: Report): void {
+function auditEffects({ rows, rowOf, effects, effectOf, outsideOf, givenUp }: Index, report: Report): void {
   for (const { id, type, state } of rows) {
     // An event that was not sent counts as stuck, so it does not also count as lost.
-    if (state !== 'relayed') continue
+    if (state !== 'relayed' || givenUp.has(id)) continue
     for (const handler of TYPES[type]?.handlers ?? [])
       if (!(COMMITTING.has(handler) ? effectOf : outsideOf).has(nameOf({ handler, id })))
         report('lost', `${handler} has not handled it`, { id })
@@ -165,10 +169,11 @@ function auditFollowUps({ rows, rowsFrom, effectOf }: Index, report: Report): vo
     if (of !== undefined && !isApplied(of)) report('doubled', 'its handler did not commit', { id: row?.id })
 }
 
-/** Each handler gets the events of a group in order. Only a dead letter may be overtaken. */
+/** Each handler gets the events of a group in order. Only a dead letter may be overtaken, unless it holds. */
 function auditOrder({ rowOf, entryOf, effects, outside }: Index, report: Report): void {
   /** Its row was dead, or it was redriven for this handler. */
   const wasDead = (handled: Handled): boolean => {
+    if (handled.handler === HOLDING) return false
     const row = rowOf.get(handled.id)
     if (row === undefined || row.redrives > 0 || row.failure !== undefined) return true
     return (entryOf.get(nameOf(handled))?.round ?? 0) > 0
@@ -210,22 +215,34 @@ function auditDeadLetters({ rows, entries, letters, failures, deaths }: Index, r
       report('deadUnrun', `${handler} is dead after ${attempts} attempts`, { id })
     else auditAttempts({ id, handler, attempts })
   }
-  entries.forEach(auditAttempts)
+  // The journal does not know which events a worker had when it was killed.
+  entries.filter(({ handler }) => !handler.startsWith(WORKER_SOURCE)).forEach(auditAttempts)
   // Only an event that is too long may be refused by its queue.
-  for (const { id, failure, data } of rows)
+  for (const { id, failure, data } of rows.filter(({ source }) => source !== WORKER_SOURCE))
     if (failure !== undefined && data.pad === undefined) report('deadUnrun', `its queue refused it: ${failure}`, { id })
+}
+
+/** What operators were told is true: forgotten data stays away, and a discarded event is not committed. */
+function auditOperators({ data, forgotten, discarded, effectOf }: Index, report: Report): void {
+  for (const { id, place } of data) {
+    if (forgotten.has(id)) report('reappeared', `its ${place} has data after it was forgotten`, { id })
+    else if (place === 'letter') report('stuck', 'its letter is still stored', { id })
+  }
+  for (const line of discarded)
+    if (effectOf.has(nameOf(line)))
+      report('doubled', `${line.handler} has handled it, although it was discarded`, { id: line.id })
 }
 
 /** The year 2100 in seconds. A time in milliseconds would be later. */
 const LATEST_SECONDS = 4_102_444_800
 
 /** Nothing waits any more: no row of the outbox, no row of the ledger, no message. */
-function auditEnds({ rows, rowOf, entries, entryOf, left }: Index, report: Report): void {
+function auditEnds({ rows, rowOf, entries, entryOf, left, givenUp }: Index, report: Report): void {
   for (const row of rows) {
     const { id, type } = row
     const wrong = wrongEnd(row)
     if (wrong !== undefined) report('stuck', wrong, { id })
-    if (row.state !== 'relayed') continue
+    if (row.state !== 'relayed' || givenUp.has(id)) continue
     for (const handler of TYPES[type]?.handlers ?? [])
       if (!entryOf.has(nameOf({ handler, id }))) report('stuck', `${handler} has no entry in the ledger`, { id })
   }

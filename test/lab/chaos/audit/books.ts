@@ -4,7 +4,7 @@ import { decodeBody } from '../../../../src/index.ts'
 import { type LedgerRow, parseLedgerRow } from '../../../../src/ledger/ledger-row.ts'
 import { type RowState, rowState, unpackBody } from '../../../../src/table/row.ts'
 import type { LocalAws } from '../../../../src/testing/index.ts'
-import { EFFECTS_TABLE, type EventData } from '../plan.ts'
+import { EFFECTS_TABLE, type EventData, SECRET } from '../plan.ts'
 
 /** What the processes write to a file, because AWS does not store it. */
 export type JournalLine =
@@ -28,6 +28,12 @@ export type JournalLine =
       readonly attempts: number | undefined
       readonly queue: string
     }
+  /** An operator is about to discard or forget this event. */
+  | { readonly kind: 'giving up'; readonly act: 'discard' | 'forget'; readonly id: string; readonly body: string }
+  /** What an operator was told. */
+  | { readonly kind: 'discarded'; readonly id: string; readonly handler: string }
+  | { readonly kind: 'forgotten'; readonly id: string }
+  | { readonly kind: 'paused' }
   /** A consumer died, or was frozen until its time was over, while it had messages of these events. */
   | { readonly kind: 'death'; readonly ids: readonly string[] }
 
@@ -78,8 +84,18 @@ export type Books = {
   readonly transactions: readonly StoredTransaction[]
   readonly aggregates: readonly { readonly name: string; readonly version: number }[]
   readonly journal: readonly JournalLine[]
+  /** Where data of an event is stored. */
+  readonly data: readonly { readonly id: string; readonly place: 'row' | 'letter' | 'error' }[]
   /** Messages left, by queue. */
   readonly left: Readonly<Record<string, number>>
+}
+
+export async function readJournal(path: string): Promise<readonly JournalLine[]> {
+  // The last line may still be written.
+  return (await readFile(path, 'utf8'))
+    .split('\n')
+    .slice(0, -1)
+    .map((line) => JSON.parse(line))
 }
 
 export async function readBooks(aws: LocalAws, journal: string, left: Books['left']): Promise<Books> {
@@ -90,10 +106,12 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
       items.push(...Items)
     return items
   }
+  const lines = await readJournal(journal)
+  const bodies = new Map(lines.flatMap((line) => (line.kind === 'giving up' ? [[line.id, line.body] as const] : [])))
   const items = await scan(aws.outboxTable)
   const current = new Set(items.map(({ eventId }) => eventId))
   const rows = items.flatMap((item): StoredRow[] => {
-    const { body } = item
+    const { body = item['forgotten'] && bodies.get(String(item['id'])) } = item
     const decoded = decodeBody(body instanceof Uint8Array ? (unpackBody(body) ?? '') : String(body))
     // The row of the heartbeat has no event, and neither has the row of a key.
     if (!decoded.ok) return []
@@ -114,24 +132,35 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
       },
     ]
   })
-  const entries = (await scan(aws.ledgerTable)).map((item): StoredEntry => {
-    const entry = parseLedgerRow(item)
-    if (entry === undefined) throw new Error('the ledger holds a row that cannot be read')
-    return { ...entry, handler: entry.name }
+  const ledger = await scan(aws.ledgerTable)
+  const data = [
+    ...items.map((item) => ({ item, id: String(item['id']) })),
+    ...ledger.map((item) => ({ item, id: String(item['pk']) })),
+  ].flatMap(({ item, id }): Books['data'] => {
+    if (item['body'] !== undefined) return [{ id, place: 'row' }]
+    if (item['data'] !== undefined) return [{ id, place: 'letter' }]
+    return JSON.stringify(item).includes(SECRET) ? [{ id, place: 'error' }] : []
   })
+  const entries = ledger
+    .filter(({ sk }) => !String(sk).startsWith('! '))
+    .map((item): StoredEntry => {
+      const entry = parseLedgerRow(item)
+      if (entry === undefined) throw new Error('the ledger holds a row that cannot be read')
+      return { ...entry, handler: entry.name }
+    })
   const own = (await scan(EFFECTS_TABLE)).map((item) => {
     const [kind, name = '', id = ''] = String(item['pk']).split('#')
     return { ...item, kind, name, id, handler: name, tx: String(item['pk']).slice('TX#'.length) }
   })
   const ownOf = <Kind>(wanted: string): Kind[] => own.filter(({ kind }) => kind === wanted) as Kind[]
-  const lines = (await readFile(journal, 'utf8')).split('\n').filter((line) => line !== '')
   return {
     rows,
     entries,
     effects: ownOf('E'),
     transactions: ownOf('TX'),
     aggregates: ownOf('A'),
-    journal: lines.map((line) => JSON.parse(line) as JournalLine),
+    journal: lines,
+    data,
     left,
   }
 }

@@ -4,11 +4,24 @@ import {
   createSqsQueue,
   type HandlerContext,
   on,
+  retryLater,
 } from '../../../../src/consumer/index.ts'
 import { type DocumentWrite, type Event, isOutboxError, type NewEvent, permanentError } from '../../../../src/index.ts'
 import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
-import { COMMITTING, EFFECTS_TABLE, type EventData, FUNCTION_MS, MAX_ATTEMPTS, QUEUES, TYPES } from '../plan.ts'
+import { runWorker } from '../../../../src/worker/index.ts'
+import {
+  COMMITTING,
+  EFFECTS_TABLE,
+  type EventData,
+  FUNCTION_MS,
+  HOLDING,
+  MAX_ATTEMPTS,
+  QUEUES,
+  SECRET,
+  TYPES,
+  WORKER_SOURCE,
+} from '../plan.ts'
 import type { Station } from './station.ts'
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
@@ -23,34 +36,45 @@ export function functionOf(station: Station): AnyFunction | undefined {
     const publishers = QUEUES.map((name) => {
       return createSqsPublisher({ client: sqs, queueUrl: queues[name].queueUrl, name })
     })
-    const routes = Object.entries(TYPES).map(([type, { to }]) => {
-      return { type, to: publishers.filter((_, n) => to.some((name) => name === QUEUES[n])) }
-    })
+    const routes = Object.entries(TYPES)
+      .filter(([, { to }]) => to.length > 0)
+      .map(([type, { to }]) => {
+        return { type, to: publishers.filter((_, n) => to.some((name) => name === QUEUES[n])) }
+      })
     const hints = createSqsHints({ client: sqs, ...station.hints })
     const options = { client: dynamo, tableName: outboxTable, routes, hints, clock, logger }
     return role === 'relay' ? createRelay(options) : createSweeper(options)
   }
+  const shared = { clock, outbox, logger, ledger: createLedger({ documentClient, tableName: ledgerTable, clock }) }
+  if (role === 'worker') {
+    const table = { documentClient, tableName: outboxTable, source: WORKER_SOURCE, leaseSeconds: FUNCTION_MS / 1000 }
+    return () =>
+      runWorker({
+        ...shared,
+        ...table,
+        name: WORKER_SOURCE,
+        handlers: handlersOf(station, WORKER_SOURCE),
+        idleSeconds: 15,
+      })
+  }
   const name = QUEUES.find((queue) => role === `consumer-${queue}`)
   if (name === undefined) return undefined
+  const queue = createSqsQueue({ client: sqs, ...queues[name] })
+  return createConsumer({ ...shared, name, queue, handlers: handlersOf(station, name) })
+}
+
+function handlersOf(station: Station, name: string) {
   const options = { maxAttempts: MAX_ATTEMPTS, backoff: { firstSeconds: 5, capSeconds: 20 } }
-  const handlers = Object.entries(TYPES).flatMap(([type, rule]) =>
+  return Object.entries(TYPES).flatMap(([type, rule]) =>
     rule.handlers
       .filter((handler) => handler.startsWith(`${name}/`))
       .map((handler) => {
         const handle = (event: Event, ctx: HandlerContext) =>
           run(station, { handler, event: event as Event<EventData>, ctx })
-        return on(type, handler.slice(name.length + 1), handle, options)
+        const onDeadLetter = handler === HOLDING ? 'hold' : 'continue'
+        return on(type, handler.slice(name.length + 1), handle, { ...options, onDeadLetter })
       }),
   )
-  return createConsumer({
-    name,
-    clock,
-    outbox,
-    logger,
-    handlers,
-    ledger: createLedger({ documentClient, tableName: ledgerTable, clock }),
-    queue: createSqsQueue({ client: sqs, ...queues[name] }),
-  })
 }
 
 type Call = { readonly handler: string; readonly event: Event<EventData>; readonly ctx: HandlerContext }
@@ -62,6 +86,9 @@ const PASSING = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNO
 async function run(station: Station, call: Call): Promise<void> {
   const { event, handler, ctx } = call
   const trouble = event.data.trouble?.handler === handler ? event.data.trouble : undefined
+  // This is not noted as a failure, so the audit finds it if it uses up an attempt.
+  if (trouble?.kind === 'waits' && !station.isFixed() && station.trueClock.random() < 0.7)
+    throw retryLater({ seconds: 5, all: trouble.times === 1, reason: SECRET })
   try {
     await meetTrouble(station, trouble, ctx.attempt)
     const work = COMMITTING.has(handler) ? commitEffect(station, call) : actOutside(station, call)
@@ -81,11 +108,11 @@ async function meetTrouble(
   attempt: number,
 ): Promise<void> {
   const { kind, times = 0 } = trouble ?? {}
-  if (kind === 'fails' && attempt <= times) throw new Error('fails for now')
-  if (kind === 'poison' && !isFixed()) throw new Error('fails until it is fixed')
-  if (kind === 'permanent' && !isFixed()) throw permanentError('refused until it is fixed')
+  if (kind === 'fails' && attempt <= times) throw new Error(`fails for now: ${SECRET}`)
+  if (kind === 'poison' && !isFixed()) throw new Error(`fails until it is fixed: ${SECRET}`)
+  if (kind === 'permanent' && !isFixed()) throw permanentError(`refused until it is fixed: ${SECRET}`)
   if (kind === 'slow') await trueClock.sleep(FUNCTION_MS * 0.6)
-  if (kind === 'hangs' && attempt === 1) await trueClock.sleep(FUNCTION_MS * 3)
+  if (kind === 'hangs' && attempt === 1) await new Promise(() => {})
   if (kind === 'crashes' && attempt === 1) {
     process.kill(process.pid, 'SIGKILL')
     await trueClock.sleep(FUNCTION_MS * 3)

@@ -1,6 +1,7 @@
 import type { LambdaContext } from '../../../../src/testing/index.ts'
+import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'
-import { redrive } from './operator.ts'
+import { finish, intervene, redrive } from './operator.ts'
 import { type Assignment, openStation, type Station } from './station.ts'
 import { writeOne } from './writer.ts'
 
@@ -32,6 +33,8 @@ const METHODS = {
   },
   write: async (): Promise<void> => station && writeOne(station),
   redrive: async (share: number): Promise<void> => station && redrive(station, share),
+  intervene: async (act: Act): Promise<void> => station && intervene(station, act),
+  finish: async (): Promise<void> => station && finish(station),
 }
 export type Methods = typeof METHODS
 export type MethodName = keyof Methods

@@ -1,17 +1,79 @@
-import { listDeadLetters, redrive as redriveSelected } from '../../../../src/ops/index.ts'
-import { QUEUES } from '../plan.ts'
+import { GetItemCommand } from '@aws-sdk/client-dynamodb'
+import type { Event } from '../../../../src/index.ts'
+import * as ops from '../../../../src/ops/index.ts'
+import { bodyOf } from '../../../../src/table/read-row.ts'
+import { eventRowKey, itemKey } from '../../../../src/table/row.ts'
+import { readJournal } from '../audit/books.ts'
+import { type Act, HOLDING, QUEUES, WORKER_SOURCE } from '../plan.ts'
 import type { Station } from './station.ts'
+
+const by = 'chaos'
+const PAUSE_MS = 20_000
+
+function systemOf({ dynamo, sqs, clock, outboxTable, ledgerTable, queues }: Station): ops.OutboxSystem {
+  const consumers = QUEUES.map((name) => ({ name, ledgerTable, ...queues[name] }))
+  return { dynamo, sqs, clock, outboxTable, consumers, workerSources: [WORKER_SOURCE] }
+}
 
 /** Redrives a part of all dead letters, messages and rows. What fails now is redriven next time. */
 export async function redrive(station: Station, share: number): Promise<void> {
-  const { dynamo, sqs, clock, trueClock, outboxTable, ledgerTable, queues, note } = station
-  const consumers = QUEUES.map((name) => ({ name, ledgerTable, ...queues[name] }))
-  const system = { dynamo, sqs, clock, outboxTable, consumers }
-  const { items } = await listDeadLetters(system)
-  for (const { id, handler, attempts, queueUrl } of items) {
+  const { trueClock, queues, note } = station
+  const system = systemOf(station)
+  const { items } = await ops.listDeadLetters(system)
+  for (const { id, handler, attempts, queueUrl, state = 'dead' } of items) {
     const queue = QUEUES.find((name) => queues[name].deadLetterQueueUrl === queueUrl)
-    if (queue !== undefined) note({ kind: 'letter', id, handlers: handler === 'sqs' ? [] : [handler], attempts, queue })
+    if (queue !== undefined && state === 'dead')
+      note({ kind: 'letter', id, handlers: handler === 'sqs' ? [] : [handler], attempts, queue })
   }
   const ids = [...new Set(items.map(({ id }) => id))].filter(() => trueClock.random() < share)
-  if (ids.length > 0) await redriveSelected(system, { select: { ids }, by: 'chaos' })
+  if (share === 1) await ops.redrive(system, { select: { all: true }, by })
+  else if (ids.length > 0) await ops.redrive(system, { select: { ids }, by })
+}
+
+/** Forgets or discards one event that is dead, parked or being retried. Or pauses a handler for a while. */
+export async function intervene(station: Station, act: Act): Promise<void> {
+  const { trueClock, note } = station
+  const system = systemOf(station)
+  if (act === 'pause') {
+    await ops.pause(system, { name: HOLDING, by })
+    note({ kind: 'paused' })
+    await trueClock.sleep(PAUSE_MS)
+    return void (await ops.resume(system, { name: HOLDING }))
+  }
+  const list = trueClock.random() < 0.7 ? ops.listDeadLetters : ops.listRetries
+  const { items } = await list(system, { limit: 3 })
+  const item = items[Math.floor(trueClock.random() * items.length)]
+  const body = item && (await readBody(station, item))
+  if (item === undefined || body === undefined) return
+  const { id } = item
+  note({ kind: 'giving up', act, id, body })
+  if (act === 'forget') return forget(station, id)
+  await ops.discard(system, {
+    select: { ids: [id] },
+    retrying: true,
+    by,
+    reason: 'not needed',
+    onOutcome: ({ outcome, handler }) => outcome === 'done' && note({ kind: 'discarded', id, handler }),
+  })
+}
+
+async function forget(station: Station, id: string): Promise<void> {
+  const { row } = await ops.forget(systemOf(station), { id }, { by, undelivered: true, onEstimate: () => true })
+  if (row === 'forgotten') station.note({ kind: 'forgotten', id })
+}
+
+/** Does what killed commands have left undone. */
+export async function finish(station: Station): Promise<void> {
+  await ops.resume(systemOf(station), { name: HOLDING })
+  const lines = await readJournal(station.journal)
+  const done = new Set(lines.flatMap((line) => (line.kind === 'forgotten' ? [line.id] : [])))
+  for (const line of lines)
+    if (line.kind === 'giving up' && line.act === 'forget' && !done.has(line.id)) await forget(station, line.id)
+}
+
+/** The audit needs the event after its row has lost it. */
+async function readBody({ dynamo, outboxTable }: Station, names: object): Promise<string | undefined> {
+  const Key = itemKey(eventRowKey(names as Event))
+  const { Item } = await dynamo.send(new GetItemCommand({ TableName: outboxTable, Key, ConsistentRead: true }))
+  return bodyOf(Item?.['body'])
 }

@@ -53,6 +53,7 @@ export function openStation(assignment: Assignment) {
     /** The wrong clock of this process, for the tested code. */
     clock,
     outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
+    workerOutbox: createOutbox({ documentClient, tableName: outboxTable, clock, delivery: 'worker' }),
     /** Appends the line in one write. So it is complete, even if the process is killed right after that. */
     note: (line: JournalLine): void =>
       appendFileSync(journal, `${JSON.stringify({ ...line, process: name, at: trueClock.now() })}\n`),

@@ -12,9 +12,9 @@ const plans = (seed: number) => {
 it('Writers write the same for a seed: every kind of transaction, type and trouble, and only valid events', async () => {
   const all = plans(1)
   expect(all).toEqual(plans(1))
-  expect(new Set(all.map(({ kind }) => kind)).size).toBe(6)
+  expect(new Set(all.map(({ kind }) => kind)).size).toBe(7)
   const events = all.flatMap((plan) => plan.events)
-  expect(new Set(events.map(({ type }) => type)).size).toBe(7)
+  expect(new Set(events.map(({ type }) => type)).size).toBe(8)
   const troubles = events.flatMap(({ type, data }) => (data.trouble ? [{ type, ...data.trouble }] : []))
   expect(new Set(troubles.map(({ kind }) => kind))).toEqual(new Set(Object.keys(TROUBLES)))
   expect(troubles.filter(({ type, handler }) => !TYPES[type]?.handlers.includes(handler))).toEqual([])

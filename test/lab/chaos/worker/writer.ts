@@ -1,7 +1,17 @@
 import { GetCommand } from '@aws-sdk/lib-dynamodb'
 import { type DocumentWrite, isOutboxError, type NewEvent } from '../../../../src/index.ts'
 import { between, type Random } from '../faults/decide-fault.ts'
-import { EFFECTS_TABLE, type EventData, FAR_MS, SIDE_MAX_BYTES, TROUBLES, type Trouble, TYPES } from '../plan.ts'
+import {
+  EFFECTS_TABLE,
+  type EventData,
+  FAR_MS,
+  HOLDING,
+  SIDE_MAX_BYTES,
+  TROUBLES,
+  type Trouble,
+  TYPES,
+  WORKER_SOURCE,
+} from '../plan.ts'
 import type { Station } from './station.ts'
 
 /** One transaction. It also writes a record of itself. */
@@ -11,6 +21,7 @@ export type Plan = {
    * of an inner one that throws. `refused`: the writer's own condition fails. `numbered`: events with their own
    * numbers, and an aggregate with a version. `keyed`: the first event may be stored already, with the same content or
    * another one. `timed`: its event sets a timer that others set too. Without an event, it clears the timer.
+   * `tasks`: events for workers.
    */
   readonly kind: keyof typeof KINDS
   readonly events: readonly NewEvent<EventData>[]
@@ -21,7 +32,7 @@ export type Plan = {
 }
 
 /** The weights of the kinds of transactions, and of the events in them. */
-const KINDS = { plain: 56, numbered: 22, keyed: 12, collected: 6, refused: 4, timed: 25 }
+const KINDS = { plain: 56, numbered: 22, keyed: 12, collected: 6, refused: 4, timed: 25, tasks: 15 }
 const ORDERED = { step: 42, pair: 8, ping: 30, both: 10, aside: 10 }
 const UNORDERED = { bell: 8, note: 2, both: 1 }
 const GROUPS = 120
@@ -54,6 +65,16 @@ export function planTransaction(random: Random, tx: string, count: number): Plan
       return { source: 'depot', type, group: aggregate, sequence: n + 1, data: dataOf(random, type, tx) }
     })
     return { kind, aggregate, events }
+  }
+  if (kind === 'tasks') {
+    const groups = [undefined, ...Array(whole(random, 1, 4)).fill(`w${whole(random, 0, 9)}`)]
+    const events = groups.map((group) => ({
+      source: WORKER_SOURCE,
+      type: 'task',
+      group,
+      data: dataOf(random, 'task', tx),
+    }))
+    return { kind, events }
   }
   if (kind === 'timed') {
     const timer = { name: `t${whole(random, 1, TIMERS)}`, aheadMs: random() < 0.4 ? FAR_MS : whole(random, 1, 30_000) }
@@ -95,7 +116,9 @@ function dataOf(random: Random, type: string, tx: string): EventData {
   const { to = [], handlers = [] } = TYPES[type] ?? {}
   const handler = handlers[whole(random, 0, handlers.length - 1)]
   const none = 1 - Object.values(TROUBLES).reduce((sum, share) => sum + share, 0)
-  const kind = pick(random, { none, ...TROUBLES })
+  // Dead letters matter most where they hold a group, and in the few events of workers.
+  const isFragile = handler === HOLDING || type === 'task'
+  const kind = pick(random, { none, ...TROUBLES, ...(isFragile && { permanent: 0.03 }) })
   const trouble: Trouble | undefined =
     kind === 'none' || handler === undefined ? undefined : { handler, kind, times: whole(random, 1, 3) }
   const isApplied = handlers.includes('main/apply')
@@ -123,7 +146,7 @@ export async function writeOne(station: Station): Promise<void> {
   }
 }
 
-async function send({ documentClient, outbox, clock }: Station, tx: string, plan: Plan) {
+async function send({ documentClient, outbox, workerOutbox, clock }: Station, tx: string, plan: Plan) {
   const { kind, events, aggregate, shared, timer } = plan
   const own = shared === undefined ? events.length : events.length - 1
   const record: DocumentWrite = {
@@ -138,6 +161,7 @@ async function send({ documentClient, outbox, clock }: Station, tx: string, plan
     const cancels = timed.length === 0 ? [{ source: 'shop', timer: timer.name }] : []
     return outbox.transact({ writes: [record], events: timed, cancels })
   }
+  if (kind === 'tasks') return workerOutbox.transact({ writes: [record], events })
   if (kind === 'collected')
     return outbox.collect(async (work) => {
       work.write(record)
