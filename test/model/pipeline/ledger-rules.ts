@@ -27,6 +27,9 @@ export function watchLedger(table: Table, books: Books, { skew, nameOf }: Ledger
       books.breach('a letter, and the expiry does not fit')
     // Only a letter was stored or emptied, or an operator's act was noted.
     if (STATE.every((name) => before?.[name] === after[name])) return
+    // An operator has stored a copy as a letter. That changes the token, and nothing else of the state.
+    const isAdopted = by?.role === 'operator' && before?.letter === undefined && after.letter !== undefined
+    if (isAdopted && STATE.every((name) => name === 'token' || before?.[name] === after[name])) return
     const wrong = (text: string): void =>
       books.breach(`ledger ${nameOf(after.id)} ${after.name}: ${text} (${stateOf(before)} → ${stateOf(after)})`)
     const isClaim = after.token !== before?.token
