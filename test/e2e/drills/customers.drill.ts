@@ -1,0 +1,104 @@
+import { expect, it } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { showEvent } from '../../../src/ops/index.ts'
+import { upTo } from '../../support/failing-shop.ts'
+import { addFaults } from '../../support/faults.ts'
+import { MINUTE } from '../../support/on-call.ts'
+import { openDrill } from './drill.ts'
+import { createProvider } from './provider.ts'
+
+const ADDRESS = 'zoe@example.org'
+
+it('an event is forgotten by the first characters of its id', async () => {
+  const drill = await openDrill({ shop: { handlers: [on('order.placed', 'mail', () => {})] } })
+  const id = await drill.write({ key: 'order/17', data: ADDRESS })
+  await drill.run()
+  await drill.type(`forget ${id.slice(0, 8)} --reason "request 204" --yes`)
+  expect((await drill.type('show shop order/17 --data')).words).toContain('data deleted')
+  expect(await drill.search(ADDRESS)).toEqual([])
+})
+
+it('an event is forgotten between two attempts', async () => {
+  const provider = createProvider()
+  const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
+  await drill.write({ key: 'order/17', data: ADDRESS })
+  await drill.run(MINUTE)
+  const next = await drill.read('operate.md#delete-personal-data')
+  expect((await next('forget', 2)).words).toContain('--undelivered')
+  expect((await drill.type('forget shop order/17 --undelivered --yes', 1)).words).toMatch(
+    /may remain in queue shop.fifo, until 2/,
+  )
+  const { calls } = provider
+  await drill.run(20 * MINUTE)
+  await drill.type('forget shop order/17 --yes')
+  expect([provider.calls, await drill.search(ADDRESS)]).toEqual([calls, []])
+})
+
+/** Order, payment, shipment and mail in three services. No parcel can be booked. */
+async function openChain() {
+  const step = (type: string, name: string, ...effects: string[]) =>
+    on(type, name, ({ data }, ctx) =>
+      ctx.commit([], { events: effects.map((effect) => ({ source: name, type: effect, data })) }),
+    )
+  const drill = await openDrill({
+    payments: { handlers: [step('order.placed', 'charge', 'order.paid', 'mail.requested')] },
+    shipping: {
+      handlers: [
+        step('order.paid', 'pack', 'parcel.packed'),
+        createProvider().handler('book', { maxAttempts: 1 }, 'parcel.packed'),
+      ],
+    },
+    mail: { handlers: [on('mail.requested', 'send', () => {})] },
+  })
+  for (const [n, group, email] of [
+    [17, 'customer-9', ADDRESS],
+    [18, 'customer-9', ADDRESS],
+    [19, 'customer-90', 'max@example.org'],
+  ] as const)
+    await drill.write({ key: `order/${n}`, group, data: { email, note: 'packed as gzip '.repeat(200) } })
+  await drill.run()
+  return drill
+}
+
+it('where is order 17?', async () => {
+  const drill = await openChain()
+  const { words } = await (await drill.read('operate.md#follow-an-event'))('show')
+  expect(words).toMatch(
+    /order\.placed shop order\/17 \(this event\).*charge done .*order\.paid .*pack done .*book dead: .*503.*mail\/send done ! This chain/,
+  )
+  const requests = addFaults(drill.system.dynamo)
+  const { chain } =
+    (await showEvent(drill.system, { source: 'shop', key: 'order/17' }, { onEstimate: () => true })) ?? {}
+  const fromParcel = await showEvent(drill.system, { id: chain?.events[2]?.id ?? '' }, { onEstimate: () => true })
+  expect(fromParcel?.chain).toEqual(chain)
+  expect(requests.calls).not.toContain('ScanCommand')
+})
+
+it('forget this customer', async () => {
+  const drill = await openChain()
+  const next = await drill.read('operate.md#delete-personal-data')
+  expect((await next('forget')).words).toMatch(/Add --related .* order\.paid .* parcel\.packed .* mail\.requested/)
+  expect((await next('forget')).words).toContain('The data of 8 events would be deleted')
+  expect((await next('forget')).words).toContain('Deleted the data of 8 events')
+  expect(await drill.json('status', 1)).toMatchObject({
+    handlers: [{ dead: 1 }],
+    consumers: [{}, { deadLetters: { visible: 1 } }, {}],
+  })
+  expect(await drill.search(ADDRESS)).toEqual([])
+  expect(await drill.search('max@example.org')).toEqual(['outbox', 'ledger of shipping'])
+})
+
+it('a handler has written its own type 1,000 times', async () => {
+  const again = on('order.placed', 'loop', ({ key }, ctx) =>
+    ctx.commit([], {
+      events: key === '1000' ? [] : [{ source: 'shop', type: 'order.placed', key: `${Number(key) + 1}`, data: {} }],
+    }),
+  )
+  const drill = await openDrill({ shop: { handlers: [again] } })
+  await drill.write({ key: '1' })
+  await drill.run()
+  expect((await drill.type('show shop 700')).words).toMatch(/Caused by .* shop 675 .* shop 700 .* Add --page 2\./)
+  const pages = [await drill.json('show shop 1 --limit 600'), await drill.json('show shop 1 --limit 600 --page 2')]
+  expect(pages.map(({ chain }) => chain.more)).toEqual([true, false])
+  expect(pages.flatMap(({ chain }) => chain.events).map(({ key }) => Number(key))).toEqual(upTo(1000))
+})

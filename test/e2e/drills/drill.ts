@@ -1,0 +1,85 @@
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { expect, onTestFinished } from 'vitest'
+import { shellWord } from '../../../src/ops/words.ts'
+import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+import { openOnCall, type Service } from '../../support/on-call.ts'
+import { readBlocks } from '../../support/pages.ts'
+
+const COMMAND = [
+  process.execPath,
+  '--import',
+  join(import.meta.dirname, 'preload.mjs'),
+  join(import.meta.dirname, '../../../dist/cli.mjs'),
+]
+
+/** `words`: all that it printed, without frames and line breaks. */
+type Typed = { code: number; out: string; words: string; peakMb: number }
+
+/** Opens a system for one scene, and a shell for the person on call. `DRILL_PRINT=1` shows that shell. */
+export async function openDrill(services: Record<string, Service>) {
+  const engine = await startDynamo()
+  onTestFinished(engine.stop)
+  const world = await openOnCall(engine.client, services)
+  onTestFinished(world.stop)
+  const { outboxTable, consumers } = world.system
+  const region = await engine.client.config.region()
+  const specs = consumers.map((one) => `${one.name}=${one.ledgerTable},${one.queueUrl},${one.deadLetterQueueUrl}`)
+  const env: NodeJS.ProcessEnv = {
+    PATH: process.env['PATH'],
+    AWS_ENDPOINT_URL: world.sqsEndpoint,
+    AWS_ENDPOINT_URL_DYNAMODB: engine.endpoint,
+    AWS_REGION: region,
+    AWS_ACCESS_KEY_ID: 'test',
+    AWS_SECRET_ACCESS_KEY: 'test',
+    DYNAMODB_OUTBOX_BY: 'ann',
+  }
+
+  /** Types what follows `dynamodb-outbox`, and checks the exit code. */
+  const type = async (line: string, code = 0): Promise<Typed> => {
+    const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0 }
+    await engine.client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
+    const script = `${COMMAND.map(shellWord).join(' ')} ${line} --outbox-table ${outboxTable} --consumer ${specs.join(' ')}`
+    const options = { env: { ...env, DRILL_SKIPPED_MS: String(world.clock.now() - Date.now()) }, maxBuffer: 2 ** 26 }
+    const typed = await new Promise<Typed>((resolve) =>
+      execFile('bash', ['--norc', '-c', script], options, (error, out, err) => {
+        const peakMb = Math.round(Number(/peak (\d+) KB/.exec(err)?.[1]) / 1024)
+        if (process.env['DRILL_PRINT']) process.stdout.write(`$ ${line}\n${out.slice(0, 4000)}${err}\n`)
+        resolve({
+          code: Number(error ? (error.code ?? -1) : 0),
+          out,
+          words: (out + err).replace(/[\s│]+/g, ' '),
+          peakMb,
+        })
+      }),
+    )
+    expect(typed.code, `${line}: ${typed.words.slice(-2000)}`).toBe(code)
+    return typed
+  }
+
+  return {
+    ...world,
+    env,
+    type,
+    json: async (line: string, code = 0) => JSON.parse((await type(`${line} --json`, code)).out),
+    /** Opens a section of a page. The result types its next command that begins with `name`, with the drill's `names`. */
+    read: async (section: string, names: Record<string, string> = {}) => {
+      const lines = (await readBlocks(`docs/${section}`))
+        .flatMap((block) => (block.kind === 'commands' ? block.lines : []))
+        .map((line) => line.replace(/^npx dynamodb-outbox | +#.*/g, ''))
+      return (name: string, code = 0): Promise<Typed> => {
+        const at = lines.findIndex((line) => line.startsWith(name))
+        expect(at, `${section} goes on with ${name}`).not.toBe(-1)
+        const line = lines.splice(0, at + 1).at(-1) ?? ''
+        return type(
+          Object.entries(names).reduce((text, [printed, own]) => text.replaceAll(printed, own), line),
+          code,
+        )
+      }
+    },
+  }
+}
+
+export const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/

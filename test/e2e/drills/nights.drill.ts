@@ -1,0 +1,110 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { json } from 'node:stream/consumers'
+import { expect, it, onTestFinished } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { shellWord } from '../../../src/ops/words.ts'
+import { upTo } from '../../support/failing-shop.ts'
+import { DAY, MINUTE } from '../../support/on-call.ts'
+import { openDrill } from './drill.ts'
+import { createProvider } from './provider.ts'
+
+it('the payment provider is down for three hours', async () => {
+  const provider = createProvider()
+  const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
+  const start = drill.clock.now()
+  for (const n of upTo(202, 200)) await drill.write({ key: `${n}`, group: 'customer-9' })
+  await drill.run(2 * MINUTE)
+  expect((await drill.type('pause shop/pya', 1)).words).toMatch(/No sign that shop\/pya .* shop\/pay/)
+  const next = await drill.read('runbook.md#a-service-is-down', { 'shop/send-confirmation': 'shop/pay' })
+  await next('pause')
+  drill.deploy()
+  const { calls } = provider
+  await drill.run(180 * MINUTE)
+  expect(provider.calls).toBe(calls)
+  const { pauses, concerns } = await drill.json('status', 1)
+  expect(concerns[0].text).toMatch(/shop\/pay is paused by ann .*provider is down.* SQS deletes its oldest event/)
+  expect(pauses[0].deadline).toBeGreaterThanOrEqual(start + 14 * DAY)
+  expect(pauses[0].deadline).toBeLessThan(pauses[0].operator.since + 14 * DAY)
+  expect((await drill.type('resume shop --yes', 1)).words).toMatch(/no pause of shop\. ! shop\/pay is paused/)
+  provider.isDown = false
+  await next('resume')
+  await drill.run(10 * MINUTE)
+  expect(provider.done).toEqual(['pay 200', 'pay 201', 'pay 202'])
+  await drill.type('status')
+})
+
+const GROUP = "Zoë's $(tea)"
+
+/** Prices 1, 2 and 3 are in one group. 2 dies, and then its cause is fixed. */
+async function openPrices(onDeadLetter: 'hold' | 'continue') {
+  const prices: unknown[] = []
+  let refused = 2
+  const store = ({ data }: { data: unknown }) =>
+    data === refused ? Promise.reject(new Error('no')) : prices.push(data)
+  const drill = await openDrill({
+    shop: { handlers: [on('order.placed', 'price', store, { maxAttempts: 1, onDeadLetter })] },
+  })
+  const ids = []
+  for (const data of [1, 2, 3]) ids.push(await drill.write({ group: GROUP, data }))
+  await drill.run()
+  refused = 0
+  const next = await drill.read('runbook.md#a-dead-letter-belongs-to-a-group', { 'customer-9': shellWord(GROUP) })
+  return { drill, prices, ids, next }
+}
+
+it('a price dies, and later ones have passed it', async () => {
+  const { drill, prices, next } = await openPrices('continue')
+  const { out, words } = await next('redrive')
+  expect(words).toMatch(/Later events of group .* were handled/)
+  await next('redrive')
+  await drill.run()
+  expect(prices).toEqual([1, 3, 2])
+  await drill.type(/dynamodb-outbox (replay .*)/.exec(out)?.[1] ?? '')
+  await drill.run()
+  expect(prices.at(-1)).toBe(3)
+})
+
+it('a price dies, and its group is held', async () => {
+  const { drill, prices, ids, next } = await openPrices('hold')
+  for (const { words } of [await drill.type('status', 1), await next('dead-letters', 1)])
+    expect(words).toContain(`shop/price holds group ${shellWord(GROUP)} of shop: 1 parked event behind ${ids[1]}`)
+  expect((await drill.type(`show ${ids[2]}`)).words).toContain(`waits behind ${ids[1]}`)
+  expect((await next('redrive')).words).not.toContain('!')
+  expect(prices).toEqual([1])
+  await next('redrive')
+  await drill.run()
+  expect(prices).toEqual([1, 2, 3])
+  await drill.type('status')
+})
+
+it('a deployment throws at import, and is rolled back', async () => {
+  const provider = Object.assign(createProvider(), { isDown: false })
+  const drill = await openDrill({ shop: { handlers: [provider.handler('pay')] } })
+  await drill.write({ key: '1', group: 'g' })
+  await drill.relayPending()
+  // Lambda has taken the batch, and no code of the consumer ran.
+  const sentAt = drill.queue.receive(10)[0]?.sentAt ?? 0
+  await drill.write({ key: '2', group: 'g' })
+  await drill.run(10 * MINUTE)
+  expect(provider.done).toEqual([])
+  const explanation = /after a bad deployment.* visibility timeout \(30 min\)/
+  expect((await drill.type('status')).words).toMatch(new RegExp(`${explanation.source}.* Not checked: how long`))
+
+  const cloudWatch = createServer(async (request, response) => {
+    const { Namespace, MetricName, Dimensions } = (await json(request)) as Record<string, unknown>
+    const asked = JSON.stringify([Namespace, MetricName, Dimensions])
+    const isKnown = asked === '["AWS/SQS","ApproximateAgeOfOldestMessage",[{"Name":"QueueName","Value":"shop.fifo"}]]'
+    const point = { Timestamp: drill.clock.now() / 1000, Maximum: (drill.clock.now() - sentAt) / 1000 }
+    response.end(JSON.stringify({ Datapoints: isKnown ? [point] : [] }))
+  }).listen(0, '127.0.0.1')
+  onTestFinished(() => void cloudWatch.close())
+  await once(cloudWatch, 'listening')
+  drill.env['AWS_ENDPOINT_URL_CLOUDWATCH'] = `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`
+  const { words } = await (await drill.read('runbook.md#a-deployment-was-rolled-back'))('status', 1)
+  expect(words).toMatch(/! a message of shop has waited for 1\d min/)
+  expect(words).toMatch(explanation)
+  await drill.run(21 * MINUTE)
+  expect(provider.done).toEqual(['pay 1', 'pay 2'])
+})

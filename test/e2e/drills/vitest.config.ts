@@ -1,0 +1,13 @@
+import { defineConfig } from 'vitest/config'
+
+/** `npm run drills`: incidents on local engines, resolved with the built command as the runbook says. */
+export default defineConfig({
+  test: {
+    include: ['test/e2e/drills/*.drill.ts'],
+    maxWorkers: 2,
+    isolate: false,
+    experimental: { viteModuleRunner: false, nodeLoader: false },
+    reporters: ['verbose'],
+    testTimeout: 900_000,
+  },
+})
