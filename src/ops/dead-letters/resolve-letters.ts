@@ -91,7 +91,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
       ...(as !== undefined && (await renamed(listed, as))),
     }
     // In a hold, an earlier message may have been deleted without a run. SQS must not drop this one as its duplicate.
-    const deduplicationId = isDead && row.hold === undefined && as === undefined ? copyId(row) : system.clock.id()
+    const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined
+    const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = letterAgain(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
     const isMoved = as !== undefined || id.includes(letter.messageId)
     await recordAct(found, act)
