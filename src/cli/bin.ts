@@ -1,8 +1,13 @@
 import { readFileSync } from 'node:fs'
+import { setFlagsFromString } from 'node:v8'
 import { runCli } from './run-cli.ts'
 
 /** The build replaces this. */
 declare const __VERSION__: string | undefined
+
+// Each request leaves garbage. In a long command, V8 would let it grow to several times the memory that is in use.
+setFlagsFromString('--semi-space-growth-factor=1')
+setFlagsFromString('--heap-growing-percent=50')
 
 const interrupted = new AbortController()
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const

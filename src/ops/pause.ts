@@ -1,7 +1,7 @@
 import { endPause, listPauses, type Pause, setPause } from '../ledger/dynamo-pauses.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { checkOptions, given, HANDLER, invalidSetting } from '../options.ts'
-import { historyEntry } from './inspect/row-summary.ts'
+import { signature } from './inspect/row-summary.ts'
 import { scanLedger } from './ledger/dynamo-scan-ledger.ts'
 import { openEntries } from './ledger/open-lists.ts'
 import { readQueueTimes } from './sqs-queues.ts'
@@ -56,7 +56,7 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
   checkOptions('pause', options, PAUSE)
   const checked = checkTarget('pause', system, options)
   const { name, until, dryRun } = options
-  const { at, by, reason } = historyEntry('discard', { ...options, at: checked.clock.now() })
+  const { at, by, reason } = signature({ ...options, at: checked.clock.now() })
   if (until !== undefined && !(Number.isSafeInteger(until) && until > at && until <= LATEST))
     throw invalidSetting('until', 'must be a time in the future')
   const sampled = await Promise.all(

@@ -47,7 +47,7 @@ export function forgetCommand(io: Io): Command {
   })
   addEventName(command)
     .option('--related', 'also the events that it caused, and theirs')
-    .option('--undelivered', 'even if it was not handled yet. It never will be')
+    .option('--undelivered', 'even if it is not finished. That ends it')
   return addActOptions(command)
 }
 

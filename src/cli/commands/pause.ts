@@ -26,12 +26,10 @@ export function pauseCommand(io: Io): Command {
     const lines = [
       ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseText(one)}.`),
       !confirmed && `! No sign that ${name} has handled an event. If the name is wrong, nothing stops.${seen}`,
-      yes
-        ? `The pause takes effect within 10 seconds. To end it: dynamodb-outbox resume ${name} --yes`
-        : 'Add --yes to do it.',
+      yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
     ]
     if (options.json) printJson(io, report)
-    else io.out(renderLines(lines, io.columns))
+    else io.out(renderLines(lines, io.columns) + (yes ? `  dynamodb-outbox resume ${name} --yes\n` : ''))
     // Before a consumer's first event, nothing speaks against the name.
     const isPlausible = confirmed || (handlers.length === 0 && system.consumers.some((one) => covers(one.name, name)))
     return isPlausible ? EXIT.ok : EXIT.incomplete

@@ -69,10 +69,12 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       .catch((error: unknown) => reportPart(io, error, outcomes, done))
     if (summary === undefined) return EXIT.incomplete
     const left = name === 'redrive' && !isNarrowed ? 'failed again, and came back' : 'not selected'
+    // Ids are looked up, so the other dead letters were not counted.
+    const counts = ids === undefined ? summary : { ...summary, left: 0 }
     const text = [
       renderFirst(outcomes, (first) => renderOutcomes(first, io.columns)),
       name === 'redrive' ? renderWarnings(outcomes, as, io.columns) : '',
-      renderLines([sentence(summary, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
+      renderLines([sentence(counts, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
       renderLines(
         summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`) ?? [],
         io.columns,

@@ -1,6 +1,7 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { sha256 } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { groupAt, placeOf } from '../../ledger/open-index.ts'
 import { given } from '../../options.ts'
 import { MAX_BODY_BYTES } from '../../table/row.ts'
 import { type Handling, readHandling } from '../ledger/read-event.ts'
@@ -23,7 +24,7 @@ type Options = {
   readonly unchecked: Unchecked
   /** Ledger rows of events that the caller looks for. They identify old copies that only `decode` can read. */
   readonly named?: readonly Handling[]
-  /** Only the copies of `letters` matter, so the search ends when all were seen. */
+  /** Only the groups of `letters` matter, and the search ends when their expected copies were seen. */
   readonly isExact?: boolean
 }
 
@@ -85,12 +86,18 @@ async function readQueue(
     return (byGroup.get(groupHash) ?? []).filter((copy) => unseen.has(copy.copyId) && copy.since >= since - SKEW_MS)
   }
   const match = createMatcher(system, dead, noted, options)
+  const wanted = new Set(letters.map(({ groupHash }) => groupHash))
+  const matters = (message: Message): boolean => {
+    const { id = '', event } = options.isExact ? readDeadLetter(message) : {}
+    if (event === undefined || letters.some((letter) => letter.id === id)) return true
+    return wanted.has(groupAt(placeOf({ id, name: '', event, groupId: groupOf(message) })))
+  }
   const deleted = new Set<string>()
   const allSeen = new AbortController()
   let leftover = 0
 
   const visitPage = async (messages: readonly Message[]): Promise<readonly Message[]> => {
-    const copies = await Promise.all(messages.map(match))
+    const copies = await Promise.all(messages.filter(matters).map(match))
     const gone: Message[] = []
     await visit(copies, async (chosen) => {
       gone.push(
@@ -110,7 +117,8 @@ async function readQueue(
       if (stays && !fronts.has(group))
         fronts.set(group, { groupHash: letter.groupHash, since: Number(message.Attributes?.SentTimestamp) })
     }
-    if (options.isExact && dead.size > 0 && [...dead.keys()].every((id) => !unseen.has(id))) allSeen.abort()
+    if (options.isExact && dead.size > 0 && ![...unseen.values()].some(({ groupHash }) => wanted.has(groupHash)))
+      allSeen.abort()
     return gone
   }
   const signal = AbortSignal.any([allSeen.signal, options.signal ?? allSeen.signal])

@@ -1,6 +1,6 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { storeLetter, transact } from '../../ledger/dynamo-transactions.ts'
-import { type LedgerRow, openState } from '../../ledger/ledger-row.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { groupAt, placeOf } from '../../ledger/open-index.ts'
 import { given } from '../../options.ts'
 import { type Handling, readNamed } from '../ledger/read-event.ts'
@@ -89,7 +89,7 @@ function isOutdated(round: number, row: LedgerRow): boolean {
  */
 export async function storeCopy({ kind, message, letter, handlings: [found] }: Copy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)
-  if (kind !== 'only' || attempts === undefined || found?.row === undefined || openState(found.row) !== 'dead') return
+  if (kind !== 'only' || attempts === undefined || found?.row?.status !== 'dead') return
   const { Body: body = '', MessageId: messageId = '' } = message
   const groupId = groupOf(message) ?? messageId
   const queueArn = queueName(letter.consumer?.queueUrl ?? '')

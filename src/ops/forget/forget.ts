@@ -11,6 +11,7 @@ import {
   type FoundEvent,
   findEvent,
   hasNames,
+  isOpaque,
   readKnown,
 } from '../inspect/find-event.ts'
 import { NO_LEDGER } from '../inspect/list-retries.ts'
@@ -20,7 +21,7 @@ import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { shellWord } from '../words.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
-import { eraseCopies, inQueue, inTables, type Remnant } from './remains.ts'
+import { eraseCopies, inEffects, inQueue, inTables, type Remnant } from './remains.ts'
 
 /** Names all events of a group. */
 export type GroupRef = { readonly source: string; readonly group: string; readonly sequence?: never }
@@ -30,7 +31,7 @@ export type ForgetOptions = SearchOptions & {
   readonly by: string
   /** Why. Recorded. 1–128 bytes. */
   readonly reason?: string
-  /** Also forgets an event that was not delivered yet, or is retried or parked. It is never handled. Default: false. */
+  /** Also forgets an event that was not delivered yet, or is retried or parked. No handler tries it again. Default: false. */
   readonly undelivered?: boolean
   /** Also forgets the events that it caused, and those that they caused. Default: they are only listed. */
   readonly related?: boolean
@@ -96,6 +97,8 @@ export async function forget(
   const named = isGroup(ref)
     ? await findGroup(checked, ref, search)
     : [(await findEvent(checked, ref, search)) ?? []].flat()
+  if (named.some(({ row, handlings }) => row?.summary.state === 'relayed' && isOpaque(row) && handlings.length === 0))
+    search.unchecked.add('its dead letters: only `decode` can read this row, so use the id in the consumer’s log too')
   const { causes, effects } = await findRelated(checked, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
   const related = [
@@ -121,6 +124,7 @@ export async function forget(
   const unfound = named.filter((event) => !exists(event))
   const remains = [
     ...[...after, ...unfound].flatMap((event) => inTables(checked, event)),
+    ...(options.related ? inEffects(checked, after) : []),
     ...(copies?.remains ?? []),
     ...queued.flat(),
   ]

@@ -1,5 +1,6 @@
 import { NEVER } from '../../ledger/ledger-row.ts'
 import { given } from '../../options.ts'
+import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import { readStored } from '../dead-letters/stored-letters.ts'
 import type { FoundEvent } from '../inspect/find-event.ts'
@@ -144,4 +145,29 @@ export async function inQueue(
     const text = `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has`
     return [{ ...place, text, until }]
   })
+}
+
+/** Finds effects that were out of reach: those written during the call, and those in the outbox of another service. */
+export function inEffects(
+  { clock, outboxTable = '' }: CheckedSystem,
+  events: readonly FoundEvent[],
+): readonly Remnant[] {
+  const byId = new Map(events.map((event) => [event.id, event]))
+  const rows = events.flatMap(({ handlings }) => handlings.flatMap(({ row }) => row ?? []))
+  return rows.flatMap(({ name, changed, wrote = [] }) =>
+    wrote.flatMap(({ id }): Remnant[] => {
+      if (!byId.has(id))
+        return [{ where: 'outbox', name: outboxTable, id, text: `${name} has just written it. Run \`forget\` again` }]
+      const mayHaveExpired = changed + KEEP_RELAYED_SECONDS * 1000 < clock.now()
+      if (byId.get(id)?.row !== undefined || mayHaveExpired) return []
+      return [
+        {
+          where: 'outbox',
+          name: `of ${name}`,
+          id,
+          text: 'its row is not in this outbox. Forget it there, with --system',
+        },
+      ]
+    }),
+  )
 }

@@ -198,7 +198,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
     event = { ...(await readKnown(system, id, namesIn(copies))), copies }
     if (event.row !== undefined) return event
   }
-  if (rows.length === 0) rows = await searchOutbox(system, fits, search)
+  if (rows.length === 0) rows = await scanForRow(system, event, search)
   const found = await Promise.all((rows ?? []).map((row) => eventOfRow(system, row)))
   onlyId(
     found.map(({ row }) => ({ id: `${row?.summary.pk} ${row?.summary.sk}` })),
@@ -209,4 +209,28 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
   return event.handlings.length === 0
     ? found[0]
     : { ...event, names: event.names ?? found[0].names, row: found[0].row, needsScan: false }
+}
+
+/** A foreign row that only a consumer's `decode` can read does not show its event's id. A stored letter has its body. */
+async function scanForRow(
+  system: CheckedSystem,
+  { id, names, handlings }: FoundEvent,
+  search: Search,
+): Promise<readonly FoundRow[] | undefined> {
+  const body = handlings.find(({ parts }) => parts > 0)?.letter()?.body
+  let sawOpaque = false
+  const fits = (row: FoundRow): boolean => {
+    sawOpaque ||= isOpaque(row)
+    return isRowOf(row, id, names) || (row.body === body && isOpaque(row))
+  }
+  const rows = await searchOutbox(system, fits, search)
+  if (rows?.length === 0 && sawOpaque && body === undefined && handlings.length > 0)
+    search.unchecked.add(
+      'foreign rows that only `decode` can read: if the event came from one, use the id of that row too',
+    )
+  return rows
+}
+
+export function isOpaque({ body }: FoundRow): boolean {
+  return body !== undefined && !readContent(body).ok
 }

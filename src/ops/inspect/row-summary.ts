@@ -123,15 +123,25 @@ const KEPT = 5
 const MAX_REASON_BYTES = 128
 
 /** Creates an entry. Throws `INVALID_SETTING` if `by` or `reason` is invalid. */
-export function historyEntry(
-  action: OperatorAction,
-  { by, reason, at }: { readonly by: string; readonly reason?: string | undefined; readonly at: number },
-): HistoryEntry {
+export function historyEntry(action: OperatorAction, who: Parameters<typeof signature>[0]): HistoryEntry {
+  return { action, ...signature(who) }
+}
+
+/** Who does something, when and why. Throws like {@link historyEntry}. */
+export function signature({
+  by,
+  reason,
+  at,
+}: {
+  readonly by: string
+  readonly reason?: string | undefined
+  readonly at: number
+}): Omit<HistoryEntry, 'action'> {
   if (typeof by !== 'string' || !/^[ -~]{1,64}$/.test(by))
     throw invalidSetting('by', 'must be your name, in 1–64 printable ASCII characters')
   if (reason !== undefined && !isReason(reason))
     throw invalidSetting('reason', `must be text with 1–${MAX_REASON_BYTES} bytes`)
-  return { at, action, by, ...(reason === undefined ? {} : { reason: failureReason(reason) }) }
+  return { at, by, ...(reason === undefined ? {} : { reason: failureReason(reason) }) }
 }
 
 function isReason(reason: unknown): boolean {

@@ -54,8 +54,10 @@ export async function readEvent(ledger: LedgerTable, id: string): Promise<Ledger
       letter,
     }
   })
-  // The `forget` of older versions leaves no tombstone.
-  const wasCleared = [...rows.values()].some(({ history }) => history.some(({ action }) => action === 'forget'))
+  // The `forget` of older versions leaves no tombstone. A later round may be another event with the same hashed id.
+  const wasCleared = [...rows.values()].some(({ history, round }) =>
+    history.some(({ action, at }) => action === 'forget' && at >= round),
+  )
   return { handlings, forgotten: wasCleared || items.some(isTombstone) }
 }
 

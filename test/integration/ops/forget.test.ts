@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest'
+import { on } from '../../../src/consumer/handler.ts'
 import { discard, forget, listDeadLetters, pause, showEvent } from '../../../src/ops/index.ts'
 import { openFailingShop, upTo } from '../../support/failing-shop.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
+import { row } from '../../support/outbox-rows.ts'
 
 const ANN = { by: 'ann' }
 const cloudEvent = (source: string, id: string, more = {}) =>
@@ -110,4 +112,38 @@ it('a group is refused as a whole if one event is not finished, and a missing se
     code: 'INVALID_SETTING',
   })
   expect(await shop.search('secret')).toEqual(['outbox', 'ledger of c', 'c-dead.fifo'])
+})
+
+it('a foreign row that only `decode` can read is found by the id in the log', async () => {
+  const shop = await openFailingShop({
+    decode: (data) => ({ id: data.slice(0, 1), source: 'csv', type: 'order.placed', data }),
+  })
+  for (const body of ['1;secret', '2;other'])
+    shop.fake
+      .table(shop.system.outboxTable)
+      .put(row({ pk: 'mine', sk: body[0] ?? '' }, { body, extra: { v: undefined } }) as never)
+  await shop.run()
+  expect(await forget(shop.system, { id: 'csv/1' }, { ...ANN, onEstimate: () => true })).toEqual({
+    row: 'forgotten',
+    entries: 1,
+    messages: 1,
+  })
+  expect([await shop.search('secret'), await shop.search('other')]).toEqual([[], ['outbox', 'ledger of c']])
+})
+
+it('an effect in another outbox is reported, and a cause is only listed', async () => {
+  const next = on('order.placed', 'next', ({ key = '' }, ctx) =>
+    ctx.commit([], {
+      events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data: {} }] : [],
+    }),
+  )
+  const shop = await openFailingShop({ handlers: [next] })
+  const [id] = await shop.order(['k'])
+  shop.fake.table(shop.system.outboxTable).delete('K#shop/kkk', '-')
+  expect(await forget(shop.system, { source: 'shop', key: 'kk' }, { ...ANN, related: true })).toMatchObject({
+    events: [{ key: 'kk' }, { key: 'kkk' }],
+    related: [{ id, relation: 'cause' }],
+    remains: [{ where: 'outbox', name: 'of c/next' }],
+  })
+  expect(await shop.search('secret')).toEqual(['outbox'])
 })
