@@ -9,8 +9,8 @@ import { type RedriveOptions, type RedriveOutcome, type RedriveSummary, redrive 
 import { createReturns } from '../ops/dead-letters/returns.ts'
 import { copyAgain, createOrderedSend } from '../ops/dead-letters/send-again.ts'
 import { walkDeadLetters } from '../ops/dead-letters/walk-queue.ts'
-import type { HandlerState } from '../ops/dynamo-ledger-rows.ts'
 import { resolveIds as completeIds } from '../ops/inspect/resolve-ids.ts'
+import type { HandlerState } from '../ops/ledger/handler-state.ts'
 import { type DeadLetterQueue as Queues, remove } from '../ops/sqs-queues.ts'
 import { checkClient, checkOptions, checkQueuePair, given, invalidSetting, isText } from '../options.ts'
 

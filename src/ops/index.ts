@@ -47,7 +47,6 @@ export type {
   QueueFacts,
   TableFacts,
 } from './doctor/deployment.ts'
-export type { HandlerState } from './dynamo-ledger-rows.ts'
 export { type ForgetOptions, type ForgetReport, forget, type GroupRef } from './forget/forget.ts'
 export type { Remnant } from './forget/remains.ts'
 export type { Chain, ChainEvent } from './inspect/chain.ts'
@@ -59,6 +58,7 @@ export { type ListOptions, listRows, type RowList, type ScanConsent, type ScanEs
 export type { HistoryEntry, OperatorAction, RowSummary } from './inspect/row-summary.ts'
 export { type EventView, type ShowOptions, showEvent } from './inspect/show-event.ts'
 export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './inspect/status.ts'
+export type { HandlerState } from './ledger/handler-state.ts'
 export {
   type PauseOptions,
   type PauseReport,

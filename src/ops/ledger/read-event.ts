@@ -10,9 +10,9 @@ import {
   parseLedgerRow,
 } from '../../ledger/ledger-row.ts'
 import { type Letter, unpackLetter } from '../../ledger/letter.ts'
-import type { HandlerState } from '../dynamo-ledger-rows.ts'
 import { readHistory } from '../inspect/row-summary.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
+import type { HandlerState } from './handler-state.ts'
 
 /** What a ledger has about one event and handler: a row, a letter, or both. */
 export type Handling = LedgerKey &

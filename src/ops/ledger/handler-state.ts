@@ -1,5 +1,5 @@
-import type { LedgerRow } from '../ledger/ledger-row.ts'
-import type { HistoryEntry } from './inspect/row-summary.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import type { HistoryEntry } from '../inspect/row-summary.ts'
 
 /** What a handler has done with an event, and what operators have done. */
 export type HandlerState = LedgerRow & {
