@@ -49,7 +49,7 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
     await persist(dependencies, run, () => ledger.release(claim, { due: clock.now(), reason: 'the handler is paused' }))
     return waitForResume(dependencies, run)
   }
-  const job = isEnded ? refusing(name, 'the event is forgotten') : run.job
+  const job = isEnded ? refusing(name, 'the event was to be forgotten: run `forget` again') : run.job
   const outcome = await runClaimed(dependencies, { ...run, job, id: claim.id }, claim, former?.id)
   const isDone = outcome.status === 'handled' || outcome.status === 'done'
   return isDone && claim.row?.letter !== undefined ? dropLetter(dependencies, run, claim, outcome) : outcome

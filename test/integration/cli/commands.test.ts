@@ -200,6 +200,20 @@ describe('commands that change something', () => {
     expect(await run(...REPLAY, '--yes')).toMatchObject(again)
   })
 
+  it('replay --group counts without a scan, and says what it leaves out', async () => {
+    const group = 'Zoë Müller'
+    await world.putRow(relayedRow(orderedRow(group, 1, { source: 'old' })))
+    await world.putRow(
+      relayedRow(orderedRow(group, 2, { source: 'old', extra: { body: undefined, forgotten: { N: '1' } } })),
+    )
+    const counted = await run(...REPLAY, '--group', group)
+    expect(counted).toMatchObject({ code: EXIT.ok, err: '' })
+    expect(counted.out).toMatch(/^1 event would be replayed; 1 left out: 1 forgotten/)
+    const sent = await run(...REPLAY, '--group', group, '--to', '2h', '--with-events', '--per-second', '5', '--yes')
+    expect(sent.out).toBe('1 event replayed; 1 left out: 1 forgotten.\n')
+    expect(sent.err).toMatch(/continue with --to \d{4}-.*Z/)
+  })
+
   it('forget shows what it would remove, and removes it with --yes', async () => {
     const event = { source: 'test', key: 'k1' }
     expect((await run('forget', 'test', 'k1')).out).toContain('Add --yes to do it.')

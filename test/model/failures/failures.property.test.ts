@@ -2,7 +2,7 @@ import { it } from 'vitest'
 import { redrive, resume } from '../../../src/ops/index.ts'
 import { holds } from '../stage/holds.ts'
 import { DAY, MINUTE, RUNNERS } from '../stage/site.ts'
-import { hasOnlyCopies, startActs } from './operator.ts'
+import { hasOnlyCopies, repeatForgets, startActs } from './operator.ts'
 import { type Plan, plansFor } from './plan.ts'
 import { checkEnd, checkListing, watch } from './rules.ts'
 import { openWorld, type World } from './world.ts'
@@ -28,6 +28,7 @@ async function play(plan: Plan): Promise<World> {
     () => settle(world),
     () => world.restart(hasOnlyCopies(world) ? 0 : plan.daysUntilRedrive * DAY),
     () => checkListing(world, unfinishedActs() === 0),
+    () => repeatForgets(world),
     () => world.operate((system) => redrive(system, { select: { all: true }, by: 'me' })),
     () => settle(world),
     () => checkEnd(world),

@@ -42,12 +42,16 @@ const COMMANDS: Readonly<Record<Act, Command>> = {
       onOutcome: ({ outcome, handler }) => outcome === 'done' && told.discarded.add(`${handler.slice(2)} ${name}`),
     })
   },
-  forget: async (world, system, { names, name, secret }) => {
+  forget: async (world, system, event) => {
+    const { names, name, secret } = event
+    world.told.forgetting.add(event)
     world.told.givenUp.add(name)
     const report = await forget(system, names as EventRef, { by, undelivered: true })
+    world.told.forgetting.delete(event)
     if (report.unchecked !== undefined) return report
     for (const place of placesOf(world, secret)) world.breach(`untrue: ${secret} is forgotten, and still in ${place}`)
     world.told.forgotten.set(secret, world.scheduler.now())
+    if (report.remains === undefined) world.told.gone.add(name)
     return report
   },
   pause: async ({ told, scheduler, plan }, system) => {
@@ -58,6 +62,12 @@ const COMMANDS: Readonly<Record<Act, Command>> = {
     told.pausedAt = undefined
     await resume(system, { name: 'c/strict' })
   },
+}
+
+/** A `forget` that has failed must be repeated. */
+export async function repeatForgets(world: World): Promise<void> {
+  for (const event of [...world.told.forgetting])
+    await world.operate(async (system) => COMMANDS.forget(world, system, event))
 }
 
 /** Runs the acts of the plan, each in its own process. Returns a function that counts those that have not succeeded. */

@@ -18,8 +18,12 @@ export function openWorld(plan: Plan) {
     givenUp: new Set<string>(),
     /** Jobs that were reported as discarded. */
     discarded: new Set<string>(),
+    /** Events whose `forget` has begun, and not ended. */
+    forgetting: new Set<Written>(),
     /** When each secret was reported as forgotten. */
     forgotten: new Map<string, number>(),
+    /** Events of which `forget` has reported that nothing remains. */
+    gone: new Set<string>(),
     pausedAt: undefined as number | undefined,
   }
   const scripts = new Map<string, string[]>()
@@ -35,7 +39,8 @@ export function openWorld(plan: Plan) {
     if (job.startsWith('strict') && now > (told.pausedAt ?? now) + PAUSE_READ_MS && isUntroubled(process))
       site.breach(`early: ${job} runs although it is paused`)
     const wait = notBefore.get(job)
-    if (wait !== undefined && now < wait.at && isUntroubled(wait.process)) site.breach(`early: ${job} has not waited`)
+    if (wait !== undefined && now < wait.at && [wait.process, process].every(isUntroubled))
+      site.breach(`early: ${job} has not waited`)
   }
   const handle = async (process: Process, handler: string, event: Event, context: HandlerContext): Promise<void> => {
     const job = `${handler} ${nameOf(event)}`
@@ -43,6 +48,8 @@ export function openWorld(plan: Plan) {
     const reason = String(event.data)
     site.story.tell(process.name, `runs ${job}: ${run ?? 'ok'}`)
     checkStart(process, job, context.attempt)
+    if (told.gone.has(nameOf(event)) && site.wire.met(process).length === 0)
+      site.breach(`untrue: nothing remained of ${nameOf(event)}, and ${handler} gets it`)
     if (run === 'permanent' || run === 'throw') {
       failures.set(job, (failures.get(job) ?? 0) + 1)
       throw run === 'throw' ? new Error('broken', { cause: new Error(reason) }) : permanentError(reason)
