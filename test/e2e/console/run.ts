@@ -33,7 +33,7 @@ async function play(browser: Browser, scene: (page: Page, folder: string) => Pro
     assert.deepEqual(errors, [])
   } catch (error) {
     process.exitCode = 1
-    console.error(scene.name, error, errors, `The page shows:\n${(await page.textContent('body')).slice(0, 2000)}`)
+    console.error(scene.name, error, errors, `The page shows:\n${(await page.textContent('body'))?.slice(0, 2000)}`)
   } finally {
     await page.close()
     await rm(folder, { recursive: true, force: true })
