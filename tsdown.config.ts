@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineConfig } from 'tsdown'
+import { lateCdkImports } from './build/late-cdk-imports.ts'
 
 const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as { version: string }
 
@@ -24,6 +25,7 @@ export default defineConfig([
     target: 'node22',
     platform: 'node',
     dts: true,
+    plugins: [lateCdkImports],
     clean: true,
     fixedExtension: false,
   },
