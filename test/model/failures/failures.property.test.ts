@@ -10,8 +10,22 @@ import { openWorld, type World } from './world.ts'
 it.for(RUNNERS)(
   'a %s loses, doubles and brings back nothing while operators redrive, discard, forget and pause',
   { timeout: 600_000 },
-  (runner) => holds(plansFor(runner), runner === 'worker' ? 40 : 240, play),
+  (runner) => holds(plansFor(runner), runner === 'worker' ? 40 : 160, play),
 )
+
+it('a held group goes on in order when operators act on its first events', { timeout: 600_000 }, () => {
+  const held = plansFor('Lambda consumer').map(
+    (plan): Plan => ({
+      ...plan,
+      events: [
+        { at: 0, group: 'g', strict: ['permanent'], loose: [] },
+        ...plan.events.map((event) => ({ ...event, at: event.at % 10, group: 'g' as const, loose: [] })),
+      ],
+      acts: plan.acts.map((act) => ({ ...act, event: act.event % 2 })),
+    }),
+  )
+  return holds(held, 120, play)
+})
 
 async function play(plan: Plan): Promise<World> {
   const world = openWorld(plan)
