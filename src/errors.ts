@@ -35,7 +35,7 @@ export const RETRYABLE = {
   OUTCOME_UNKNOWN: true,
   /** A function was called at the wrong time or with the wrong input, such as `tx` after `collect` has ended. Fix the code. */
   INVALID_USE: false,
-  /** Your handler threw `permanentError`. The event goes to the dead-letter queue without another attempt. */
+  /** Your handler threw `permanentError`. The event becomes a dead letter without another attempt. */
   PERMANENT: false,
   /** `ctx.commit` came too late: another process has taken over the event. Nothing was written. You need not do anything. */
   CLAIM_LOST: false,
@@ -110,7 +110,7 @@ export function memberOf(thrown: unknown, member: string): unknown {
 }
 
 /**
- * Creates an error for your handler to throw when a retry cannot help. The event goes to the dead-letter queue at
+ * Creates an error for your handler to throw when a retry cannot help. The event becomes a dead letter at
  * once, with this message. So put no personal data in it.
  *
  * The message is cut to 512 bytes.

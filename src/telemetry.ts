@@ -108,7 +108,7 @@ export const isGauge = (key: MetricKey): boolean => 'gauge' in METRICS[key]
 /** Counts what happens. The counts of one invocation are added up. A gauge is set once in each run. */
 export type Telemetry = { readonly count: (metric: MetricKey, value?: number) => void }
 
-/** Writes structured log lines. You can pass the logger of Powertools. It never gets data, sources, keys or groups. */
+/** Writes structured log lines. You can pass the logger of Powertools. It never gets data, keys or groups. */
 export type Logger = {
   readonly info: (message: string, fields: Record<string, unknown>) => void
   readonly warn: (message: string, fields: Record<string, unknown>) => void

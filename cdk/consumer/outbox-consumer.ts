@@ -26,9 +26,9 @@ import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 
 export type OutboxConsumerProps = {
   /**
-   * The function that runs your handlers (`createConsumer`). It must be in this stack, and it can serve only one
-   * consumer. It gets the variables `QUEUE_URL`, `DEAD_LETTER_QUEUE_URL`, `LEDGER_TABLE` and, with `outbox`,
-   * `OUTBOX_TABLE`. For an imported function, a version or an alias, set them yourself (see `environment`).
+   * The function that runs your handlers (`createConsumer`). It can serve only one consumer, and must be in this stack
+   * unless you use `addConsumer`. It gets the variables of `environment`, such as `LEDGER_TABLE`. For an imported
+   * function, a version or an alias, set them yourself.
    */
   readonly handler: IFunction
   /**

@@ -10,7 +10,7 @@ import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-ala
 
 /** Settings for the alarms on dead letters and on messages that wait too long. */
 export type ConsumerAlarmOptions = AlarmOptions & {
-  /** The alarm goes off if a message has waited this long. @default - 20 minutes. All retries of one event take 11 */
+  /** The alarm goes off if a message has waited this long. @default - 20 minutes. All retries take about 10 */
   readonly oldestMessage?: Duration
 }
 

@@ -34,8 +34,8 @@ export type ConsumerOptions = ReadingOptions & {
   /** Your handlers, made by `on`. */
   readonly handlers: readonly Handler[]
   /**
-   * Types of events that need no handler. Any other type without a handler goes to the dead-letter queue. Default:
-   * none.
+   * Types of events that need no handler. Any other type without a handler becomes a dead letter after 10 minutes.
+   * Default: none.
    */
   readonly ignore?: readonly string[]
   /** Wraps each call of a handler, for example in a span. Default: none. */

@@ -25,7 +25,7 @@ export type Handler = {
 }
 
 export type HandlerOptions = {
-  /** After so many failed attempts, the event goes to the dead-letter queue. 1–100. Default: 8. */
+  /** After so many failed attempts, the event becomes a dead letter. 1–100. Default: 8. */
   readonly maxAttempts?: number
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
   readonly backoff?: Partial<Backoff>

@@ -41,7 +41,7 @@ export type ProcessOnceOptions = {
   readonly outbox?: Committer
   /** Becomes the `signal` of the context. Default: one that never aborts. */
   readonly signal?: AbortSignal
-  /** Gets the log lines. It never gets data, sources, keys or groups. Default: JSON lines on the console. */
+  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
   readonly logger?: Logger
   /** Counts what happens, for your metrics. Default: nothing is counted. */
   readonly telemetry?: Telemetry

@@ -6,7 +6,7 @@ import { checkOptions, invalidSetting } from '../options.ts'
 export type RetryLaterOptions = {
   /**
    * How long to wait at least: 0–1,209,600 seconds (14 days), or the text of a `Retry-After` header, with seconds or a
-   * date. Default, also for a header that is missing or unreadable: 5 seconds, doubling up to 300.
+   * date. A missing or unreadable header counts as not set. Default: 5 seconds, doubling up to 300.
    */
   readonly seconds?: number | string | null | undefined
   /** Also pauses this handler for all other events, in all processes. Default: false. */

@@ -22,7 +22,7 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
    */
   readonly group?: string | undefined
   /**
-   * The number of the event in its group. With `'auto'`, a group takes about 65 events a second. For more, give the
+   * The number of the event in its group. With `'auto'`, each call first reads the last number. To save that, give the
    * version of the item that you write, with a condition on it in the same transaction. Default: `'auto'`.
    */
   readonly sequence?: 'auto' | number | undefined

@@ -3,7 +3,7 @@ import { isAttributeItem, type MarshallOptions, marshalItem, type UnmarshallOpti
 
 /**
  * The parts of a `DynamoDBDocumentClient` that this package uses. The type is written out here, so that you need
- * @aws-sdk/lib-dynamodb only if you use such a client. It also sends the commands of the plain client.
+ * `@aws-sdk/lib-dynamodb` only if you use such a client. It also sends the commands of the plain client.
  */
 export type DocumentClient = Pick<DynamoDBClient, 'send'> & {
   readonly config: {

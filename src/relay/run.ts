@@ -42,7 +42,7 @@ export type RelayOptions = {
   readonly keepRelayedSeconds?: number
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
-  /** Gets the log lines. It never gets data, sources, keys or groups. Default: JSON lines on the console. */
+  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
   readonly logger?: Logger
   /** Counts what happens, for your metrics. Default: nothing is counted. */
   readonly telemetry?: Telemetry

@@ -56,7 +56,7 @@ export type ClaimedEvent = {
 
 export type Claimer = {
   /**
-   * Claims events that are due, at most one of each group, in order. `limit`: 1–100. Default: 10. An event whose
+   * Claims events that are due, at most one of each group, in order. `limit`: 1–100, by default 10. An event whose
    * process crashed comes alone, after you have finished all others. While the handler is paused, it returns none.
    * Throws errors of the AWS SDK unchanged.
    */

@@ -42,7 +42,7 @@ export type TableOptions = ClientChoice & {
    * `'bigint'`, or with `'round'` the nearest number. Default: `'string'`.
    */
   readonly largeNumbers?: LargeNumbers
-  /** Gets the log lines. It never gets data, sources, keys or groups. Default: JSON lines on the console. */
+  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
   readonly logger?: Logger
   /** Counts what happens, for your metrics. Default: nothing is counted. */
   readonly telemetry?: Telemetry

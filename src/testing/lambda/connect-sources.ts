@@ -24,7 +24,7 @@ export type ScheduleConnection = FunctionOptions & {
 }
 
 export type Connections = {
-  /** Connects a function to the stream of a table. Default: the outbox table. */
+  /** Connects a function to the stream of a table, by default the outbox table. */
   readonly connectStream: (connection: StreamConnection) => Promise<StreamSource>
   readonly connectQueue: (connection: QueueConnection) => QueueSource
   readonly schedule: (connection: ScheduleConnection) => Schedule
