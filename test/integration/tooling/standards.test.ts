@@ -41,6 +41,24 @@ it('every link of the documentation leads somewhere, and those of README to file
   expect(broken).toEqual([])
 })
 
+it('README lists every page', async () => {
+  const [, table = ''] = (await read('README.md')).split('## Documentation')
+  expect([...(await readPages()).keys()].filter((page) => !table.includes(`(${page})`))).toEqual(['README.md'])
+})
+
+it('docs/architecture.md lists the folders that exist, and no others', async () => {
+  const [, tables = ''] = (await read('docs/architecture.md')).split('## Where to change what')
+  const listed = [...tables.matchAll(/^\| `([\w/-]+)` \|.*/gm)].flatMap(([row, folder]) => [
+    folder,
+    ...Array.from(row.matchAll(/`([\w/-]+)\/`/g), ([, subfolder]) => `${folder}/${subfolder}`),
+  ])
+  const found = new Set(['examples'])
+  const files = '{build,cdk,docs,functions,src,test}/**/*.{ts,tsx,json,md,png}'
+  for await (const file of glob(files, { cwd: ROOT, exclude: ['**/node_modules'] }))
+    found.add(dirname(file)).add(dirname(file).split('/', 2).join('/'))
+  expect(listed.toSorted()).toEqual([...found].sort())
+})
+
 it('every entry of the package is built from a file of its own', async () => {
   const entries = Object.keys(manifest.exports).filter((entry) => entry !== './package.json')
   const built = Object.entries(config.entry).map(([name]) => (name === 'index' ? '.' : `./${name}`))
