@@ -5,6 +5,7 @@ import { paginateGetParametersByPath, SSMClient } from '@aws-sdk/client-ssm'
 import { Command, Option } from 'commander'
 import { type DeployedOutbox, readDeployedOutboxes, SYSTEMS_PATH } from '../deployed-names.ts'
 import type { OutboxSystem } from '../ops/system.ts'
+import { shellWord } from '../ops/words.ts'
 import { given } from '../options.ts'
 import { CONSUMERS_VARIABLE } from '../settings.ts'
 import { explainError } from './explain-error.ts'
@@ -106,6 +107,13 @@ type SystemOptions = {
   readonly ledgerTable?: readonly string[]
   readonly pullSource?: readonly string[]
   readonly workerSource?: readonly string[]
+}
+
+/** The end of a command that is printed to be copied, so that it goes to the same outbox. */
+export function sameSystem({ system, region }: SystemOptions): string {
+  return Object.entries(given({ system, region }))
+    .map(([flag, name]) => ` --${flag} ${shellWord(name)}`)
+    .join('')
 }
 
 /** `entry` also has the names of the functions. */

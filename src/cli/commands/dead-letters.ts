@@ -4,7 +4,7 @@ import type { Selection } from '../../ops/dead-letters/selection.ts'
 import { holdText } from '../../ops/inspect/concerns.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
-import { systemCommand } from '../command.ts'
+import { sameSystem, systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress } from '../io.ts'
 import { renderEntries, renderFirst, renderLines, renderNext, renderUnchecked } from '../render.ts'
@@ -23,15 +23,23 @@ export function deadLettersCommand(io: Io): Command {
     const limit = options.limit === undefined ? undefined : wholeNumber('--limit', options.limit, 1)
     const { after, each = (limit ?? after) !== undefined } = options
     const progress = showProgress(io, 'dead letters seen')
+    let seen = 0
     const found = await listDeadLetters(system, {
       select: { all: true, ...filterOf(options) },
       ...given({ limit, after }),
       signal: io.signal,
-      onProgress: progress.seen,
+      onProgress: (read) => {
+        seen = read
+        progress.seen(read)
+      },
     }).finally(progress.end)
     const { items, ...rest } = found
     if (options.json) printJson(io, each ? found : { ...rest, total: items.length })
-    else io.out((each ? renderEach : renderGroups)(found, io.columns) + renderSummary(found, each, io.columns))
+    else
+      io.out(
+        (each ? renderEach : renderGroups)(found, io.columns) +
+          renderSummary(found, { each, seen, flags: sameSystem(options) }, io.columns),
+      )
     return items.length + found.hidden === 0 ? EXIT.ok : EXIT.incomplete
   })
   return addFilter(command.option('--each', 'show each dead letter, not only each cause'))
@@ -71,12 +79,20 @@ function renderEach({ items }: DeadLetters, width: number): string {
   return renderEntries(['event', 'since', 'state'], entries, width)
 }
 
-function renderSummary(found: DeadLetters, each: boolean, width: number): string {
+export const SEE_ALL = '`dead-letters` without a selection shows the names and causes of all.'
+
+/** `seen` also counts dead letters that were not selected. */
+type Listed = { readonly each: boolean; readonly seen: number; readonly flags: string }
+
+function renderSummary(found: DeadLetters, { each, seen, flags }: Listed, width: number): string {
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
   const parked = items.filter(({ state }) => state === 'parked').length
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
-  const none =
-    hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : 'No dead letters.'
+  const nothing =
+    seen === 0
+      ? 'No dead letters.'
+      : `Nothing matches, but ${count(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
+  const none = hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : nothing
   const some = `${count(items.length - parked, 'dead letter')} with ${count(groups.length, 'cause')}${parked > 0 ? `, and ${count(parked, 'parked event')}` : ''}.`
   return [
     renderLines(
@@ -90,9 +106,10 @@ function renderSummary(found: DeadLetters, each: boolean, width: number): string
       ),
     ),
     renderLines(queueNotes(found), width),
+    !each && seen === 0 && found.leftover ? `Next: dynamodb-outbox redrive --all --yes${flags}\n` : '',
     renderUnchecked(found, width),
     renderNext(next),
-    each || groups.length === 0 ? '' : 'Next: dynamodb-outbox show <example>\n',
+    each || groups.length === 0 ? '' : `Next: dynamodb-outbox show <example>${flags}\n`,
   ].join('')
 }
 

@@ -3,7 +3,7 @@ import { pauseText } from '../../ops/inspect/concerns.ts'
 import { pause, resume } from '../../ops/pause.ts'
 import { covers } from '../../ops/system.ts'
 import { given } from '../../options.ts'
-import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, sameSystem, systemCommand, whoActs } from '../command.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
 import { renderLines } from '../render.ts'
 import { timeOption } from '../time-option.ts'
@@ -29,7 +29,10 @@ export function pauseCommand(io: Io): Command {
       yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
     ]
     if (options.json) printJson(io, report)
-    else io.out(renderLines(lines, io.columns) + (yes ? `  dynamodb-outbox resume ${name} --yes\n` : ''))
+    else
+      io.out(
+        renderLines(lines, io.columns) + (yes ? `  dynamodb-outbox resume ${name} --yes${sameSystem(options)}\n` : ''),
+      )
     // Before a consumer's first event, nothing speaks against the name.
     const isPlausible = confirmed || (handlers.length === 0 && system.consumers.some((one) => covers(one.name, name)))
     return isPlausible ? EXIT.ok : EXIT.incomplete

@@ -1,15 +1,17 @@
 import type { Command } from 'commander'
 import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
 import { resolveIds } from '../../ops/inspect/resolve-ids.ts'
+import { readPauses } from '../../ops/pause.ts'
+import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { count, groupText, shellWord } from '../../ops/words.ts'
 import { given, HANDLER } from '../../options.ts'
-import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, sameSystem, systemCommand, whoActs } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import { perSecondOf } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderEntries, renderFirst, renderLines, renderUnchecked } from '../render.ts'
-import { addFilter, type FilterFlags, filterOf, queueNotes } from './dead-letters.ts'
+import { addFilter, type FilterFlags, filterOf, queueNotes, SEE_ALL } from './dead-letters.ts'
 
 type Options = FilterFlags &
   ActFlags & {
@@ -71,14 +73,25 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
     const left = name === 'redrive' && !isNarrowed ? 'failed again, and came back' : 'not selected'
     // Ids are looked up, so the other dead letters were not counted.
     const counts = ids === undefined ? summary : { ...summary, left: 0 }
+    const hints = [
+      outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
+      name === 'discard' && !retrying && summary.missing && 'For an event that is still being retried, add --retrying.',
+      ...(name === 'redrive'
+        ? await pauseNotes(
+            system,
+            outcomes.map(({ handler }) => as ?? handler),
+          )
+        : []),
+    ]
     const text = [
       renderFirst(outcomes, (first) => renderOutcomes(first, io.columns)),
-      name === 'redrive' ? renderWarnings(outcomes, as, io.columns) : '',
+      name === 'redrive' ? renderWarnings(outcomes, { as, flags: sameSystem(options) }, io.columns) : '',
       renderLines([sentence(counts, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
       renderLines(
         summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`) ?? [],
         io.columns,
       ),
+      renderLines(hints, io.columns),
       renderUnchecked(summary, io.columns),
     ]
     if (options.json) printJson(io, { ...summary, outcomes })
@@ -111,9 +124,20 @@ function renderOutcomes(outcomes: readonly RedriveOutcome[], width: number): str
   return renderEntries(['event', 'handler', 'outcome'], entries, width)
 }
 
+/** The redrive is done by now. So if the pauses cannot be read, only this hint is missing. */
+async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Promise<readonly string[]> {
+  const pauses = await readPauses(checkSystem('redrive', system), new Set()).catch(() => [])
+  return pauses
+    .filter(({ name }) => handlers.some((handler) => covers(name, handler)))
+    .map(({ name }) => `! ${name} is paused. Redriven events wait until that ends.`)
+}
+
+/** What a printed repair takes over from this command. */
+type Repair = { readonly as: string | undefined; readonly flags: string }
+
 const NAMED_GROUPS = 5
 
-function renderWarnings(outcomes: readonly RedriveOutcome[], as: string | undefined, width: number): string {
+function renderWarnings(outcomes: readonly RedriveOutcome[], repair: Repair, width: number): string {
   const late = outcomes.filter(({ overtaken }) => overtaken !== undefined)
   const groups = new Map(late.toReversed().map((one) => [JSON.stringify([one.handler, one.source, one.group]), one]))
   const sent = new Set(outcomes.map(({ id }) => id))
@@ -123,20 +147,20 @@ function renderWarnings(outcomes: readonly RedriveOutcome[], as: string | undefi
   return (
     renderFirst(
       [...groups.values()],
-      (first) => first.map((one) => renderOvertaken(one, as, width)).join(''),
+      (first) => first.map((one) => renderOvertaken(one, repair, width)).join(''),
       NAMED_GROUPS,
     ) + renderFirst([...heads], (first) => renderLines(first.map(stillParked), width), NAMED_GROUPS)
   )
 }
 
-function renderOvertaken(outcome: RedriveOutcome, as: string | undefined, width: number): string {
+function renderOvertaken(outcome: RedriveOutcome, { as, flags }: Repair, width: number): string {
   const { source = '', group = '', overtaken } = outcome
   const handler = as ?? outcome.handler
-  const what = `! Later events of ${groupText(outcome)} ${overtaken === 'yes' ? 'were' : 'may have been'} handled, so this redrive can overwrite a newer state.`
+  const what = `! Later events of ${groupText(outcome)} ${overtaken === 'yes' ? 'were handled or are on their way' : 'may have been handled'}, so this redrive can overwrite a newer state.`
   const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
   if (overtaken === 'unknown' || handler === 'worker')
     return renderLines([`${what} ${advice}, or write that state again afterwards.`], width)
-  const repair = `replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER'} --again --yes`
+  const repair = `replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER'} --again --yes${flags}`
   return `${renderLines([`${what} ${advice}, or repair the group afterwards:`], width)}  dynamodb-outbox ${repair}\n`
 }
 

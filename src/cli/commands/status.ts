@@ -5,7 +5,7 @@ import { type OutboxStatus, type RowCount, readStatus } from '../../ops/inspect/
 import type { QueueDepth } from '../../ops/sqs-queues.ts'
 import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
-import { systemCommand } from '../command.ts'
+import { sameSystem, systemCommand } from '../command.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
 import { renderEntries, renderFields, renderLines, renderTable, renderUnchecked, wrap } from '../render.ts'
 
@@ -24,7 +24,9 @@ export function statusCommand(io: Io): Command {
         // `dev` runs no sweeper.
         const status = {
           ...read,
-          concerns: read.concerns.filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE]),
+          concerns: read.concerns
+            .filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE])
+            .map((one) => ({ ...one, ...(one.command && { command: one.command + sameSystem(options) }) })),
         }
         if (options.json) printJson(io, status)
         else io.out(renderStatus(status, system.outboxTable, io.columns))

@@ -60,7 +60,7 @@ it('a dead letter stands behind ten others of its group', async () => {
   expect((await next('redrive')).words).toMatch(/1 dead letter redriven.* 1 copy of resolved/)
   await drill.run()
   expect(provider.done).toEqual(['pay 11'])
-  expect((await drill.type('dead-letters --handler shop/pay')).words).toContain('No dead letters.')
+  expect((await drill.type('dead-letters --handler shop/pay')).words).toContain('Nothing matches, but 10 other')
   await drill.type('discard --all --reason "old mails" --yes')
   expect(drill.deadLetters.depth()).toMatchObject({ visible: 0, invisible: 0 })
 })

@@ -1,0 +1,36 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { on } from '../../../src/consumer/handler.ts'
+import { permanentError } from '../../../src/errors.ts'
+import { connectCommand, runCommand } from '../../support/command-line.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+import { openOnCall } from '../../support/on-call.ts'
+
+it('says why nothing happens, and prints next steps for the same system', async () => {
+  const engine = await startDynamo()
+  onTestFinished(engine.stop)
+  const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
+    if (key === '1' && !redriven) throw permanentError('refused')
+  })
+  const world = await openOnCall(engine.client, { c: { handlers: [pay] } })
+  onTestFinished(world.stop)
+  const resources = await connectCommand(world.system)
+  vi.stubEnv('AWS_ENDPOINT_URL', world.sqsEndpoint)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const where = '--system Shop/Outbox --region eu-central-1'
+  const type = async (line: string) => (await runCommand([...`${line} ${where}`.split(' '), ...resources])).out
+  for (const key of ['1', '2']) await world.write({ key, group: 'g' })
+  await world.run()
+
+  expect(await type('dead-letters --handler pay')).toContain('Nothing matches, but 1 other event is dead')
+  expect(await type('redrive --handler pay')).toContain('Nothing matches')
+  expect(await type('status')).toContain(`dead-letters ${where}`)
+  expect(await type('pause c --yes')).toContain(`resume c --yes ${where}`)
+  const repair = 'replay --source shop --group g --handler c/pay --again --yes'
+  expect(await type('redrive --all')).toMatch(new RegExp(`${repair} ${where}.*c is paused`, 's'))
+  await type('resume c --yes')
+  await type(repair)
+  await world.run()
+  expect(await type('dead-letters')).toContain(`Next: dynamodb-outbox redrive --all --yes ${where}`)
+  await type('redrive --all --yes')
+  expect(await type('dead-letters')).toBe('No dead letters.\n')
+})
