@@ -96,6 +96,7 @@ function handlerFields(row: HandlerState): readonly Field[] {
     ['  runs', `${runs}, and ${attempts} of them used up an attempt`],
     ['  next try', isRetried ? time(due) : undefined],
     ['  lease ends', state === 'running' ? time(lease) : undefined],
+    ['  moved to', state === 'moved' ? row.movedTo : undefined],
     ['  reason', failure],
     ...errors.flatMap((error, n) => attemptFields(error, errors[n - 1])),
     ...history.map((act): Field => [`  ${act.action}`, actText(act)]),

@@ -37,10 +37,7 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
   if (isPaused()) return waitForResume(dependencies, run)
   const former = run.event?.life === undefined ? undefined : await lookUnderLongId(ledger, run.event, claimRequest(run))
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, run, former)
-  // `forget` cannot close the row of a handler that has not started yet. A first delivery saves this read.
-  const isRepeated = run.parked === undefined && (run.receiveCount > 1 || run.redriven)
-  const ending = isRepeated && ledger.letters?.isEnded(run.id).catch(() => false)
-  const [claimed, isEnded] = await Promise.all([ledger.claim(claimRequest(run)), ending, refreshed])
+  const [claimed, ended] = await Promise.all([ledger.claim(claimRequest(run)), wasEnded(dependencies, run), refreshed])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, run, claimed)
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
@@ -49,10 +46,24 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
     await persist(dependencies, run, () => ledger.release(claim, { due: clock.now(), reason: 'the handler is paused' }))
     return waitForResume(dependencies, run)
   }
+  // If the claim has another id, the first answer was about an event of another source.
+  const isEnded = claim.id === run.id ? ended : await wasEnded(dependencies, { ...run, id: claim.id })
   const job = isEnded ? refusing(name, 'the event was to be forgotten: run `forget` again') : run.job
   const outcome = await runClaimed(dependencies, { ...run, job, id: claim.id }, claim, former?.id)
   const isDone = outcome.status === 'handled' || outcome.status === 'done'
   return isDone && claim.row?.letter !== undefined ? dropLetter(dependencies, run, claim, outcome) : outcome
+}
+
+const FRESH_MS = 5000
+
+/** `forget` cannot close the row of a handler that has not started yet. A message that has not waited saves this read. */
+async function wasEnded(
+  { ledger, clock }: RunDependencies,
+  { id, parked, receiveCount, redriven, sentAt = 0 }: HandlerRun,
+): Promise<boolean> {
+  const hasWaited = receiveCount > 1 || redriven || (sentAt > 0 && clock.now() - sentAt > FRESH_MS)
+  if (!hasWaited || parked !== undefined || ledger.letters === undefined) return false
+  return ledger.letters.isEnded(id).catch(() => false)
 }
 
 export function claimRequest(run: HandlerRun): ClaimRequest {

@@ -51,8 +51,21 @@ export async function setPause(
 
 /** Ends the pause of an operator, and that of the handler. */
 export async function endPause(table: LedgerTable, name: string): Promise<void> {
-  const set = { operator: undefined, until: undefined, eventId: undefined }
+  const set = { operator: undefined, until: undefined, eventId: undefined, resumed: table.clock.now() }
   await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
+}
+
+/** When the last pause of each handler and consumer ends or has ended, in ms since 1970. */
+export async function readPauseEnds(
+  table: LedgerTable,
+): Promise<readonly { readonly name: string; readonly end: number }[]> {
+  return (await readPartition(table, pauseKey('').pk)).map((item) => {
+    const { operator, until = 0, resumed = 0 } = item as Partial<Pause> & { readonly resumed?: number }
+    return {
+      name: String(item['sk']).slice(2),
+      end: Math.max(until, resumed, operator ? (operator.until ?? NEVER) : 0),
+    }
+  })
 }
 
 /** What one process knows about pauses. Names are `consumer/handler`. */
@@ -65,7 +78,8 @@ export type Pauses = {
   readonly extend: (name: string, until: number, eventId: string) => Promise<void>
 }
 
-const REFRESH_MS = 10_000
+/** How late a process may notice that a pause has begun or ended. */
+export const REFRESH_MS = 10_000
 
 type Known = { until: number; readAgainAt: number; reading: Promise<void> | undefined; extensions: number }
 

@@ -101,7 +101,8 @@ type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: nu
 
 /**
  * Ends a row without its handler, and empties its letter. The new token stops a process that is running the handler.
- * The next round stops the copy in the dead-letter queue. `forgotten` also deletes the texts of errors.
+ * The next round stops the copy in the dead-letter queue. Only `discarded` keeps the texts of errors: the new id of a
+ * `moved` event would not lead `forget` to them.
  */
 export function closeRow(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
   const { row } = found
@@ -116,7 +117,7 @@ export function closeRow(found: Found, { as, now, set }: Closing): readonly Item
       round: row ? row.round + 1 : now,
       changed: now,
     }),
-    ...(as === 'forgotten' && removed('failure', 'errors')),
+    ...(as !== 'discarded' && removed('failure', 'errors')),
     ...set,
   })
 }

@@ -63,6 +63,8 @@ type RowDetails = {
   readonly finished: true
   /** The row is done, but not by its handler. `moved`: the event goes on under another id or name. */
   readonly closed: 'discarded' | 'forgotten' | 'moved'
+  /** The handler's new name, if an operator has moved the event to it. */
+  readonly movedTo: string
   /** The sort key of the index `open`. */
   readonly openKey: string
 }
@@ -175,6 +177,7 @@ const DETAILS = Object.entries({
   wrote: (value) => Array.isArray(value) && value.every(isNames),
   finished: (value) => value === true,
   closed: isText,
+  movedTo: isText,
   openKey: isText,
 } satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
 

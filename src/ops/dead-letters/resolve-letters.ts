@@ -120,7 +120,7 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
       if (consumer !== undefined) accepted.push(...(await sendInOrder({ ...consumer, client: system.sqs }, messages)))
     }
     for (const { message, moved } of ready)
-      if (moved !== undefined && accepted.includes(message)) await close(moved, 'moved')
+      if (moved !== undefined && accepted.includes(message)) await close(moved, 'moved', undefined, as)
     return plans.map(({ plan }) =>
       'outcome' in plan ? plan : accepted.includes(plan.message) ? { outcome: 'done' } : REFUSED,
     )

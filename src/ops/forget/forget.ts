@@ -11,7 +11,6 @@ import {
   type FoundEvent,
   findEvent,
   hasNames,
-  isOpaque,
   readKnown,
 } from '../inspect/find-event.ts'
 import { NO_LEDGER } from '../inspect/list-retries.ts'
@@ -21,7 +20,7 @@ import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { shellWord } from '../words.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
-import { eraseCopies, inEffects, inQueue, inTables, type Remnant } from './remains.ts'
+import { eraseCopies, inEffects, inQueue, inTables, outOfSight, type Remnant } from './remains.ts'
 
 /** Names all events of a group. */
 export type GroupRef = { readonly source: string; readonly group: string; readonly sequence?: never }
@@ -97,8 +96,7 @@ export async function forget(
   const named = isGroup(ref)
     ? await findGroup(checked, ref, search)
     : [(await findEvent(checked, ref, search)) ?? []].flat()
-  if (named.some(({ row, handlings }) => row?.summary.state === 'relayed' && isOpaque(row) && handlings.length === 0))
-    search.unchecked.add('its dead letters: only `decode` can read this row, so use the id in the consumer’s log too')
+  for (const event of named) for (const what of outOfSight(checked, event)) search.unchecked.add(what)
   const { causes, effects } = await findRelated(checked, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
   const related = [
@@ -116,7 +114,7 @@ export async function forget(
   })
   const after = erased.map(({ event }) => event)
   const copies = erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search)
-  const queued = await Promise.all(checked.consumers.map((consumer) => inQueue(checked, consumer, after, search)))
+  const queued = await Promise.all(checked.consumers.map((consumer) => inQueue(checked, consumer, after)))
   await wakeHolds(
     checked,
     erased.flatMap(({ letters }) => letters),

@@ -1,11 +1,11 @@
+import { REFRESH_MS, readPauseEnds } from '../../ledger/dynamo-pauses.ts'
 import { NEVER } from '../../ledger/ledger-row.ts'
 import { given } from '../../options.ts'
 import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import { readStored } from '../dead-letters/stored-letters.ts'
-import type { FoundEvent } from '../inspect/find-event.ts'
+import { type FoundEvent, isOpaque } from '../inspect/find-event.ts'
 import type { Search } from '../inspect/search.ts'
-import { readPauses } from '../pause.ts'
 import { LONGEST_RETENTION_MS, queueName, readQueueDepth, readQueueTimes } from '../sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, consumerOf, covers, ledgerNamed } from '../system.ts'
 import { count } from '../words.ts'
@@ -22,6 +22,19 @@ export type Remnant = {
   readonly text: string
   /** When it is deleted at the latest, in ms since 1970. */
   readonly until?: number
+}
+
+/** Names the data of an event that is under another id, or in a table that the system does not name. */
+export function* outOfSight({ ledgerTables }: CheckedSystem, { row, handlings }: FoundEvent): Generator<string> {
+  if (handlings.length > 0) {
+    if (handlings.every((one) => one.row?.closed === 'moved' && one.row.movedTo === undefined))
+      yield 'the redriven message: it has a new id, so use the one in `dead-letters` or in the consumer’s log too'
+    return
+  }
+  if (row?.summary.state === 'relayed' && isOpaque(row))
+    yield 'its dead letters: only `decode` can read this row, so use the id in the consumer’s log too'
+  if (row?.summary.state === 'dead' && row.summary.origin !== undefined && ledgerTables === undefined)
+    yield 'error texts in the ledger of its workers: name that table with --ledger-table'
 }
 
 export function inTables({ outboxTable }: CheckedSystem, { id, needsScan, handlings }: FoundEvent): readonly Remnant[] {
@@ -99,20 +112,23 @@ async function retentionOf({ sqs }: CheckedSystem, queueUrl: string): Promise<nu
   return (await readQueueTimes(sqs, queueUrl))?.retentionMs ?? LONGEST_RETENTION_MS
 }
 
+/** Messages come back within this time, even after a pause of some days. */
+const AFTER_PAUSE_MS = 3_600_000
+
 /** SQS cannot delete one message from a queue, or look for it. So this infers from the ledger which may be there. */
 export async function inQueue(
   system: CheckedSystem,
   consumer: ConsumerResources,
   events: readonly FoundEvent[],
-  { unchecked }: Search,
 ): Promise<readonly Remnant[]> {
   const { queueUrl } = consumer
   const { visible, inFlight, unread } = await readQueueDepth(system.sqs, queueUrl)
   if (visible + inFlight === 0 && unread === undefined) return []
   const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
   const now = system.clock.now()
-  const pauses = (await readPauses(system, unchecked)).filter(
-    ({ name, ledgerTable }) => consumerOf(system, { name, ledger: ledgerNamed(system, ledgerTable) }) === consumer,
+  const ledger = ledgerNamed(system, consumer.ledgerTable)
+  const pauses = (await readPauseEnds(ledger)).filter(
+    ({ name, end }) => end + AFTER_PAUSE_MS > now && consumerOf(system, { name, ledger }) === consumer,
   )
   const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
   return events.flatMap(({ id, row, handlings }): Remnant[] => {
@@ -133,14 +149,19 @@ export async function inQueue(
           until: ended.changed + retentionMs,
         },
       ]
-    const isReached = rows.length > 0 && pauses.every(({ name }) => rows.some((one) => covers(name, one.name)))
+    // These handlers may keep the message in the queue before they have a row.
+    const awaited = [
+      ...pauses.filter(({ end }) => rows.some(({ changed }) => changed <= end + REFRESH_MS)).map(({ name }) => name),
+      ...rows.flatMap(({ movedTo }) => movedTo ?? []),
+    ]
+    const isReached = rows.length > 0 && awaited.every((name) => rows.some((one) => covers(name, one.name)))
     const {
       state = 'relayed',
       accepted = [],
       created = handlings[0]?.row?.changed ?? 0,
       due = created,
     } = row?.summary ?? {}
-    const until = Math.max(created, due) + retentionMs
+    const until = Math.max(created, due, ...rows.map(({ movedTo, changed }) => (movedTo ? changed : 0))) + retentionMs
     if (isReached || until < now || (state !== 'relayed' && accepted.length === 0)) return []
     const text = `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has`
     return [{ ...place, text, until }]

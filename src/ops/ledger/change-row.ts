@@ -1,6 +1,7 @@
 import { OutboxError } from '../../errors.ts'
 import { closeRow, dropLetter, transact } from '../../ledger/dynamo-transactions.ts'
 import { rowKey } from '../../ledger/items.ts'
+import { given } from '../../options.ts'
 import { type HistoryEntry, withEntry } from '../inspect/row-summary.ts'
 import { type Handling, readHandling } from './read-event.ts'
 
@@ -26,10 +27,15 @@ export async function changeHandling(
 }
 
 /** Ends a row without its handler, and deletes its letter. False if the handler has finished first. */
-export async function close(handling: Handling, as: 'discarded' | 'moved', act?: HistoryEntry): Promise<boolean> {
+export async function close(
+  handling: Handling,
+  as: 'discarded' | 'moved',
+  act?: HistoryEntry,
+  movedTo?: string,
+): Promise<boolean> {
   const last = await changeHandling(handling, (found) => {
     if (found.row?.status === 'done') return withoutLetter(found)
-    const set = act === undefined ? {} : { history: withEntry(found.row?.history ?? [], act) }
+    const set = given({ history: act && withEntry(found.row?.history ?? [], act), movedTo })
     return closeRow(found, { as, now: found.ledger.clock.now(), set })
   })
   return last?.row?.status !== 'done' || last.row.closed !== undefined
