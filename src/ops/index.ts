@@ -23,7 +23,6 @@ export {
   type DeadLetterOptions,
   type DeadLetters,
   listDeadLetters,
-  type ProgressOptions,
 } from './dead-letters/list-dead-letters.ts'
 export {
   discard,
@@ -68,6 +67,7 @@ export {
   type ResumeReport,
   resume,
 } from './pause.ts'
+export type { ProgressOptions } from './progress.ts'
 export { type ReplayOptions, type ReplaySummary, replay } from './replay/replay.ts'
 export type { QueueDepth } from './sqs-queues.ts'
 export type { ConsumerResources, OutboxSystem } from './system.ts'

@@ -61,6 +61,7 @@ export async function actOnLetters(
   const checkOrder = createOrderCheck(
     system,
     stored.letters.map(({ item }) => item),
+    pass.as,
   )
   const returns = createReturns(pass.as)
   let undeleted = 0
@@ -72,9 +73,7 @@ export async function actOnLetters(
       await pass.pace(page.length)
       if (signal?.aborted) break
       const warnings = await Promise.all(
-        page.map(({ letter }) =>
-          pass.action === 'redrive' && letter.hold === undefined ? checkOrder(letter.item) : undefined,
-        ),
+        page.map(({ letter }) => (pass.action === 'redrive' ? checkOrder(letter.item, letter) : undefined)),
       )
       const free = page.filter(({ letter }) => refusal(pass, letter) === undefined)
       const resolutions = dryRun ? [] : await resolve(free)

@@ -29,6 +29,8 @@ export type DeadItem = Names & {
   readonly state?: OpenState | 'unknown'
   /** In a held group: the id of the first event, which this one waits for. */
   readonly behind?: string
+  /** For a worker's row that was selected by handler: the handlers that are known to have given it up. */
+  readonly handlers?: readonly string[]
 }
 
 export function rowItem(row: RowSummary): DeadItem {

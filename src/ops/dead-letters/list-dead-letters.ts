@@ -1,22 +1,18 @@
 import type { LedgerTable } from '../../ledger/items.ts'
 import { checkOptions, given } from '../../options.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
+import type { RowSummary } from '../inspect/row-summary.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
+import type { ProgressOptions } from '../progress.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
-import { type DeadItem, failureKind, rowItem } from './dead-item.ts'
+import { type DeadItem, failureKind } from './dead-item.ts'
 import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
 import { eachCopy } from './each-copy.ts'
+import { nameRow } from './name-row.ts'
 import { checkSelection, isSelected, type Selection, selectsRowsOnly } from './selection.ts'
 import { type HeldGroup, heldGroups, readStored, storedLetter } from './stored-letters.ts'
-
-export type ProgressOptions = {
-  /** Stops the work between two requests. What was done stays done. */
-  readonly signal?: AbortSignal
-  /** Called with the number of rows and messages that were read so far. */
-  readonly onProgress?: (seen: number) => void
-}
 
 export type DeadLetterOptions = ProgressOptions &
   PageOptions & {
@@ -72,6 +68,7 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
   }
   const listing: Listing = {
     system: selectsRowsOnly(select) ? { ...checked, consumers: [], ledgerTables: [] } : checked,
+    select,
     wants,
     signal,
     unchecked: new Set(),
@@ -91,6 +88,7 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
 
 type Listing = {
   readonly system: CheckedSystem
+  readonly select: Selection
   readonly wants: (item: DeadItem) => boolean
   readonly signal: AbortSignal | undefined
   readonly unchecked: Unchecked
@@ -101,7 +99,11 @@ type Found = Omit<DeadLetters, 'groups'>
 async function listAll(listing: Listing): Promise<Found> {
   const { system, wants, signal } = listing
   const rows: DeadItem[] = []
-  await eachDeadRow(system, async (page) => void rows.push(...page.map(rowItem).filter(wants)), signal)
+  const addRows = async (page: readonly RowSummary[]): Promise<void> => {
+    const named = await Promise.all(page.map((row) => nameRow(listing, row)))
+    rows.push(...named.map(({ item }) => item).filter(wants))
+  }
+  await eachDeadRow(system, addRows, signal)
   const stored = await readStored(system, listing)
   const chosen = stored.letters.filter(({ item }) => wants(item))
   const held = new Set(chosen.map(({ hold }) => hold))
@@ -129,8 +131,10 @@ async function listPage(listing: Listing, { limit = DEFAULT_PAGE, after, select 
   let queues: Found = { items: [], hidden: 0 }
   const rowsOf = (shard: string): ListPart<DeadItem> =>
     async function* (start) {
-      for await (const [row, position] of deadRowsOf(system, shard, limit + 1, start))
-        if (wants(rowItem(row))) yield [rowItem(row), position]
+      for await (const [row, position] of deadRowsOf(system, shard, limit + 1, start)) {
+        const { item } = await nameRow(listing, row)
+        if (wants(item)) yield [item, position]
+      }
     }
   const lettersOf = (ledger: LedgerTable): ListPart<DeadItem> =>
     async function* (start) {

@@ -1,39 +1,66 @@
 import { formatSequence } from '../../event/event.ts'
+import { openState } from '../../ledger/ledger-row.ts'
+import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { mayTake } from '../../ledger/taken-types.ts'
+import { isFifo } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import { groupRows } from '../dynamo-outbox-rows.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'
-import { readEverywhere } from '../ledger/read-event.ts'
-import type { CheckedSystem } from '../system.ts'
+import { readEverywhere, readHandling } from '../ledger/read-event.ts'
+import { type CheckedSystem, covers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import type { DeadItem } from './dead-item.ts'
+import type { DeadLetter } from './stored-letters.ts'
 
-/** Whether later events of its group were handled before this one. `unknown`: their rows are gone, or out of reach. */
+/** Whether later events of its group run before this one. `unknown`: their rows are gone, or out of reach. */
 export type Overtaken = 'yes' | 'unknown' | undefined
 
 /** The highest sequence that was handled, and the lowest one down to which that was checked. */
 type Progress = { readonly handled: number; readonly checked: number }
+
+/** Whether a handler holds the group, and which types it takes. */
+type Taker = { readonly isHeld: boolean; readonly takes: string | undefined }
 
 /** Most events of one group that are looked up in the ledger. */
 const MAX_LOOKUPS = 200
 
 /**
  * Creates the check for one redrive. Ask for the events of a group in their order, before they are sent: the first
- * question reads the group from its newest row down, and answers the later ones too.
+ * question reads the group from its newest row down, and answers the later ones too. `as`: the handler's new name.
  */
 export function createOrderCheck(
   system: CheckedSystem,
   dead: readonly DeadItem[],
-): (item: DeadItem) => Promise<Overtaken> {
+  as?: string,
+): (item: DeadItem, letter?: DeadLetter) => Promise<Overtaken> {
   const unhandled = new Set(dead.map(({ handler, id }) => `${handler} ${id}`))
   const known = new Map<string, Promise<Progress | undefined>>()
+  const staysHeld = (letter?: DeadLetter): boolean => letter?.hold !== undefined && as === undefined
 
-  const wasHandled = async ({ where, handler }: DeadItem, row: RowSummary): Promise<boolean> => {
-    if (where === 'row') return row.history.at(-1)?.action !== 'discard'
+  const comesFirst = async (
+    { where, handler, type }: DeadItem,
+    row: RowSummary,
+    { isHeld, takes }: Taker,
+  ): Promise<boolean> => {
+    if (row.history.at(-1)?.action === 'discard') return false
+    if (where === 'row') return true
     const { handlings } = await readEverywhere(system, row.id)
-    const own = handlings.filter(({ name }) => name === handler || handler === 'sqs' || handler.endsWith('/-'))
-    return own.some((one) => one.row?.status === 'done' && one.row.closed === undefined)
+    const own = handlings.filter(
+      ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
+    )
+    if (own.some((one) => one.row?.status === 'done' && one.row.closed === undefined)) return true
+    // A redriven event goes to the end of its queue. But a hold parks those before it, and SQS may have moved them too.
+    if (isHeld || handler === 'sqs') return false
+    if (own.length > 0)
+      return own.some((one) => one.row !== undefined && !['done', 'dead'].includes(openState(one.row)))
+    return takes === undefined ? row.type === type : mayTake(takes, row.type ?? '')
   }
-  const readProgress = async (item: DeadItem, rows: AsyncIterable<RowSummary>): Promise<Progress> => {
+  const readProgress = async (
+    item: DeadItem,
+    rows: AsyncIterable<RowSummary>,
+    letter?: DeadLetter,
+  ): Promise<Progress> => {
+    let taker: Taker | undefined
     let checked = Number.POSITIVE_INFINITY
     let lookups = 0
     for await (const row of rows) {
@@ -42,21 +69,29 @@ export function createOrderCheck(
       if (row.state === 'dead' || row.id === item.id || unhandled.has(`${item.handler} ${row.id}`)) continue
       if (item.where === 'row' && row.state !== 'relayed') continue
       lookups += 1
-      if (await wasHandled(item, row)) return { handled: checked, checked }
+      taker ??= { isHeld: staysHeld(letter), takes: letter && (await readHandling(letter.ledger, letter))?.row?.takes }
+      if (await comesFirst(item, row, taker)) return { handled: checked, checked }
     }
     return { handled: -1, checked }
   }
 
-  return async (item) => {
+  return async (item, letter) => {
+    const unknown = staysHeld(letter) ? undefined : 'unknown'
     const { handler, source, group, sequence } = item
-    if (source === undefined || group === undefined || sequence === undefined) return undefined
+    if (source === undefined || group === undefined || sequence === undefined)
+      return letter !== undefined && hasForeignGroup(letter) ? unknown : undefined
     const name = JSON.stringify([handler, source, group])
     if (!known.has(name)) {
       const rows = groupRows(system, { source, group }, { from: formatSequence(sequence), descending: true })
-      known.set(name, ifAllowed(readProgress(item, rows), name, new Set()))
+      known.set(name, ifAllowed(readProgress(item, rows, letter), name, new Set()))
     }
     const progress = await known.get(name)
     if (progress !== undefined && progress.handled > sequence) return 'yes'
-    return progress !== undefined && progress.checked <= sequence ? undefined : 'unknown'
+    return progress !== undefined && progress.checked <= sequence ? undefined : unknown
   }
+}
+
+/** Whether only SQS knows the group of this event. One without a group has its id as its message group. */
+function hasForeignGroup({ id, name, item, consumer, groupHash }: DeadLetter): boolean {
+  return item.type !== undefined && isFifo(consumer?.queueUrl ?? '') && groupHash !== groupAt(placeOf({ id, name }))
 }

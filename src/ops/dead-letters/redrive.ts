@@ -3,17 +3,18 @@ import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../opt
 import { eachAtOnce } from '../../pool.ts'
 import { readRow } from '../dynamo-outbox-rows.ts'
 import { discardDeadRow, type RowChange, redriveDeadRow } from '../dynamo-row-changes.ts'
-import { eventIdOf, mayHaveOtherId } from '../inspect/find-event.ts'
+import { eventIdOf } from '../inspect/find-event.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../inspect/row-summary.ts'
 import { close } from '../ledger/change-row.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
+import type { ProgressOptions } from '../progress.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { actOnLetters, type Pass, type Result } from './act-on-letters.ts'
-import { type DeadItem, rowItem } from './dead-item.ts'
+import type { DeadItem } from './dead-item.ts'
 import { eachDeadRow } from './dead-rows.ts'
-import type { ProgressOptions } from './list-dead-letters.ts'
+import { nameRow } from './name-row.ts'
 import { createOrderCheck } from './overtaken.ts'
 import { createDiscard, createRedrive } from './resolve-letters.ts'
 import { checkSelection, isSelected, type Selection, selectsRowsOnly } from './selection.ts'
@@ -60,8 +61,8 @@ export type RedriveOutcome = DeadItem & {
   /** Why it was kept. */
   readonly note?: string
   /**
-   * In a redrive: later events of its group were handled before it, so it may overwrite a newer state. `unknown`: that
-   * could not be checked, for example because their rows have expired.
+   * In a redrive: later events of its group were handled or are on their way, so it may overwrite a newer state.
+   * `unknown`: that could not be checked, for example because their rows have expired.
    */
   readonly overtaken?: 'yes' | 'unknown'
 }
@@ -157,17 +158,22 @@ async function act(
 }
 
 const GROUPS_AT_ONCE = 8
+const SHARED: Result = {
+  outcome: 'kept',
+  note: 'other handlers may need this row too: to discard it for all, use only its id',
+}
 const CHANGED: Result = { outcome: 'kept', note: 'somebody else has changed it' }
 
 async function actOnRows(
-  { system, action, select, dryRun, signal, pace, report }: Pass,
+  { system, action, select, dryRun, signal, pace, report, unchecked }: Pass,
   entry: HistoryEntry,
 ): Promise<void> {
   const change = action === 'redrive' ? redriveDeadRow : discardRow
   const checkOrder = createOrderCheck(system, [])
   const doRow = async (row: RowSummary): Promise<void> => {
-    const item = await namedItem(system, row, select)
+    const { item, isShared } = await nameRow({ system, select, unchecked }, row)
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
+    if (action === 'discard' && isShared) return report([item], SHARED)
     const warning = given({ overtaken: action === 'redrive' ? await checkOrder(item) : undefined })
     await pace()
     if (signal?.aborted) return
@@ -182,14 +188,6 @@ async function actOnRows(
     (rows) => eachAtOnce(Map.groupBy(rows, ({ pk }) => pk).values(), GROUPS_AT_ONCE, doGroup),
     signal,
   )
-}
-
-/** A foreign row has two ids: its own, and that of the event in its body. Either selects it. */
-async function namedItem(system: CheckedSystem, row: RowSummary, { ids }: Selection): Promise<DeadItem> {
-  const item = rowItem(row)
-  if (ids === undefined || ids.includes(row.id) || !mayHaveOtherId(row)) return item
-  const found = await readRow(system, row)
-  return found === undefined ? item : { ...item, id: eventIdOf(found) }
 }
 
 /** The dead row of a worker stands for the dead ledger rows of its handlers, which end with it. */

@@ -6,7 +6,7 @@ import { type DeadItem, failureKind } from './dead-item.ts'
 export type Selection = {
   /** Whole event ids. */
   readonly ids?: readonly string[]
-  /** `consumer/handler`, or `consumer`. For dead rows: `relay` or `worker`. For messages that SQS moved: `sqs`. */
+  /** `consumer/handler`, or `consumer`. For all dead rows: `relay` or `worker`. For messages that SQS moved: `sqs`. */
   readonly handler?: string
   /** A part of the reason, or of `failure` in the groups of `listDeadLetters`. */
   readonly failure?: string
@@ -44,7 +44,7 @@ export function isSelected({ ids, handler, failure, source, group }: Selection, 
   if (ids !== undefined && !ids.includes(item.id)) return false
   // `pull` is the deprecated name of `worker`.
   const name = handler === 'pull' && item.where === 'row' ? 'worker' : handler
-  if (name !== undefined && !covers(name, item.handler)) return false
+  if (name !== undefined && ![item.handler, ...(item.handlers ?? [])].some((one) => covers(name, one))) return false
   if ((source !== undefined && item.source !== source) || (group !== undefined && item.group !== group)) return false
   return failure === undefined || item.reason.includes(failure) || failureKind(item.reason).includes(failure)
 }

@@ -9,8 +9,8 @@ import {
   type RowKey,
   type RowState,
 } from '../../table/row.ts'
-import type { ProgressOptions } from '../dead-letters/list-dead-letters.ts'
 import { indexedRows, readSummaries, readTableSize, scanRows } from '../dynamo-outbox-rows.ts'
+import type { ProgressOptions } from '../progress.ts'
 import { type CheckedSystem, checkSystem, knownWorkerShards, type OutboxSystem } from '../system.ts'
 import type { MaybeUnchecked } from '../unchecked.ts'
 import type { RowSummary } from './row-summary.ts'

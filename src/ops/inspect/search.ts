@@ -3,7 +3,6 @@ import { eachAtOnce } from '../../pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import type { Copy } from '../dead-letters/judge-copy.ts'
-import type { ProgressOptions } from '../dead-letters/list-dead-letters.ts'
 import { readStored } from '../dead-letters/stored-letters.ts'
 import {
   type FoundRow,
@@ -17,6 +16,7 @@ import {
 import { scanLedger } from '../ledger/dynamo-scan-ledger.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import type { Handling } from '../ledger/read-event.ts'
+import type { ProgressOptions } from '../progress.ts'
 import { type CheckedSystem, knownWorkerShards, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { count } from '../words.ts'

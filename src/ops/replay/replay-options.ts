@@ -1,9 +1,9 @@
 import { type Event, sha256 } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
 import { checkOptions, HANDLER, inRange, invalidSetting } from '../../options.ts'
-import type { ProgressOptions } from '../dead-letters/list-dead-letters.ts'
 import type { ScanConsent } from '../inspect/list-rows.ts'
 import { PER_SECOND } from '../pace.ts'
+import type { ProgressOptions } from '../progress.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
 
 export type ReplayOptions = ProgressOptions &

@@ -10,6 +10,7 @@ import { type CheckedSystem, type ConsumerResources, checkSystem, type OutboxSys
 import { readMemory } from './dynamo-ledger-memory.ts'
 import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
 import { type FindMissing, openLedger } from './find-missing.ts'
+import { refuseHeld } from './refuse-held.ts'
 import { checkReplay, formerNameOf, nameOf, type ReplayOptions } from './replay-options.ts'
 import { callHandle, openQueue } from './replay-target.ts'
 import { firstDelivery, identityOf, type LeftReason } from './select-row.ts'
@@ -63,8 +64,8 @@ export type ReplaySummary = {
  * the same time. The same options continue an interrupted replay. After its end they do nothing for 30 days, unless
  * `again` is set. With `missing`, each call starts from the beginning, because the queue may have been purged again.
  *
- * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate`, `UNAVAILABLE` if the queue does not answer, and errors
- * of the AWS SDK unchanged.
+ * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate` or for a held group, `UNAVAILABLE` if the queue does
+ * not answer, and errors of the AWS SDK unchanged.
  */
 export async function replay(
   system: OutboxSystem,
@@ -79,6 +80,7 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   const consumer = checkReplay(checked, options)
   const { dryRun, missing, by, reason, again = false } = options
   if (!(await mayRead(checked, options))) return { replayed: 0, left: 0, whole: false }
+  if (consumer && !missing) await refuseHeld(checked, consumer, options)
   const findMissing = missing && consumer ? await openLedger(checked, consumer.ledgerTable, options) : undefined
   if (dryRun) return sendAll(checked, options, { consumer, findMissing })
   const entry = historyEntry('replay', { by, reason, at: checked.clock.now() })

@@ -1,0 +1,39 @@
+import { openState } from '../../ledger/ledger-row.ts'
+import { HANDLER } from '../../options.ts'
+import { readRow } from '../dynamo-outbox-rows.ts'
+import { eventIdOf, mayHaveOtherId } from '../inspect/find-event.ts'
+import type { RowSummary } from '../inspect/row-summary.ts'
+import { readEverywhere } from '../ledger/read-event.ts'
+import { type CheckedSystem, covers } from '../system.ts'
+import type { Unchecked } from '../unchecked.ts'
+import { type DeadItem, rowItem } from './dead-item.ts'
+import type { Selection } from './selection.ts'
+
+type Selecting = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: Unchecked }
+
+/** `isShared`: it may also be the dead letter of a handler that was not selected. */
+type NamedRow = { readonly item: DeadItem; readonly isShared: boolean }
+
+/**
+ * Gives a dead row the other names that a selection may use. A foreign row has a second id, that of the event in its
+ * body. A worker's row stands for all handlers that gave it up: its reason names one, and the ledger has the others.
+ */
+export async function nameRow({ system, select, unchecked }: Selecting, row: RowSummary): Promise<NamedRow> {
+  const { ids, handler = '' } = select
+  const id = ids === undefined || ids.includes(row.id) ? row.id : await readEventId(system, row)
+  const item = { ...rowItem(row), id }
+  const [stated = ''] = item.reason.split(': ', 1)
+  const [consumer = ''] = handler.split('/', 1)
+  if (item.handler !== 'worker' || !HANDLER.test(stated) || !covers(consumer, stated)) return { item, isShared: false }
+  if (handler === consumer) return { item: { ...item, handlers: [stated] }, isShared: false }
+  const { handlings } = await readEverywhere(system, await readEventId(system, row))
+  const dead = handlings.filter((one) => one.row !== undefined && openState(one.row) === 'dead').map(({ name }) => name)
+  if (dead.length === 0 && stated !== handler)
+    unchecked.add('which handlers gave up the dead rows of workers: add --ledger-table, or use --handler worker')
+  return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared: dead.length !== 1 }
+}
+
+async function readEventId(system: CheckedSystem, row: RowSummary): Promise<string> {
+  const found = mayHaveOtherId(row) ? await readRow(system, row) : undefined
+  return found === undefined ? row.id : eventIdOf(found)
+}

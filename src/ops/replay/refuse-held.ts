@@ -1,0 +1,30 @@
+import { OutboxError } from '../../errors.ts'
+import { openEntries } from '../ledger/open-lists.ts'
+import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
+import { groupText } from '../words.ts'
+import type { ReplayOptions } from './replay-options.ts'
+
+/**
+ * Throws `INVALID_USE` if a handler holds a selected group. The replay would park its finished events behind the newer
+ * ones, so the handler would end with an old state. It finds nothing without the ledger's index.
+ */
+export async function refuseHeld(
+  system: CheckedSystem,
+  { ledgerTable }: ConsumerResources,
+  { handlers = [], source, group, signal }: ReplayOptions,
+): Promise<void> {
+  const range = { list: 'dead', group: group === undefined ? undefined : { source, group }, signal } as const
+  for (const handler of handlers) {
+    for await (const { row, event, state } of openEntries(
+      ledgerNamed(system, ledgerTable),
+      { ...range, handler },
+      new Set(),
+    )) {
+      if (row?.hold === undefined || state === 'done' || event?.source !== source) continue
+      throw new OutboxError(
+        'INVALID_USE',
+        `${handler} holds ${groupText(event)}, so a replay would run old events after newer ones. Redrive or discard its dead letter, and replay when the parked events are done.`,
+      )
+    }
+  }
+}

@@ -1,0 +1,180 @@
+import { describe, expect, it } from 'vitest'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { discard, forget, listDeadLetters, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { runWorker } from '../../../src/worker/worker.ts'
+import { openFailingShop } from '../../support/failing-shop.ts'
+import { DAY, MINUTE } from '../../support/on-call.ts'
+
+const ANN = { by: 'ann', reason: 'a test' }
+const ALL = { ...ANN, select: { all: true } } as const
+const of = (handler: string) => ({ ...ANN, select: { handler } })
+const HOLD = { handler: { onDeadLetter: 'hold' } } as const
+const foreign = (source: string, id: string) => JSON.stringify({ specversion: '1.0', source, id, type: 'order.placed' })
+
+type Shop = Awaited<ReturnType<typeof openFailingShop>>
+
+describe('the warning of a redrive', () => {
+  const warnings = async (shop: Shop, more = {}) => {
+    const found: unknown[] = []
+    await redrive(shop.system, { ...of('c/pay'), ...more, dryRun: true, onOutcome: (one) => found.push(one.overtaken) })
+    return found
+  }
+
+  it.each([
+    ['counts', {}, 'yes'],
+    ['in a held group ignores', HOLD, undefined],
+  ])('%s later events that wait in the queue', async (_, options, warning) => {
+    const shop = await openFailingShop(options)
+    await shop.order([1], 'g')
+    await shop.write({ type: 'other', group: 'g' })
+    expect(await warnings(shop)).toEqual([undefined])
+    await shop.write({ group: 'g' })
+    expect(await warnings(shop)).toEqual([warning])
+  })
+
+  it('counts what a holding handler has done under its new name', async () => {
+    const shop = await openFailingShop(HOLD)
+    await shop.order([1], 'g')
+    shop.fix()
+    shop.deploy({ handlers: [shop.named('charge')] })
+    await shop.order([2], 'g')
+    expect(await warnings(shop, { as: 'c/charge' })).toEqual(['yes'])
+  })
+
+  it('says that it cannot check a group that only SQS knows', async () => {
+    const shop = await openFailingShop()
+    await shop.order([1])
+    shop.send(foreign('/billing', '17'), 'g')
+    await shop.run()
+    expect((await warnings(shop)).sort()).toEqual(['unknown', undefined])
+  })
+})
+
+it('replays a held group only after its redrive', async () => {
+  const shop = await openFailingShop(HOLD)
+  shop.fails = (run) => run === 'pay 2'
+  await shop.order([1, 2], 'g')
+  const again = (more: object) =>
+    replay({ ...shop.system, clock: shop.clock }, { ...ANN, source: 'shop', handlers: ['c/pay'], ...more })
+  await expect(again({ group: 'g' })).rejects.toThrow('c/pay holds group g')
+  await expect(again({ onEstimate: () => true })).rejects.toThrow('c/pay holds group g')
+  expect(await again({ group: 'other' })).toMatchObject({ whole: true })
+  shop.fix()
+  await redrive(shop.system, ALL)
+  await shop.run()
+  await again({ group: 'g' })
+  await shop.run()
+  expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 1', 'pay 2'])
+})
+
+describe('the dead row of a worker', () => {
+  const openWithDeadRow = async (...names: string[]) => {
+    const shop = await openFailingShop()
+    const table = { client: shop.fake.client, tableName: shop.system.outboxTable }
+    await createOutbox({ ...table, delivery: 'worker' }).transact({
+      events: [{ source: 'shop', type: 'order.placed', key: '1', data: {} }],
+    })
+    const stop = new AbortController()
+    const logger = { info: () => {}, warn: () => {}, error: () => stop.abort() }
+    await runWorker({
+      ...table,
+      source: 'shop',
+      name: 'w',
+      handlers: names.map(shop.named),
+      ledger: createLedger(shop.ledger),
+      signal: stop.signal,
+      logger,
+    })
+    return shop
+  }
+
+  it('is selected by each handler that gave it up, and not discarded for only one', async () => {
+    const { system } = await openWithDeadRow('pay', 'mail')
+    for (const [handler, length] of Object.entries({ w: 1, 'w/pay': 1, 'w/mail': 1, 'w/ship': 0, c: 0 }))
+      for (const page of [{}, { limit: 5 }])
+        expect((await listDeadLetters(system, { select: { handler }, ...page })).items, handler).toHaveLength(length)
+    expect(await discard(system, of('w/pay'))).toMatchObject({ done: 0, kept: 1 })
+    expect(await redrive(system, of('w/pay'))).toMatchObject({ done: 1 })
+  })
+
+  it('is discarded by its only handler', async () => {
+    expect(await discard((await openWithDeadRow('pay')).system, of('w/pay'))).toMatchObject({ done: 1 })
+  })
+
+  it('asks for its ledger', async () => {
+    const system = { ...(await openWithDeadRow('pay', 'mail')).system, consumers: [] }
+    expect(String((await redrive(system, of('w/pay'))).unchecked)).toContain('which handlers gave up')
+    expect(String((await forget(system, { source: 'shop', key: '1' }, ANN)).unchecked)).toContain(
+      'ledger of its workers',
+    )
+  })
+})
+
+describe('forget', () => {
+  it('ends an event that has waited in the queue, and was never received', async () => {
+    const shop = await openFailingShop()
+    shop.fix()
+    await shop.write({ key: '1', data: 'secret' })
+    await shop.relayPending()
+    shop.skip(MINUTE)
+    await forget(shop.system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true })
+    await shop.run()
+    expect(shop.done).toEqual([])
+    expect(await shop.search('secret')).toEqual([])
+  })
+
+  it('does not end an event of another source with the same id', async () => {
+    const shop = await openFailingShop({ handler: { maxAttempts: 2 } })
+    const id = shop.clock.id()
+    for (const source of ['/a', '/b']) {
+      shop.send(foreign(source, id))
+      await shop.run()
+    }
+    await forget(shop.system, { id }, { ...ANN, undelivered: true })
+    shop.fix()
+    await shop.run(MINUTE)
+    expect(shop.done).toHaveLength(1)
+    expect((await listDeadLetters(shop.system)).items).toEqual([])
+  })
+
+  const staysInQueueUntilHandled = async (shop: Shop, id: string) => {
+    expect((await forget(shop.system, { id }, ANN)).remains).toMatchObject([{ where: 'queue' }])
+    await shop.run(MINUTE)
+    shop.send('another message')
+    expect((await forget(shop.system, { id }, ANN)).remains).toBeUndefined()
+    expect(await shop.search('secret')).toEqual([])
+  }
+
+  it('reports a message that still waits for one handler after its pause', async () => {
+    const shop = await openFailingShop({ names: ['pay', 'mail'] })
+    shop.fix()
+    await pause(shop.system, { ...ANN, name: 'c/mail' })
+    const [id] = await shop.order([1])
+    await resume(shop.system, { name: 'c/mail' })
+    await staysInQueueUntilHandled(shop, id)
+  })
+
+  it('reports a message on its way to a renamed handler', async () => {
+    const shop = await openFailingShop()
+    const [id] = await shop.order([1])
+    shop.skip(20 * DAY)
+    shop.deploy({ handlers: [shop.named('charge')] })
+    await redrive(shop.system, { ...of('c/pay'), as: 'c/charge' })
+    await staysInQueueUntilHandled(shop, id)
+  })
+
+  it('deletes all of a redriven message by its new id, and says so for the old one', async () => {
+    const shop = await openFailingShop({ decode: (body) => JSON.parse(body) })
+    const idOfDead = async () => {
+      await shop.run()
+      return { id: (await listDeadLetters(shop.system)).items[0]?.id ?? '' }
+    }
+    shop.send('secret')
+    const old = await idOfDead()
+    await redrive(shop.system, ALL)
+    await forget(shop.system, await idOfDead(), ANN)
+    expect(await shop.search('secret')).toEqual([])
+    expect(String((await forget(shop.system, old, ANN)).unchecked)).toContain('it has a new id')
+  })
+})
