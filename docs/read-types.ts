@@ -84,8 +84,8 @@ export function openTypes() {
 
   const writeParameter = (symbol: TypeSymbol): string => {
     const [one] = declarationsOf(symbol)
-    // The caller does not care that a parameter is destructured.
-    const name = oneLine(one?.name).replace(/^\{.*/, 'options')
+    // The caller does not care that a parameter is destructured, or what it is called before it is checked.
+    const name = oneLine(one?.name).replace(/^(?:\{.*|given)$/, 'options')
     const optional = one?.questionToken || one?.initializer ? '?' : ''
     return `${one?.dotDotDotToken ? '...' : ''}${name}${optional}: ${declaredType(symbol)}`
   }
@@ -103,7 +103,8 @@ export function openTypes() {
       const inferred = () =>
         checker.typeToString(checker.getReturnTypeOfSignature(signature) ?? checker.getUnknownType())
       const parameters = signature.getParameters().map(writeParameter).join(', ')
-      return { takes: `${one ? genericsOf(one) : ''}(${parameters})`, returns: oneLine(one?.type) || inferred() }
+      const returns = withoutDeprecated(oneLine(one?.type) || inferred(), symbol)
+      return { takes: `${one ? genericsOf(one) : ''}(${parameters})`, returns }
     })
 
   /** `readonly string[] | undefined` → `string[]` */

@@ -5,13 +5,17 @@ import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
 import { invalidSetting } from '../../src/options.ts'
 import { ACTIONS, allow, grantSend } from '../grants.ts'
 import { usesStackOf } from '../stacks.ts'
-import { ResourceDestination } from './routes.ts'
+import { type DestinationProps, ResourceDestination } from './routes.ts'
 
 /**
  * Sends events to a queue. A FIFO queue keeps the order of groups. In a standard queue, a busy group does not delay
  * the others.
  */
 export class SqsDestination extends ResourceDestination<IQueue> {
+  constructor(queue: IQueue, props: DestinationProps = {}) {
+    super(queue, props)
+  }
+
   protected connect(queue: IQueue, sender: IFunction) {
     if (Resource.isOwnedResource(queue) && usesStackOf(queue, sender))
       return { kind: 'sqs', queueUrl: connectByName(queue, sender) }

@@ -239,7 +239,7 @@ function commitError(outcome: CommitOutcome, items: readonly ClientWrite[]): Out
     case 'conflict':
       return new OutboxError('EVENT_CONFLICT', `Nothing was written. ${outcome.reason}.`)
     case 'guard-failed':
-      return new OutboxError('CLAIM_LOST', 'Another worker has taken over this event. Nothing was written.')
+      return new OutboxError('CLAIM_LOST', 'Another process has taken over this event. Nothing was written.')
     case 'busy':
     case 'unavailable': {
       const { reason, cause } = outcome

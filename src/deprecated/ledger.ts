@@ -4,6 +4,7 @@ import type { Claim, ClaimOutcome, Ledger, LedgerWriteOutcome } from '../ledger/
 
 /* In commit cf28da9, a ledger has `bury`, no `look`, and other words. These adapters lead both ways. */
 
+/** @deprecated Use the members of `Ledger`. */
 export type FormerMembers = {
   /** @deprecated Use `committer.kind`. */
   readonly kind: Ledger['committer']['kind']

@@ -93,6 +93,7 @@ export type Outbox<Write = ClientWrite> = Committer & {
   ): Promise<TransactResult & { readonly result: Result }>
 } & Partial<Pulling>
 
+/** @deprecated Use `createClaimer`. */
 type Pulling = {
   /** @deprecated Use `createClaimer` of `dynamodb-outbox/worker`. */
   readonly pull: (options: PullOptions) => Puller

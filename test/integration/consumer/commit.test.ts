@@ -39,7 +39,7 @@ describe('a commit', () => {
     [
       { status: 'guard-failed', index: 0, item: { token: 'another', status: 'running' } },
       'CLAIM_LOST',
-      'Another worker has taken over this event. Nothing was written.',
+      'Another process has taken over this event. Nothing was written.',
       {},
     ],
     [

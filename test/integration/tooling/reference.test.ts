@@ -34,7 +34,11 @@ it('the reference has signatures with return types, and all metrics', () => {
 })
 
 it('the reference leaves out deprecated functions, constants and members', () => {
+  // Only the outcome of a redrive has a `note` that is not deprecated.
+  const others = renewed.replace('| `note?` | `string` | Why it was kept. |', '')
   expect(
-    renewed.match(/runPullWorker|redriveMessages|RELAY_FILTER|PlainDestination|^\| `(?:pull|note)\??` /gm),
+    others.match(
+      /runPullWorker|redriveMessages|RELAY_FILTER|PlainDestination|Pulling|FormerMembers|^\| `(?:pull|note)\??` /gm,
+    ),
   ).toBeNull()
 })
