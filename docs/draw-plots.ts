@@ -32,7 +32,7 @@ export function drawPlots(figures: readonly Figure[]): readonly string[] {
   const sizes = figures.flatMap(({ key }) => /^usd([\d.]+)Kb$/.exec(key)?.[1] ?? [])
   const cost: Plot = {
     title: 'Dollars for a million events, by the size of their data',
-    note: 'The bars of one size have the same scale.',
+    note: 'With full batches. The bars of one size have the same scale.',
     unit: (value) => `$${value.toFixed(value < 10 ? 2 : 0)}`,
     groups: sizes.map((kb) => ({ name: `${kb} KB`, bars: barsOf(COSTS, `usd${kb}Kb`) })),
   }

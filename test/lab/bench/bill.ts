@@ -2,13 +2,16 @@
  * List prices of us-east-1 in late 2026, in dollars, without free tiers. Prices of requests and units are for a
  * million.
  */
-const PRICES = {
+export const PRICES = {
   /** DynamoDB on demand, Standard. */
   writeUnits: 0.625,
   readUnits: 0.125,
   storedGbMonth: 0.25,
+  /** Point-in-time recovery, which the constructs turn on. */
+  recoveryGbMonth: 0.2,
   /** SQS FIFO: requests of up to 64 KB. */
   sqsRequests: 0.5,
+  standardSqsRequests: 0.4,
   scheduled: 1,
   /** Lambda on arm64. */
   invocations: 0.2,
@@ -16,6 +19,8 @@ const PRICES = {
   /** CloudWatch: a custom metric for a month, a GB of logs. */
   metricMonth: 0.3,
   logsGb: 0.5,
+  alarmMonth: 0.1,
+  dashboardMonth: 3,
 } as const
 
 /** What one event costs in units and requests. */
@@ -32,9 +37,9 @@ export type PerEvent = {
 /** The assumed time of each invocation: a few calls to AWS. */
 const INVOCATION_SECONDS = 0.1
 const INVOCATION_GB = 0.5
-const MONTH_DAYS = 30
+export const MONTH_DAYS = 30
 /** How many bytes DynamoDB adds to the size of each item. */
-const ITEM_OVERHEAD = 100
+export const ITEM_OVERHEAD = 100
 
 /** Lambda receives and deletes each batch of ten messages. */
 export const MAPPING_REQUESTS = 0.2
@@ -42,7 +47,7 @@ const CONSUMER_INVOCATIONS = 0.1
 /** Includes the invocations of the relay, with a hundred records each. */
 const INVOCATIONS = 0.01 + CONSUMER_INVOCATIONS
 /** Defaults of the package. */
-const ROW_DAYS = 7
+export const ROW_DAYS = 7
 const LEDGER_DAYS = 30
 
 /** How many SQS requests an event in a full batch costs, for sending and receiving. A request has up to 64 KB. */
@@ -62,7 +67,7 @@ export function usdPerMillion(event: PerEvent): number {
     event.readUnits * PRICES.readUnits +
     event.sqsRequests * PRICES.sqsRequests +
     event.invocations * (PRICES.invocations + 1e6 * INVOCATION_SECONDS * INVOCATION_GB * PRICES.gbSecond) +
-    (event.byteMonths / 1e9) * 1e6 * PRICES.storedGbMonth
+    (event.byteMonths / 1e9) * 1e6 * (PRICES.storedGbMonth + PRICES.recoveryGbMonth)
   )
 }
 
@@ -82,26 +87,7 @@ export function peers(rowBytes: number) {
   return {
     /** Its index entry is written and removed, and the row is updated. */
     ByHand: { ...neverMarks, writeUnits: 2 * rowUnits + 1 + 1 + rowUnits + 2 },
-    NeverMarks: neverMarks,
     /** Without a table, so that an event can be lost. */
     OnlySend: { ...neverMarks, writeUnits: 0, invocations: CONSUMER_INVOCATIONS, byteMonths: 0 },
   }
-}
-
-const MINUTES_A_MONTH = MONTH_DAYS * 24 * 60
-
-/** Dollars for a month of polling an empty queue: five pollers, a request every 20 s. */
-const USD_PER_IDLE_POLLING = (MINUTES_A_MONTH * 5 * 3 * PRICES.sqsRequests) / 1e6
-
-/** Dollars for a month without events: one consumer, no alarms, no dashboard. `sweep`: what one run consumes. */
-export function usdPerIdleMonth(sweep: { readonly readUnits: number; readonly writeUnits: number }): number {
-  const units = sweep.readUnits * PRICES.readUnits + sweep.writeUnits * PRICES.writeUnits
-  const seconds = 0.3
-  const logBytes = 1000
-  const run =
-    (units + PRICES.scheduled + PRICES.invocations) / 1e6 +
-    seconds * INVOCATION_GB * PRICES.gbSecond +
-    (logBytes / 1e9) * PRICES.logsGb
-  const metrics = 3
-  return MINUTES_A_MONTH * run + USD_PER_IDLE_POLLING + metrics * PRICES.metricMonth
 }

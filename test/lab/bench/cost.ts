@@ -1,15 +1,7 @@
 import type { NewEvent } from '../../../src/index.ts'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../../src/table/definition.ts'
-import {
-  byteMonths,
-  MAPPING_REQUESTS,
-  type PerEvent,
-  payloadRequests,
-  peers,
-  usdPerIdleMonth,
-  usdPerMillion,
-} from './bill.ts'
+import { byteMonths, MAPPING_REQUESTS, type PerEvent, payloadRequests, peers, usdPerMillion } from './bill.ts'
 import { createClients } from './clients.ts'
 import { startEngine } from './engine.ts'
 import { DATA, type Item, identities, TYPE } from './events.ts'
@@ -136,7 +128,7 @@ async function measureSteps(services: Services, say: Say) {
 }
 
 function figuresOf(costs: Awaited<ReturnType<typeof measureSteps>>): Figure[] {
-  const { enqueue, relay, plain, commit, duplicate, idle, sizes } = costs
+  const { enqueue, relay, plain, commit, duplicate, idle } = costs
   const perEvent = (unit: keyof Step, ...steps: readonly Step[]): number =>
     steps.reduce((sum, step) => sum + step[unit], 0) / EVENTS
   const life = [enqueue, relay, plain]
@@ -151,8 +143,7 @@ function figuresOf(costs: Awaited<ReturnType<typeof measureSteps>>): Figure[] {
     ['handleWriteUnits', 'write units, a plain handler', perEvent('writeUnits', plain)],
     ['commitWriteUnits', 'write units, ctx.commit of one item (2 are for the item)', perEvent('writeUnits', commit)],
     ['duplicateWriteUnits', 'write units, a duplicate', perEvent('writeUnits', duplicate)],
-    ['usdNeverMarks', 'dollars for a million, if a relay marks nothing', usdPerMillion(peers(sizes.row).NeverMarks)],
-    ['usdPerIdleMonth', 'dollars for a month without events, alarms and dashboard', usdPerIdleMonth(idle)],
+    ['idleSweepReadUnits', 'read units, a sweep that finds nothing', idle.readUnits],
   ]
   return figures.map(([key, label, value, atMost]) => {
     return { key, label: `cost: ${label}`, value, ...(atMost === undefined ? {} : { bound: { atMost } }) }

@@ -6,9 +6,9 @@ export type Figure = {
   readonly key: string
   /** What it is, with its unit. */
   readonly label: string
-  /** The ratio to the peer, or the quantity itself if there is no peer. */
+  /** The ratio to the peer, or the quantity itself. */
   readonly value: number
-  /** The two values of the ratio. */
+  /** The quantity of both sides. */
   readonly sides?: { readonly unit: string; readonly ours: number; readonly peer: number }
   /** Largest minus smallest value of the rounds, as a share of their median. */
   readonly spread?: number

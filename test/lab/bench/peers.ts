@@ -106,7 +106,11 @@ function sha256(text: string): string {
 }
 
 /** The FIFO batch processor of Powertools with an idempotent handler, combined as in its documentation. */
-export function powertoolsConsumer(dynamo: DynamoDBClient, tableName: string, handle: () => void) {
+export function powertoolsConsumer(
+  dynamo: DynamoDBClient,
+  tableName: string,
+  handle: (event: { data: unknown }) => void,
+) {
   const context = {
     functionName: 'bench',
     invokedFunctionArn: 'arn:aws:lambda:us-east-1:000000000000:function:bench',
@@ -116,8 +120,7 @@ export function powertoolsConsumer(dynamo: DynamoDBClient, tableName: string, ha
   const config = new IdempotencyConfig({ eventKeyJmesPath: 'messageId' })
   const persistenceStore = new DynamoDBPersistenceLayer({ tableName, awsSdkV3Client: dynamo })
   const handleRecord = async ({ body }: SQSRecord): Promise<void> => {
-    JSON.parse(body)
-    handle()
+    handle(JSON.parse(body))
   }
   const once = makeIdempotent(handleRecord, { persistenceStore, config })
   const processor = new SqsFifoPartialProcessorAsync()

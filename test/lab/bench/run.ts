@@ -13,6 +13,8 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   size: async () => (await import('./size.ts')).measureSize,
   memory: async () => (await import('./memory.ts')).measureMemory,
   cost: async () => (await import('./cost.ts')).measureCost,
+  scenarios: async () => (await import('./simulated/scenarios.ts')).measureScenarios,
+  volume: async () => (await import('./simulated/volume.ts')).measureVolume,
   'end-to-end': async () => (await import('./end-to-end.ts')).measureEndToEnd,
   growth: async () => (await import('./growth.ts')).measureGrowth,
 }

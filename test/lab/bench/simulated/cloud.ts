@@ -1,0 +1,81 @@
+import { sha256 } from '../../../../src/event/event.ts'
+import { createQueueRegistry, type LocalQueue } from '../../../../src/testing/sqs/local-queue.ts'
+import type { WireEntry } from '../../../../src/testing/sqs/sqs-rules.ts'
+import { createProcess } from '../../../model/stage/process.ts'
+import { createScheduler } from '../../../model/stage/scheduler.ts'
+import { commandName } from '../../../support/fast-client.ts'
+import { randomFor } from '../../chaos/faults/decide-fault.ts'
+import { type Clients, createClients } from '../clients.ts'
+import { createTimedDynamo } from './dynamo.ts'
+import type { Wiring } from './wiring.ts'
+
+/** The assumed round trips, in ms. Each varies by up to 30 %. */
+const TRIP_MS = { read: 4, write: 6, transaction: 15, sqs: 12 }
+/** Noon, because `auto` numbers need one more check around midnight. */
+const START = Date.UTC(2026, 11, 1, 12)
+/** Their requests are answered here, so they open no connection. */
+const REAL = createClients('peer', { dynamo: 'http://127.0.0.1:1', sqs: 'http://127.0.0.1:1' })
+
+export type Cloud = ReturnType<typeof createCloud>
+
+type SendInput = WireEntry & { readonly QueueUrl: string; readonly Entries?: readonly WireEntry[] }
+
+/** DynamoDB and SQS in virtual time. Every run gives the same figures. */
+export function createCloud(wiring: Wiring) {
+  const scheduler = createScheduler(START)
+  const random = randomFor('bench')
+  const ignore = (): void => {}
+  const { clock } = createProcess({
+    scheduler,
+    role: 'relay',
+    name: sha256('bench'),
+    skew: 0,
+    random,
+    tell: ignore,
+    stops: ignore,
+  })
+  const tripMs = (kind: keyof typeof TRIP_MS): number => TRIP_MS[kind] * (0.7 + 0.6 * random())
+  const dynamo = createTimedDynamo(clock, tripMs)
+  const registry = createQueueRegistry(clock)
+  for (const { name, visibilitySeconds } of wiring.queues)
+    registry.create(name, { VisibilityTimeout: String(visibilitySeconds) })
+  const queue = (name: string | undefined): LocalQueue => registry.find(name) as LocalQueue
+  const sqsRequests = { fifo: 0, standard: 0 }
+  /** Every event that a relay or sweeper has sent, with duplicates. */
+  const sent: { readonly at: number; readonly group: string | undefined; readonly isNew: boolean }[] = []
+
+  /** One request to a queue. `apply` runs after half of its time. */
+  const askQueue = async ({ fifo }: LocalQueue, apply = ignore): Promise<void> => {
+    const half = tripMs('sqs') / 2
+    sqsRequests[fifo ? 'fifo' : 'standard'] += 1
+    await clock.sleep(half)
+    apply()
+    await clock.sleep(half)
+  }
+  const sqs = async (action: string, input: SendInput): Promise<object> => {
+    const { QueueUrl, Entries = [] } = input
+    await askQueue(queue(QueueUrl), () => {
+      if (action === 'SendMessage') queue(QueueUrl).accept(input)
+      if (action !== 'SendMessageBatch') return
+      for (const entry of Entries)
+        sent.push({ at: scheduler.now(), group: entry.MessageGroupId, isNew: queue(QueueUrl).accept(entry).isNew })
+    })
+    return { Successful: Entries.map(({ Id }) => ({ Id })), Failed: [] }
+  }
+  /** `before` runs before each request. */
+  const clients = (before: (input: { readonly Entries?: readonly object[] }) => unknown = ignore): Clients => {
+    const answering = (real: object, answer: (action: string, input: never) => Promise<object>) => {
+      const send = async (command: { readonly input: never }): Promise<object> => {
+        await before(command.input)
+        try {
+          return { ...(await answer(commandName(command), command.input)), $metadata: { attempts: 1 } }
+        } catch (error) {
+          throw Object.assign(error as Error, { $fault: 'client', $metadata: { attempts: 1, httpStatusCode: 400 } })
+        }
+      }
+      return Object.assign(Object.create(real), { send })
+    }
+    return { dynamo: answering(REAL.dynamo, dynamo.send), sqs: answering(REAL.sqs, sqs) }
+  }
+  return { scheduler, clock, tables: dynamo.fake, usage: dynamo.usage, sqsRequests, sent, queue, askQueue, clients }
+}

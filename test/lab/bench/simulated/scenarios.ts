@@ -1,0 +1,77 @@
+import { PRICES } from '../bill.ts'
+import type { Figure, Part } from '../figure.ts'
+import { perMillion, perMonth } from './dollars.ts'
+import { busyGroup, groupLimits, timerLateness, writers } from './speed.ts'
+import { readWiring } from './wiring.ts'
+
+/** What a user on AWS waits for and pays, in virtual time. docs/performance.md says what is assumed. */
+export const measureScenarios: Part = async (say) => {
+  const ours = { wiring: readWiring() }
+  const peer = { ...ours, peer: true }
+  const figures: Figure[] = []
+  const add = (key: string, label: string, value: number, more: { peer?: number; atMost?: number } = {}): void => {
+    const sides = more.peer === undefined ? {} : { sides: { unit: '', ours: value, peer: more.peer } }
+    figures.push({
+      key,
+      label,
+      value,
+      ...sides,
+      ...(more.atMost === undefined ? {} : { bound: { atMost: more.atMost } }),
+    })
+  }
+
+  say('a busy group')
+  const [burst, peerBurst] = [await busyGroup(ours), await busyGroup(peer)]
+  add('burstOthersP99Ms', 'burst of 1,000 in a group: p99 of other events, ms', burst.othersP99Ms, {
+    peer: peerBurst.othersP99Ms,
+    atMost: 500,
+  })
+  add('burstSeconds', 'burst: seconds until it is sent', burst.seconds, { peer: peerBurst.seconds, atMost: 15 })
+  add('burstSentTwice', 'burst: events sent twice', burst.twice, { peer: peerBurst.twice, atMost: 0 })
+
+  say('the limits of one group')
+  const [limits, peerLimits] = [await groupLimits(ours), await groupLimits(peer)]
+  add('groupRelayPerSecond', 'one group: events a second, relay', limits.relay, { peer: peerLimits.relay })
+  add('groupConsumerPerSecond', 'one group: events a second, consumer', limits.consumer, { peer: peerLimits.consumer })
+  add(
+    'groupCommitPerSecond',
+    'one group: events a second, with ctx.commit',
+    (await groupLimits({ ...ours, commits: true })).consumer,
+  )
+
+  say('writers of one group')
+  const [parallel, peerParallel] = [await writers(ours, { atOnce: 500 }), await writers(peer, { atOnce: 500 })]
+  add('parallelFailed', '500 calls at once: failed', parallel.failed, { peer: peerParallel.failed, atMost: 0 })
+  add('parallelTransactions', '500 calls at once: transactions each', parallel.transactions, {
+    peer: peerParallel.transactions,
+    atMost: 1.1,
+  })
+  add('groupWriterPerSecond', 'one group: calls a second, one process', parallel.perSecond)
+  const [steady, peerSteady] = [await writers(ours, { rate: 30 }), await writers(peer, { rate: 30 })]
+  add('transactP99Ms', '30 calls a second to a group: p99, ms', steady.p99Ms, { peer: peerSteady.p99Ms, atMost: 400 })
+
+  say('timers')
+  for (const seconds of [5, 300])
+    add(
+      `timer${seconds}sP99Ms`,
+      `timer ${seconds} s ahead: p99 of lateness, ms`,
+      await timerLateness(ours, seconds * 1000),
+      { atMost: 2000 },
+    )
+
+  say('dollars')
+  for (const rate of [1, 50, 2000]) {
+    const label = `dollars for a million at ${rate} a second`
+    add(`usdAt${rate}`, label, await perMillion(ours, rate), { peer: await perMillion(peer, rate) })
+    add(`usdGroupedAt${rate}`, `${label}, with a group`, await perMillion(ours, rate, true))
+  }
+  const idle = await perMonth(ours, 0)
+  add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 6 })
+  for (const [part, usd] of Object.entries(idle.parts)) add(`usdIdle.${part}`, `  of which ${part}`, usd)
+  const timed = await perMonth(ours, 1)
+  // Any event at all makes the relay report `Sent` and `Relayed`.
+  const traffic = 2 * PRICES.metricMonth
+  add('usdTimerMonth', 'dollars for a month with a timer a minute', timed.total - traffic, { atMost: 7 })
+  add('usdTimerMonthWithMetrics', '  with the metrics Sent and Relayed', timed.total)
+  return figures
+}

@@ -1,0 +1,106 @@
+import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
+import { createConsumer, createLedger, createSqsQueue, on } from '../../../../src/consumer/index.ts'
+import { createOutbox, type NewEvent } from '../../../../src/index.ts'
+import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
+import { VARIABLES } from '../../../../src/settings.ts'
+import { isGauge, type MetricKey } from '../../../../src/telemetry.ts'
+import type { StreamEvent } from '../../../../src/testing/index.ts'
+import type { Clients } from '../clients.ts'
+import { TYPE } from '../events.ts'
+import { orderOf, powertoolsConsumer, relayByHand } from '../peers.ts'
+import { silent } from '../steps.ts'
+import type { Cloud } from './cloud.ts'
+import { TABLES } from './dynamo.ts'
+import type { Handler } from './lambda.ts'
+import type { Mapping, Role, Wiring } from './wiring.ts'
+
+/** The code of one solution. */
+export type Side = {
+  readonly table: string
+  readonly mappings: readonly Mapping[]
+  /** The custom metrics that it has reported. Each costs money. */
+  readonly metrics: ReadonlySet<MetricKey>
+  /** Starts a process that writes events, each transaction with an item of its own. */
+  readonly writer: () => (events: readonly NewEvent[]) => Promise<unknown>
+  readonly start: (role: Role, clients: Clients) => Handler
+}
+
+type Handle = (event: { readonly data: unknown }) => void
+
+/** `commits`: the handler writes an item with `ctx.commit`. */
+export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: Handle, commits: boolean): Side {
+  const { clock } = cloud
+  const { outboxTable: tableName, ledgerTable } = cloud.tables
+  const urlOf = (role: Role, variable: string): string | undefined => {
+    const name = functions[role].variables[variable]
+    return name && cloud.queue(name).url
+  }
+  const queueUrl = urlOf('consumer', VARIABLES.queueUrl) ?? ''
+  const metrics = new Set<MetricKey>()
+  const count = (metric: MetricKey, value = 1): void => {
+    if (value > 0 || isGauge(metric)) metrics.add(metric)
+  }
+  const handler = on(TYPE, 'note', async (event, ctx) => {
+    handle(event)
+    if (commits) await ctx.commit([orderOf(clock.id())])
+  })
+  return {
+    table: tableName,
+    mappings,
+    metrics,
+    writer: () => {
+      const outbox = createOutbox({ client: cloud.clients().dynamo, tableName, clock })
+      return (events) => outbox.transact({ writes: [orderOf(clock.id())], events })
+    },
+    start: (role, { dynamo: client, sqs }) => {
+      if (role === 'consumer') {
+        const queue = createSqsQueue({
+          client: sqs,
+          queueUrl,
+          deadLetterQueueUrl: urlOf(role, VARIABLES.deadLetterQueueUrl) ?? '',
+        })
+        const ledger = createLedger({ client, tableName: ledgerTable, clock })
+        return createConsumer({ name: 'shop', handlers: [handler], queue, ledger, clock, logger: silent })
+      }
+      const hints = createSqsHints({
+        client: sqs,
+        handOverQueueUrl: urlOf(role, VARIABLES.handOverQueueUrl),
+        wakeUpQueueUrl: urlOf(role, VARIABLES.wakeUpQueueUrl),
+      })
+      const routes = [{ to: createSqsPublisher({ client: sqs, queueUrl, name: 'shop' }) }]
+      const options = { client, tableName, routes, hints, clock, logger: silent, telemetry: { count } }
+      return role === 'relay' ? createRelay(options) : createSweeper(options)
+    },
+  }
+}
+
+/** A relay that marks nothing, and Powertools in the consumer. It has no numbers, no timers and no sweeper. */
+export function peerSide(cloud: Cloud, { functions, mappings }: Wiring, handle: Handle): Side {
+  const { clock } = cloud
+  const queueUrl = cloud.queue(functions.consumer.variables[VARIABLES.queueUrl]).url
+  const putOf = (event: NewEvent) => {
+    const id = clock.id()
+    const pk = event.group === undefined ? id : `${event.source}/${event.group}`
+    return {
+      Put: {
+        TableName: TABLES.peer,
+        Item: { pk: { S: pk }, sk: { S: id }, body: { S: JSON.stringify({ id, ...event }) } },
+      },
+    }
+  }
+  return {
+    table: TABLES.peer,
+    mappings: mappings
+      .filter(({ role, queue }) => role === 'consumer' || queue === undefined)
+      .map((mapping) => ({ ...mapping, filters: [] })),
+    metrics: new Set(),
+    writer: () => (events) =>
+      cloud
+        .clients()
+        .dynamo.send(new TransactWriteItemsCommand({ TransactItems: [orderOf(clock.id()), ...events.map(putOf)] })),
+    start: (role, clients) =>
+      role === 'consumer'
+        ? powertoolsConsumer(clients.dynamo, TABLES.idempotency, handle)
+        : ({ Records }: StreamEvent) => relayByHand({ ...clients, queueUrl, tableName: TABLES.peer }, Records, 'none'),
+  }
+}

@@ -1,0 +1,101 @@
+import { isOutboxError, type NewEvent } from '../../../../src/index.ts'
+import { DATA, SOURCE, TYPE } from '../events.ts'
+import { createCloud } from './cloud.ts'
+import { createLambda } from './lambda.ts'
+import { ourSide, peerSide } from './sides.ts'
+import type { Role, Wiring } from './wiring.ts'
+
+export type Setup = {
+  readonly wiring: Wiring
+  readonly peer?: boolean
+  readonly commits?: boolean
+  /** Of the stream. Default: 4, like a new on-demand table. */
+  readonly shards?: number
+  /** The time of a whole core for each event that is sent. Default: code takes no time. */
+  readonly cpuMs?: number
+}
+
+export type Names = { readonly key?: string; readonly group?: string; readonly deliverAt?: Date }
+
+/** When `transact` was called for an event, when it returned, and when the handler started. ms */
+type Times = Names & { readonly called: number; returned: number; failed: boolean; started: number }
+
+export type System = ReturnType<typeof createSystem>
+
+const LONGEST_MS = 6 * 3_600_000
+
+/** Plays a scenario in virtual time, and returns its result. */
+export async function simulate<Result>(setup: Setup, scenario: (system: System) => Promise<Result>): Promise<Result> {
+  const system = createSystem(setup)
+  const { scheduler } = system
+  const results: Result[] = []
+  scheduler.in(0, async () => results.push(await scenario(system)))
+  await scheduler.run(() => results.length > 0, scheduler.now() + LONGEST_MS)
+  if (results[0] === undefined) throw new Error('the scenario did not end')
+  return results[0]
+}
+
+function createSystem({ wiring, peer = false, commits = false, shards = 4, cpuMs }: Setup) {
+  const cloud = createCloud(wiring)
+  const { scheduler, clock } = cloud
+  const events: Times[] = []
+  const handle = ({ data }: { readonly data: unknown }): void => {
+    const event = events[(data as { n: number }).n]
+    if (event?.started !== 0) throw new Error('an event was handled twice')
+    event.started = scheduler.now()
+  }
+  const side = peer ? peerSide(cloud, wiring, handle) : ourSide(cloud, wiring, handle, commits)
+  const lambda = createLambda(cloud, wiring, side.start, cpuMs)
+  const sweep = (): void => {
+    void lambda.invoke('sweeper', {})
+    scheduler.in(wiring.sweepEveryMs, sweep)
+  }
+  const until = async (isDone: () => boolean): Promise<void> => {
+    while (!isDone()) await clock.sleep(100)
+  }
+  return {
+    ...cloud,
+    wiring,
+    side,
+    events,
+    invocations: lambda.invocations,
+    until,
+    /** Connects the triggers of these functions. */
+    start: (...roles: readonly Role[]): void => {
+      if (roles.includes('sweeper') && !peer) sweep()
+      for (const mapping of side.mappings.filter(({ role }) => roles.includes(role))) {
+        if (mapping.queue === undefined) lambda.connectStream(mapping, side.table, shards)
+        else lambda.connectQueue(mapping)
+      }
+    },
+    /** Starts a process. Each call of its function is one transaction. */
+    writer: () => {
+      const transact = side.writer()
+      return async (...all: readonly Names[]): Promise<void> => {
+        const own = all.map((names) => ({ ...names, called: scheduler.now(), returned: 0, failed: false, started: 0 }))
+        const first = events.push(...own) - own.length
+        const failed = await transact(
+          all.map(
+            (names, n) => ({ source: SOURCE, type: TYPE, data: { ...DATA, n: first + n }, ...names }) as NewEvent,
+          ),
+        ).then(
+          () => false,
+          (error) => isOutboxError(error, 'TRANSACTION_BUSY') || Promise.reject(error),
+        )
+        for (const event of own) Object.assign(event, { failed, returned: scheduler.now() })
+      }
+    },
+    /** Calls `write` at random times, `rate` times a second on average. */
+    arrive: async (rate: number, count: number, write: (n: number) => Promise<void>): Promise<void> => {
+      const writes: Promise<void>[] = []
+      for (let n = 0; n < count; n++) {
+        await clock.sleep((-1000 * Math.log(1 - clock.random())) / rate)
+        writes.push(write(n))
+      }
+      await Promise.all(writes)
+    },
+    /** Also waits a second for the last marks and deletes. */
+    allHandled: () =>
+      until(() => events.every(({ failed, started }) => failed || started > 0)).then(() => clock.sleep(1000)),
+  }
+}
