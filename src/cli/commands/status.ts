@@ -21,7 +21,7 @@ export function statusCommand(io: Io): Command {
       const every = options.watch === undefined ? undefined : interval(options.watch)
       for (;;) {
         const read = await readStatus(system)
-        // `dev` runs no sweeper.
+        // In `dev`, the first sweep comes a minute after the start.
         const status = {
           ...read,
           concerns: read.concerns
