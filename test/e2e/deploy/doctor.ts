@@ -76,7 +76,10 @@ export async function findWhatNeedsDeployment(): Promise<void> {
   const Environment = { Variables: { OUTBOX_TABLE: 'another' } }
   await lambda.send(new UpdateFunctionConfigurationCommand({ FunctionName: await output('Relay'), Environment }))
   const { findings } = await doctor('--fix', '--yes')
-  assert.match(findings.join('\n'), /^relay .* has a different OUTBOX_TABLE .*\n.*OldestPendingMs .* does not exist$/)
+  assert.match(
+    findings.join('\n'),
+    /^relay .* has a different OUTBOX_TABLE .*\nqueue for hand-overs is not set\nqueue for wake-ups is not set\n.*OldestPendingMs .* does not exist$/,
+  )
 }
 
 const changeMapping = (UUID: string, change: object) =>

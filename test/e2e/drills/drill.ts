@@ -7,6 +7,7 @@ import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { openOnCall, type Service } from '../../support/on-call.ts'
 import { readBlocks } from '../../support/pages.ts'
+import { comparePermissions, REQUEST } from './operator-role.ts'
 
 const COMMAND = [
   process.execPath,
@@ -37,14 +38,15 @@ export async function openDrill(services: Record<string, Service>) {
     DYNAMODB_OUTBOX_BY: 'ann',
   }
 
-  /** Types what follows `dynamodb-outbox`, and checks the exit code. */
+  /** Types what follows `dynamodb-outbox`, and checks the exit code, and that `grantOperate` allows every request. */
   const type = async (line: string, code = 0): Promise<Typed> => {
     const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0 }
     await engine.client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
     const script = `${COMMAND.map(shellWord).join(' ')} ${line} --outbox-table ${outboxTable} --consumer ${specs.join(' ')}`
     const options = { env: { ...env, DRILL_SKIPPED_MS: String(world.clock.now() - Date.now()) }, maxBuffer: 2 ** 26 }
-    const typed = await new Promise<Typed>((resolve) =>
-      execFile('bash', ['--norc', '-c', script], options, (error, out, err) => {
+    const { printed, ...typed } = await new Promise<Typed & { printed: string }>((resolve) =>
+      execFile('bash', ['--norc', '-c', script], options, (error, out, printed) => {
+        const err = printed.replace(REQUEST, '')
         const peakMb = Math.round(Number(/peak (\d+) KB/.exec(err)?.[1]) / 1024)
         if (process.env['DRILL_PRINT']) process.stdout.write(`$ ${line}\n${out.slice(0, 4000)}${err}\n`)
         resolve({
@@ -52,10 +54,14 @@ export async function openDrill(services: Record<string, Service>) {
           out,
           words: (out + err).replace(/[\s│]+/g, ' '),
           peakMb,
+          printed,
         })
       }),
     )
     expect(typed.code, `${line}: ${typed.words.slice(-2000)}`).toBe(code)
+    const { needed, lacking } = comparePermissions(printed, world.system)
+    expect(lacking, line).toEqual([])
+    if (code === 0) expect(needed, line).not.toEqual([])
     return typed
   }
 
