@@ -164,11 +164,16 @@ function renderOvertaken(outcome: RedriveOutcome, { as, flags }: Repair, width: 
   return `${renderLines([`${what} ${advice}, or repair the group afterwards:`], width)}  dynamodb-outbox ${repair}\n`
 }
 
-function sentence({ done, planned, kept, left, aborted }: RedriveSummary, word: string, leftWord: string): string {
+function sentence(
+  { done, planned, kept, left, cleared, aborted }: RedriveSummary,
+  word: string,
+  leftWord: string,
+): string {
   const parts = [
     `${count(done + planned, 'dead letter')} ${word}`,
     kept > 0 && `${kept} kept`,
     left > 0 && `${left} ${leftWord}`,
+    cleared !== undefined && `${count(cleared, 'copy', 'copies')} of resolved ones deleted`,
     aborted && 'stopped before the end',
   ]
   return `${parts.filter(Boolean).join('; ')}.${planned > 0 ? ' Add --yes to do it.' : ''}`

@@ -47,7 +47,7 @@ const LEFT: Result = { outcome: 'left' }
 export async function actOnLetters(
   pass: Pass,
   resolve: Resolve,
-): Promise<{ readonly hidden: number; readonly leftover: number }> {
+): Promise<{ readonly hidden: number; readonly leftover: number; readonly cleared?: number }> {
   const { system, select, dryRun, signal, report } = pass
   const stored = await readStored(system, { ...pass, ids: select.ids })
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
@@ -65,6 +65,7 @@ export async function actOnLetters(
   )
   const returns = createReturns(pass.as)
   let undeleted = 0
+  let cleared = 0
 
   /** Reports stored letters. Returns the results for messages, which still have to be deleted. */
   const act = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
@@ -115,6 +116,7 @@ export async function actOnLetters(
       copy.kind === 'resolved' || (resolved.has(copy.letter.tag) && !diedAgain(copy))
     const { over = [], open = [] } = Object.groupBy(copies, (copy) => (isOver(copy) && !dryRun ? 'over' : 'open'))
     const gone = await remove(over)
+    cleared += gone.filter(({ kind }) => kind === 'resolved').length
     undeleted += over.filter((copy) => copy.kind === 'stored' && !gone.includes(copy)).length
     for (const [copy, result] of results)
       report(copy.items, result.outcome === 'done' && !gone.includes(copy) ? NOT_DELETED : result)
@@ -132,7 +134,7 @@ export async function actOnLetters(
     const found = await readHandling(letter.ledger, letter)
     if (found !== undefined) await tidy(found)
   })
-  return { hidden: rest.hidden, leftover: rest.leftover + undeleted }
+  return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...given({ cleared: cleared || undefined }) }
 }
 
 const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }

@@ -78,6 +78,8 @@ export type RedriveSummary = MaybeUnchecked & {
   readonly hidden: number
   /** Copies of resolved dead letters that are still in a dead-letter queue. */
   readonly leftover?: number
+  /** Such copies that were deleted on the way. */
+  readonly cleared?: number
   /** The ids in `select` that matched no dead letter. */
   readonly missing?: readonly string[]
   /** The signal has ended the call early. */
@@ -147,12 +149,14 @@ async function act(
   const pass: Pass = { ...options, system, action, pace, report, unchecked: new Set() }
   const resolve = action === 'redrive' ? createRedrive(system, entry, options.as) : createDiscard(system, entry)
   // Does not read the queues without need, because that hides their messages from others.
-  const { hidden, leftover } = selectsRowsOnly(select) ? { hidden: 0, leftover: 0 } : await actOnLetters(pass, resolve)
+  const { hidden, leftover, cleared } = selectsRowsOnly(select)
+    ? { hidden: 0, leftover: 0 }
+    : await actOnLetters(pass, resolve)
   await actOnRows(pass, entry)
   return {
     ...counts,
     hidden,
-    ...given({ leftover: leftover || undefined, missing: ifAny(missing), unchecked: ifAny(pass.unchecked) }),
+    ...given({ cleared, leftover: leftover || undefined, missing: ifAny(missing), unchecked: ifAny(pass.unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }
 }

@@ -59,7 +59,7 @@ export function createOperators(world: World): Operators {
     end()
     // What it could not show again stays hidden for as long.
     if (wire.met(process).length > 0) troubledAt = scheduler.now()
-    if (report !== undefined) passed(process, begun, report.done + report.kept + report.left)
+    if (report !== undefined) passed(process, begun, report.done + report.kept + report.left + (report.cleared ?? 0))
   }
   return { pass }
 }
