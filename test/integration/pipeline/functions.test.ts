@@ -4,10 +4,12 @@ import { join } from 'node:path'
 import { SendMessageCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
-import { consumerEnvironment, relayEnvironment } from '../../../src/settings.ts'
+import { consumerEnvironment, relayEnvironment, VARIABLES } from '../../../src/settings.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { connectHints, createHintQueues } from '../../../src/testing/local-hints.ts'
 import type { LocalQueueInfo } from '../../../src/testing/sqs/local-queue.ts'
+import { relayFilter } from '../../../src/testing/start-parts.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { bundleFunctions } from '../../support/bundle-functions.ts'
 import { openSampleShop, type SampleShop } from '../../support/sample-shop.ts'
@@ -36,10 +38,10 @@ afterAll(async () => {
 })
 afterEach(() => vi.unstubAllEnvs())
 
-function bundled(name: string) {
+function bundled(name: string, variables = {}) {
   const to = [{ kind: 'sqs', name: 'orders', queueUrl: orders.url }] as const
   const settings = relayEnvironment({ tableName: aws.outboxTable, routes: [{ source: 'shop', to }] })
-  return processFunction({ module: join(out, name, 'index.mjs'), env: { ...settings, ...QUIET } })
+  return processFunction({ module: join(out, name, 'index.mjs'), env: { ...settings, ...variables, ...QUIET } })
 }
 
 function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl = '' }: LocalQueueInfo) {
@@ -51,7 +53,31 @@ function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl
 
 describe('the functions as they are deployed', () => {
   it('are not larger than their budget', () => {
-    expect(sizes).toMatch(/^relay\/index\.mjs: [\d.]+ kB, gzip [\d.]+ kB\nsweeper\/.*\nrelay: [\d.]+ kB gzip above/)
+    expect(sizes).toMatch(
+      /^relay\/index\.mjs: [\d.]+ kB, gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nrelay: [\d.]+ kB gzip above/,
+    )
+  })
+
+  it('the relay sends a burst and a timer by way of its own queues', { timeout: 60_000 }, async () => {
+    const urls = await createHintQueues(aws, 'bundled')
+    const handler = bundled('relay', {
+      [VARIABLES.handOverQueueUrl]: urls.handOverQueueUrl,
+      [VARIABLES.wakeUpQueueUrl]: urls.wakeUpQueueUrl,
+    })
+    const event = { source: 'shop', type: 'rerun', data: 1 }
+    const events = [
+      ...Array(30).fill({ ...event, group: 'busy' }),
+      { ...event, deliverAt: new Date(Date.now() + 2000) },
+    ]
+    await createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({ events })
+    const stream = await aws.connectStream({ handler, filter: relayFilter(true) })
+    await waitFor(() => Object.values(urls).every((url) => aws.queue(url).depth().visible === 1), { timeoutMs: 25_000 })
+    expect(aws.queue(orders.url).depth().visible).toBe(0)
+    const receivers = connectHints(aws, urls, handler)
+    await aws.idle({ timeoutMs: 25_000 })
+    expect(aws.queue(orders.url).depth().visible).toBe(31)
+    await Promise.all([stream, ...receivers].map((source) => source.stop()))
+    aws.queue(orders.url).purge()
   })
 
   it('the sweeper sends what the relay has missed', async () => {
