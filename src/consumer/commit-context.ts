@@ -4,6 +4,7 @@ import { causedBy } from '../event/cause.ts'
 import type { Event } from '../event/event.ts'
 import { checkCancel } from '../event/validate.ts'
 import type { Claim, Ledger } from '../ledger/ledger.ts'
+import { parseDetails } from '../ledger/ledger-row.ts'
 import { checkOptions, given } from '../options.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
@@ -83,6 +84,7 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
   const { claim, ledger, outbox, logger } = context
   const skipsEvents = claim.row?.finished === true && !context.eventsAgain
   const answers: Answer[] = []
+  const unanswered: CommitResult[] = []
   let state: CommitState = { status: 'open' }
   let running: Promise<unknown> | undefined
   let ended = false
@@ -101,9 +103,8 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
     const { events = [], cancels = [] } = skipsEvents ? {} : options
     context.report?.({ id: claim.id, handler: claim.name, committed: { items, events, cancels } })
     if (skipsEvents) return skipped(context, options)
-    // If the answer was lost, the ledger shows that the commit was written, but not which events were new.
-    if (!('events' in outcome)) return { events: [], tooLate: [] }
-    const { status: _, ...result } = outcome
+    const { status: _, ...result } =
+      'events' in outcome ? outcome : { status: 'committed', ...applied(unanswered, outcome) }
     warnDropped(logger, events, result)
     return result
   }
@@ -119,6 +120,7 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
       state = { status: 'refused', error }
       throw error
     }
+    if ('ifApplied' in outcome) unanswered.push(outcome.ifApplied)
     if (isCommitted(outcome, claim)) {
       state = { status: 'committed' }
       return alsoAsList(committed(items, options, outcome))
@@ -223,6 +225,14 @@ function skipped({ logger }: CommitContextOptions, { events = [], cancels = [] }
 function isCommitted(outcome: CommitOutcome, claim: Claim): boolean {
   if (outcome.status !== 'guard-failed') return outcome.status === 'committed'
   return outcome.item?.['token'] === claim.token && outcome.item['status'] === 'done'
+}
+
+/** Of the commits without an answer, finds the one whose events the ledger row names. A committer of your own has none. */
+function applied(unanswered: readonly CommitResult[], outcome: CommitOutcome): CommitResult {
+  const { wrote = [] } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
+  const isInRow = ({ events }: CommitResult): boolean =>
+    events.every(({ id, inserted }) => !inserted || wrote.some((one) => one.id === id))
+  return unanswered.find(isInRow) ?? { events: [], tooLate: [] }
 }
 
 /** Returns the error for the handler. From its code, the handler can tell whether its own condition failed. */

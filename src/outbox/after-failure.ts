@@ -3,7 +3,7 @@ import { memberOf, OutboxError } from '../errors.ts'
 import { given } from '../options.ts'
 import type { Call } from './call.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
-import type { CommitOutcome, Session } from './commit.ts'
+import type { CommitOutcome, CommitResult, Session } from './commit.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid, explainRefusal, explainSilence, tablesOf } from './explain-refusal.ts'
 import { judgeRow, type Seen } from './judge-row.ts'
@@ -96,7 +96,13 @@ async function prove(session: Session, failed: Failed): Promise<CommitOutcome> {
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
   }
-  return { status: 'unknown', advice: explainSilence(cause), cause }
+  return { status: 'unknown', advice: explainSilence(cause), cause, ...unproven(failed) }
+}
+
+function unproven({ call, attempt, maybeApplied }: Failed): { readonly ifApplied?: CommitResult } {
+  if (!maybeApplied || attempt.guards.length === 0) return {}
+  const { status: _, ...ifApplied } = committed(call, attempt)
+  return { ifApplied }
 }
 
 async function afterCancellation(
@@ -115,7 +121,7 @@ async function afterCancellation(
       const { kind, name: reason } = classifyError(error, attempt.actions.length)
       // Another transaction is writing one of the rows. It may write the same events.
       if (kind === 'cancelled' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
-      if (maybeApplied) return { status: 'unknown', advice: explainSilence(cause), cause }
+      if (maybeApplied) return { status: 'unknown', advice: explainSilence(cause), cause, ...unproven(failed) }
       return unavailable(session, { ...failed, error }, reason)
     }
     decision = decideCancellation({ ...cancellation, rows })
@@ -123,7 +129,12 @@ async function afterCancellation(
   switch (decision.kind) {
     case 'guard-failed': {
       const item = failure.reasons?.[call.request.writes.length + decision.index]?.item
-      return { status: 'guard-failed', index: decision.index, ...(item && { item: plainItem(item) }) }
+      return {
+        status: 'guard-failed',
+        index: decision.index,
+        ...(item && { item: plainItem(item) }),
+        ...unproven(failed),
+      }
     }
     case 'condition-failed': {
       const item = failure.reasons?.[decision.index]?.item

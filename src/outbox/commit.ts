@@ -78,6 +78,11 @@ export type CommitResult = {
   readonly tooLate: readonly EventKey[]
 }
 
+type Unproven = {
+  /** Only if a request with guards got no answer: its result, in case a guard's item shows that it was applied. */
+  readonly ifApplied?: CommitResult
+}
+
 /**
  * The outcome of a transaction. Only `committed` means that this call has written something. After `unknown`, it may
  * have. After all others, it has written nothing.
@@ -92,7 +97,11 @@ export type CommitOutcome =
    */
   | { readonly status: 'conflict'; readonly reason: string }
   /** The condition of `guards[index]` failed. `item`: what is stored there, with native values. */
-  | { readonly status: 'guard-failed'; readonly index: number; readonly item?: Readonly<Record<string, unknown>> }
+  | ({
+      readonly status: 'guard-failed'
+      readonly index: number
+      readonly item?: Readonly<Record<string, unknown>>
+    } & Unproven)
   /** The condition of `writes[index]` failed. `item`: what is stored there, if the write asked for `ALL_OLD`. */
   | { readonly status: 'condition-failed'; readonly index: number; readonly item?: unknown; readonly cause: unknown }
   /** Conflicts, throttling or taken numbers went on until the retries were used up. `reason`: the AWS code. */
@@ -105,7 +114,7 @@ export type CommitOutcome =
   /**
    * DynamoDB did not answer, and no row proves that the transaction was applied. `advice`: the cause, if it is known.
    */
-  | { readonly status: 'unknown'; readonly advice: string; readonly cause: unknown }
+  | ({ readonly status: 'unknown'; readonly advice: string; readonly cause: unknown } & Unproven)
 
 /**
  * Commits transactions. Throws only if the request is wrong (`INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING`,
