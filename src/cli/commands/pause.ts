@@ -48,7 +48,7 @@ export function resumeCommand(io: Io): Command {
     const wasPaused = report.ended.length > 0
     const others = report.pauses.filter((one) => !wasPaused || covers(one.name, name) || covers(name, one.name))
     const ended = options.yes
-      ? `The pause of ${name} has ended. Waiting events go on at their next delivery, usually within 5 minutes.`
+      ? `The pause of ${name} has ended. Waiting events go on at their next delivery, usually within 5 minutes. One that asked for a longer wait keeps it, and so does its group.`
       : `The pause of ${name} would end. Add --yes to do it.`
     const lines = [wasPaused ? ended : `There is no pause of ${name}.`, ...others.map((one) => `! ${pauseText(one)}.`)]
     if (options.json) printJson(io, report)

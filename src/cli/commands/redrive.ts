@@ -85,7 +85,9 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
     ]
     const text = [
       renderFirst(outcomes, (first) => renderOutcomes(first, io.columns)),
-      name === 'redrive' ? renderWarnings(outcomes, { as, flags: sameSystem(options) }, io.columns) : '',
+      name === 'redrive'
+        ? renderWarnings(outcomes, { as, consumers: system.consumers, flags: sameSystem(options) }, io.columns)
+        : '',
       renderLines([sentence(counts, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
       renderLines(
         summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`) ?? [],
@@ -133,7 +135,7 @@ async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Pr
 }
 
 /** What a printed repair takes over from this command. */
-type Repair = { readonly as: string | undefined; readonly flags: string }
+type Repair = Pick<OutboxSystem, 'consumers'> & { readonly as: string | undefined; readonly flags: string }
 
 const NAMED_GROUPS = 5
 
@@ -153,14 +155,17 @@ function renderWarnings(outcomes: readonly RedriveOutcome[], repair: Repair, wid
   )
 }
 
-function renderOvertaken(outcome: RedriveOutcome, { as, flags }: Repair, width: number): string {
+function renderOvertaken(outcome: RedriveOutcome, { as, consumers, flags }: Repair, width: number): string {
   const { source = '', group = '', overtaken } = outcome
   const handler = as ?? outcome.handler
   const what = `! Later events of ${groupText(outcome)} ${overtaken === 'yes' ? 'were handled or are on their way' : 'may have been handled'}, so this redrive can overwrite a newer state.`
   const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
   if (overtaken === 'unknown' || handler === 'worker')
     return renderLines([`${what} ${advice}, or write that state again afterwards.`], width)
-  const repair = `replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER'} --again --yes${flags}`
+  const own = consumers.find(({ deadLetterQueueUrl }) => deadLetterQueueUrl === outcome.queueUrl)
+  const into =
+    own === undefined || consumers.some(({ name }) => covers(name, handler)) ? '' : ` --into ${shellWord(own.name)}`
+  const repair = `replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER'}${into} --again --yes${flags}`
   return `${renderLines([`${what} ${advice}, or repair the group afterwards:`], width)}  dynamodb-outbox ${repair}\n`
 }
 

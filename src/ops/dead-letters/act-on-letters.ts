@@ -51,8 +51,9 @@ export async function actOnLetters(
   const { system, select, dryRun, signal, report } = pass
   const stored = await readStored(system, { ...pass, ids: select.ids })
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
+  const spared = pass.action === 'discard' ? parkedBeside(stored.letters, select) : new Set()
   const { chosen = [], others = [] } = Object.groupBy(stored.letters, (letter) =>
-    isChosen(pass, letter) ? 'chosen' : 'others',
+    isChosen(pass, letter) && !spared.has(letter) ? 'chosen' : 'others',
   )
   for (const { item } of others) report([item], LEFT)
   const line = createLine(chosen)
@@ -143,6 +144,14 @@ const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted fr
 function isChosen({ action, select, retrying }: Pass, { item, hold }: DeadLetter): boolean {
   const isSpared = item.state === 'parked' || (hold !== undefined && item.state !== 'dead' && !retrying)
   return isSelected(select, item) && !(action === 'discard' && isSpared && select.ids === undefined)
+}
+
+/** If an event has failed in one handler and is parked in another, its id means the failure. */
+function parkedBeside(letters: readonly DeadLetter[], select: Selection): ReadonlySet<DeadLetter> {
+  const failed = new Set(
+    letters.filter(({ item }) => item.state !== 'parked' && isSelected(select, item)).map(({ id }) => id),
+  )
+  return new Set(letters.filter(({ id, item }) => item.state === 'parked' && failed.has(id)))
 }
 
 function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Resolution | undefined {

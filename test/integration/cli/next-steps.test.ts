@@ -13,7 +13,10 @@ it('says why nothing happens, and prints next steps for the same system', async 
   })
   const world = await openOnCall(engine.client, { c: { handlers: [pay] } })
   onTestFinished(world.stop)
-  const resources = await connectCommand(world.system)
+  const resources = await connectCommand({
+    ...world.system,
+    consumers: world.system.consumers.map((one) => ({ ...one, name: 'Payments' })),
+  })
   vi.stubEnv('AWS_ENDPOINT_URL', world.sqsEndpoint)
   onTestFinished(() => void vi.unstubAllEnvs())
   const where = '--system Shop/Outbox --region eu-central-1'
@@ -25,7 +28,7 @@ it('says why nothing happens, and prints next steps for the same system', async 
   expect(await type('redrive --handler pay')).toContain('Nothing matches')
   expect(await type('status')).toContain(`dead-letters ${where}`)
   expect(await type('pause c --yes')).toContain(`resume c --yes ${where}`)
-  const repair = 'replay --source shop --group g --handler c/pay --again --yes'
+  const repair = 'replay --source shop --group g --handler c/pay --into Payments --again --yes'
   expect(await type('redrive --all')).toMatch(new RegExp(`${repair} ${where}.*c is paused`, 's'))
   await type('resume c --yes')
   await type(repair)

@@ -68,6 +68,17 @@ it('replays a held group only after its redrive', async () => {
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 1', 'pay 2'])
 })
 
+it('discards by id the dead letter of one handler, and not the parked event of another', async () => {
+  const shop = await openFailingShop({ ...HOLD, names: ['pay', 'mail'] })
+  shop.fails = (run) => ['pay 1', 'mail 2'].includes(run)
+  const [, id] = await shop.order([1, 2], 'g')
+  expect(await discard(shop.system, { ...ANN, select: { ids: [id] } })).toMatchObject({ done: 1 })
+  shop.fix()
+  await redrive(shop.system, ALL)
+  await shop.run()
+  expect(shop.done).toEqual(['mail 1', 'pay 1', 'pay 2'])
+})
+
 describe('the dead row of a worker', () => {
   const openWithDeadRow = async (...names: string[]) => {
     const shop = await openFailingShop()
