@@ -43,7 +43,7 @@ const OPERATIONS = {
 
 const script = fc.array(fc.constantFrom(...RUNS), { maxLength: 3 })
 /** Few different seconds, so that things happen at the same time. */
-const second = fc.constantFrom(0, 0, 1, 6, 40, 41, 90, 200)
+const second = fc.constantFrom<number>(0, 0, 1, 6, 40, 41, 90, 200)
 
 export const plansFor = (runner: Runner) =>
   fc.record({
