@@ -55,13 +55,16 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
 }
 
 const FRESH_MS = 5000
+/** SQS keeps no message for longer, so an older time is missing or made up. */
+const OLDEST_MS = 14 * 86_400_000
 
 /** `forget` cannot close the row of a handler that has not started yet. A message that has not waited saves this read. */
 async function wasEnded(
   { ledger, clock }: RunDependencies,
   { id, parked, receiveCount, redriven, sentAt = 0 }: HandlerRun,
 ): Promise<boolean> {
-  const hasWaited = receiveCount > 1 || redriven || (sentAt > 0 && clock.now() - sentAt > FRESH_MS)
+  const age = clock.now() - sentAt
+  const hasWaited = receiveCount > 1 || redriven || (sentAt > 0 && age > FRESH_MS && age <= OLDEST_MS)
   if (!hasWaited || parked !== undefined || ledger.letters === undefined) return false
   return ledger.letters.isEnded(id).catch(() => false)
 }

@@ -1,4 +1,6 @@
+import { KEYS_PER_READ } from '../aws/batch-read.ts'
 import { OutboxError } from '../errors.ts'
+import { coalesce } from './coalesce.ts'
 import { type ClaimRequest, decideClaim, type Exhausted, idBeside } from './decide-claim.ts'
 import { type Held, isForgotten, isTombstone, readHold, readItems, readPosition, readRows } from './dynamo-reads.ts'
 import {
@@ -125,7 +127,12 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
 
   return {
     isForgotten: (id) => isForgotten(table, id),
-    isEnded: async (id) => (await readItems(table, [tombstoneKey(id)])).some((item) => item?.['undelivered'] === true),
+    isEnded: coalesce({
+      maxJobs: KEYS_PER_READ,
+      keyOf: (id: string) => id,
+      send: async (ids) =>
+        (await readItems(table, ids.map(tombstoneKey))).map((item) => item?.['undelivered'] === true),
+    }),
     store: (exhausted, letter) =>
       settle<Storing>(async () => {
         const found = await find(exhausted, letter.groupId)

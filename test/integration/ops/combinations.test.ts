@@ -4,6 +4,7 @@ import { discard, forget, listDeadLetters, pause, redrive, replay, resume } from
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { openFailingShop } from '../../support/failing-shop.ts'
+import { addFaults } from '../../support/faults.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
 
 const ANN = { by: 'ann', reason: 'a test' }
@@ -133,6 +134,16 @@ describe('forget', () => {
     await shop.run()
     expect(shop.done).toEqual([])
     expect(await shop.search('secret')).toEqual([])
+  })
+
+  it('costs a batch that has waited one read request, beside that for pauses', async () => {
+    const shop = await openFailingShop()
+    shop.fix()
+    for (const id of ['1', '2', '3']) shop.send(foreign('/a', id))
+    shop.skip(MINUTE)
+    const { inputs } = addFaults(shop.fake.client)
+    await shop.run()
+    expect(inputs('BatchGetItemCommand')).toHaveLength(2)
   })
 
   it('does not end an event of another source with the same id', async () => {
