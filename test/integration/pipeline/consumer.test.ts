@@ -163,7 +163,8 @@ it('ten groups that are handled together cost two requests to the ledger, and tw
   })
   faults.reset()
   expect(await deliver(...batch)).toEqual(ALL_DONE)
-  expect(faults.calls).toHaveLength(2)
+  // The read is for pauses. A process makes it once in 10 seconds.
+  expect(faults.calls).toEqual(['BatchGetItemCommand', 'BatchExecuteStatementCommand', 'BatchExecuteStatementCommand'])
   faults.reset()
   expect(await deliver(...batch)).toEqual(ALL_DONE)
   expect(faults.calls).toEqual(['BatchExecuteStatementCommand', 'BatchGetItemCommand'])
