@@ -61,6 +61,7 @@ export type EventLine = Names & {
   readonly created?: number
   /** When an event for later is sent. */
   readonly due?: number
+  readonly timer?: string
   /** The worst state of its handlers, if it is known. */
   readonly handled?: string
 }

@@ -15,8 +15,8 @@ export function devCommand(io: Io): Command {
     summary: 'run your consumers on this machine, with a page in your browser',
     examples: [
       'dev ship-order.ts --table shop=pk',
-      'dev payment.ts shipping.ts --table shop=pk -- npm start',
-      'dev ship-order.ts --table orders=id --index orders/byCustomer=customer,total:N',
+      'dev pay.ts ship.ts --table shop=pk -- npm start',
+      'dev ship.ts --table shop=pk --index shop/byDay=day,at:N',
     ],
   }
   const dev: Command = createCommand<DevFlags>(about, io, async (options, args) => {

@@ -1,5 +1,6 @@
 import { isOutboxError } from '../../errors.ts'
 import { decodeBody } from '../../event/codec.ts'
+import type { Event } from '../../event/event.ts'
 import { type Names, namesOf } from '../../ops/dead-letters/dead-item.ts'
 import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { readRow } from '../../ops/dynamo-outbox-rows.ts'
@@ -15,6 +16,8 @@ import { awaitedHandlers } from './event-details.ts'
 import { sampleLedgers } from './sample-ledgers.ts'
 
 const MAX_LINES = 200
+/** The name of a timer is in the body, so each costs one more read. */
+const MAX_TIMERS = 100
 /** So many events of each open state are searched. */
 const MAX_SEARCHED = 1000
 const MAX_SCANNED = 10_000
@@ -35,15 +38,24 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
 
 /** Events that wait for their time, the next one first. */
 export async function listTimers(system: CheckedSystem): Promise<EventList> {
-  const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_LINES })
-  return { events: rows.map(lineOf), more }
+  const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_TIMERS })
+  const named = async (row: RowSummary): Promise<EventLine> => ({
+    ...lineOf(row),
+    ...given({ timer: (await eventIn(system, row))?.timer }),
+  })
+  return { events: await Promise.all(rows.map(named)), more }
+}
+
+async function eventIn(system: CheckedSystem, row: RowSummary): Promise<Event | undefined> {
+  const decoded = decodeBody((await readRow(system, row))?.body ?? '')
+  return decoded.ok ? decoded.event : undefined
 }
 
 export async function readLastEvent(system: CheckedSystem, type: string): Promise<Answers['last-event']> {
   const [last] = (await scanLocalRows(system)).rows.filter((row) => row.type === type).sort(newestFirst)
-  const decoded = decodeBody((last && (await readRow(system, last))?.body) ?? '')
-  if (!decoded.ok) return {}
-  const { source, group, data } = decoded.event
+  const event = last && (await eventIn(system, last))
+  if (event === undefined) return {}
+  const { source, group, data } = event
   return { source, data, ...given({ group }) }
 }
 

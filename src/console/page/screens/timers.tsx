@@ -16,7 +16,7 @@ export function TimersScreen() {
           columns={{
             Type: EventLink,
             Source: ({ source }) => source,
-            Key: nameOf,
+            Name: (event) => event.timer ?? nameOf(event),
             Fires: ({ due = 0 }) => (
               <>
                 {time(due)} <Time at={due} />

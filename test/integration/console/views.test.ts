@@ -1,0 +1,68 @@
+import { afterAll, expect, it } from 'vitest'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
+import { readMap } from '../../../src/console/views/system-map.ts'
+import { on } from '../../../src/consumer/handler.ts'
+import { relayEnvironment } from '../../../src/settings.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { DAY, openOnCall } from '../../support/on-call.ts'
+
+const fail = () => Promise.reject(new Error('The truck is full'))
+const paid = { source: 'payment', type: 'order.paid', data: {} }
+const shop = await openOnCall(createFakeDynamo().client, {
+  shipping: { handlers: [on(['order.paid', 'parcel.lost'], 'ship', fail, { maxAttempts: 1 })] },
+  mail: { handlers: [on('order.placed', 'notify', () => {})] },
+  payment: { handlers: [on('order.placed', 'charge', (_, ctx) => ctx.commit([], { events: [paid] }))] },
+})
+afterAll(shop.stop)
+const { system } = shop
+const id = await shop.write({ source: 'Web Shop', key: 'order 17' })
+await shop.write({ type: 'order.unpaid', timer: 'unpaid/17', deliverAt: shop.clock.now() + DAY })
+shop.send(JSON.stringify({ specversion: '1.0', id: '../7', source: '/carrier', type: 'parcel.lost' }))
+await shop.run()
+
+it('the map has only the ways that events took, and the routes of the relay', async () => {
+  const queue = { kind: 'sqs', name: 'Shipping', queueUrl: shop.queue.url }
+  const routes = [
+    { type: 'order.paid', to: [queue] },
+    { source: 'payment', to: [{ kind: 'sns', name: 'News' }] },
+  ]
+  const relay = { environment: relayEnvironment({ tableName: system.outboxTable, routes }) }
+  const map = await readMap(system, [], async () => ({ relay }) as never)
+  expect(map.links.map(({ from, to }) => `${from} > ${to}`).sort()).toEqual([
+    '/carrier > shipping/ship',
+    'Web Shop > mail/notify',
+    'Web Shop > payment/charge',
+    'payment/charge > shipping/ship',
+  ])
+  expect(map.consumers[0]).toMatchObject({ name: 'shipping', detail: 'order.paid from any source' })
+  expect(map.others).toEqual([{ name: 'News', detail: 'all types from payment' }])
+  expect((await readMap(system, [], fail)).unchecked).toEqual(['the routes of the relay (Error)'])
+})
+
+it.each([
+  ['a dead letter by its type', 'ORDER.PAID', 'order.paid'],
+  ['a dead letter of another program', 'parcel', 'parcel.lost'],
+  ['a handled event by names with spaces', 'Web Shop order 17', 'order.placed'],
+  ['a handled event by its id', id, 'order.placed'],
+])('the search finds %s, and its link opens', async (_, text, type) => {
+  const { events } = await findEvents(system, text, undefined)
+  expect(events).toMatchObject([{ type }])
+  expect(await readEventDetails(system, { id: events[0]?.id }, undefined)).toMatchObject({ event: { type } })
+})
+
+it('the timeline of a handled event shows its dead effect, with file and line', async () => {
+  const stack = [expect.stringMatching(/views\.test\.ts\S*:10:/)]
+  expect((await readEventDetails(system, { id }, undefined))?.timeline).toMatchObject([
+    { id, handled: 'done' },
+    {
+      handled: 'dead',
+      writtenBy: 'payment/charge',
+      handlers: [{ steps: [{ failure: 'Error: The truck is full', stack }] }],
+    },
+  ])
+})
+
+it('timers are listed with their names', async () => {
+  expect(await listTimers(system)).toMatchObject({ events: [{ timer: 'unpaid/17' }], more: false })
+})
