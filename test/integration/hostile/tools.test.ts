@@ -113,6 +113,9 @@ describe('the console logger', () => {
     for (const fields of [{ big: 1n }, cycle, { toJSON: fail }, getter]) consoleLogger.warn('a line', fields)
     const written = warn.mock.calls.map(([line]) => JSON.parse(line))
     warn.mockRestore()
-    expect(written).toEqual(Array(4).fill({ level: 'WARN', message: 'a line', fields: 'cannot be written as JSON' }))
+    expect(written).toEqual([
+      { level: 'WARN', message: 'a line', big: '1' },
+      ...Array(3).fill({ level: 'WARN', message: 'a line', fields: 'cannot be written as JSON' }),
+    ])
   })
 })

@@ -49,7 +49,7 @@ it(
         },
       ],
     })
-    expect((await describeTable(ledgerTable))?.GlobalSecondaryIndexes).toBeUndefined()
+    expect((await describeTable(ledgerTable))?.GlobalSecondaryIndexes).toMatchObject([{ IndexName: 'open' }])
     expect([await expiryOf(outboxTable), await expiryOf(ledgerTable)]).toEqual(['expires', 'expires'])
   },
 )

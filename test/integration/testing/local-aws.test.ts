@@ -142,7 +142,11 @@ describe('the parts of the package on a local AWS', () => {
     const later = { ...reminder, type: 'order.placed', data: {}, deliverAt: new Date(Date.now() + 3_600_000) }
     await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', key: 'order-1', data: {} }, later] })
     expect(await aws.skipToNextEvent()).toBe(false)
-    expect(committed).toEqual([{ events: [], tooLate: [{ source: 'shop', key: 'order-1' }] }])
+    const answers = [
+      { source: 'shop', key: 'reminder', status: 'canceled' },
+      { source: 'shop', key: 'order-1', status: 'too-late' },
+    ]
+    expect(committed).toEqual([{ events: [], cancels: answers, tooLate: [{ source: 'shop', key: 'order-1' }] }])
     const Key = { pk: 'effect', sk: '-' }
     const { Item } = await documentClient.send(new GetCommand({ TableName: aws.ledgerTable, Key }))
     expect(Item).toEqual(effect.Item)
