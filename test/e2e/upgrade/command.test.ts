@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { startLocalAws } from '../../../src/testing/index.ts'
+import { createFakeDynamo, createFakeSqs, startLocalAws } from '../../../src/testing/index.ts'
 import { connectCommand } from '../../support/command-line.ts'
 import { load, RELEASES, type Release } from '../../support/released.ts'
 import { logger, order } from './world.ts'
@@ -66,7 +66,8 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
 it('the console has every route of a141603', async () => {
   const routesOf = async (version: Release | 'main'): Promise<string[]> => {
     const { createConsoleApp } = await load(version, 'src/console/app.ts')
-    const { routes } = createConsoleApp({ system: { consumers: [] }, dev: {} })
+    const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }
+    const { routes } = createConsoleApp({ system, dev: {} })
     return routes.map(({ method, path }: Record<string, string>) => `${method} ${path}`)
   }
   const old = await routesOf('a141603')
