@@ -40,5 +40,10 @@ export async function synthesizeApp(page: string, app: string, more: Readonly<Re
 export function expectShop(template: Template): void {
   expect(environmentOf(template, 'PlaceOrder')['OUTBOX_TABLE']).toBe('OutboxTable')
   expect(relayMay(template)).toContain('Allow sqs:SendMessage on OutboxShippingQueue.Arn')
-  expect(triggersOf(template)).toEqual(['OutboxTable.StreamArn → OutboxRelay', 'OutboxShippingQueue.Arn → ShipOrder'])
+  expect(triggersOf(template)).toEqual([
+    'OutboxRelayWakeUps.Arn → OutboxRelay',
+    'OutboxRelayHandOvers.Arn → OutboxRelay',
+    'OutboxTable.StreamArn → OutboxRelay',
+    'OutboxShippingQueue.Arn → ShipOrder',
+  ])
 }

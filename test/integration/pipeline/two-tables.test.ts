@@ -8,7 +8,7 @@ import { silent } from '../../support/pipeline.ts'
 
 let services: readonly LocalAws[]
 beforeAll(async () => {
-  services = await Promise.all([startLocalAws({ speed: 200 }), startLocalAws({ speed: 200 })])
+  services = await Promise.all([startLocalAws(), startLocalAws()])
 })
 afterAll(() => Promise.all(services.map((aws) => aws.stop())))
 
@@ -31,8 +31,9 @@ it('two services with their own tables can use the same source, keys and groups 
   await waitFor(() => handled.length === 4)
   expect(all()).toEqual(['order-1', 'order-1', 'order-2', 'order-2'])
   await write(first, 'order-3', 'customer-1')
-  // Longer than SQS remembers a deduplication id.
-  await clock.sleep(600_000)
+  await first.idle()
+  // The empty queue forgets its deduplication ids, as SQS does after five minutes.
+  first.queue(queue.url).purge()
   await write(second, 'order-3', 'customer-1')
   await waitFor(() => handled.length === 6)
   expect(all().slice(4)).toEqual(['order-3', 'order-3'])
