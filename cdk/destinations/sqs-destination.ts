@@ -12,8 +12,11 @@ import { type DestinationProps, ResourceDestination } from './routes.ts'
  * the others.
  */
 export class SqsDestination extends ResourceDestination<IQueue> {
-  constructor(queue: IQueue, props: DestinationProps = {}) {
-    super(queue, props)
+  constructor(queue: IQueue, props?: DestinationProps)
+  /** @deprecated In a subclass, pass on only `name`, and leave out `allowed`. */
+  constructor(queue: IQueue, props?: DestinationProps, allowed?: Readonly<Record<string, true>>)
+  constructor(queue: IQueue, props?: DestinationProps, allowed?: Readonly<Record<string, true>>) {
+    super(queue, props, allowed)
   }
 
   protected connect(queue: IQueue, sender: IFunction) {
