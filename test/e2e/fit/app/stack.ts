@@ -3,7 +3,7 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { Code, Function as LambdaFunction, Runtime } from 'aws-cdk-lib/aws-lambda'
 import { TransactionalOutbox } from 'dynamodb-outbox/cdk'
 
-/** A stack with an outbox and a consumer. Throws unless relay and consumer each have their event source mapping. */
+/** A stack with an outbox and a consumer. Throws unless the stream, both queues of the relay and the consumer are mapped. */
 const stack = new Stack(new App(), 'Shop')
 const handler = new LambdaFunction(stack, 'Stock', {
   runtime: Runtime.NODEJS_22_X,
@@ -11,4 +11,4 @@ const handler = new LambdaFunction(stack, 'Stock', {
   code: Code.fromInline('exports.handler = async () => {}'),
 })
 new TransactionalOutbox(stack, 'Outbox').addConsumer('StockQueue', { handler, source: 'shop', emitsEvents: true })
-Template.fromStack(stack).resourceCountIs('AWS::Lambda::EventSourceMapping', 2)
+Template.fromStack(stack).resourceCountIs('AWS::Lambda::EventSourceMapping', 4)
