@@ -146,7 +146,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     /** Redrives a share of all dead letters. */
     redrive: (share: number) => operator('redrive', share),
     /** Forgets, discards or pauses, beside the operator who redrives. */
-    intervene: () => colleague('intervene', ACTS[acts++ % ACTS.length] ?? 'pause'),
+    intervene: (act = ACTS[acts++ % ACTS.length] ?? 'pause') => colleague('intervene', act),
     finish: () => colleague('finish', undefined),
     /** Reads the stream again from its beginning until the signal aborts, while the other mapping is still running. */
     replayStream: async (signal: AbortSignal): Promise<void> => {

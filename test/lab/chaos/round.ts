@@ -18,6 +18,7 @@ const REPLAY_MS = 2500
  * ms of the clock.
  */
 const PATIENCE_MS = 20 * 60_000
+const TRIES = 10
 /** How many breaches are traced. */
 const TRACED = 5
 
@@ -36,9 +37,9 @@ export async function runRound(options: RigOptions, seconds: number): Promise<Ro
     await rig.layer.quiet()
     await rig.crew.thawed()
     // Under faults, few commands get to their end. These do, and handlers still fail beside them.
-    await Promise.all(ACTS.map(() => rig.intervene()))
+    await Promise.all(ACTS.map((act) => insist(() => rig.intervene(act))))
     rig.fix()
-    await rig.finish()
+    await insist(rig.finish)
     // Redrives delete letters. So data that has come back is looked for before them too.
     const early = audit(await readBooks(rig.aws, rig.journal, {})).filter(({ kind }) => kind === 'reappeared')
     await drain(rig)
@@ -49,6 +50,15 @@ export async function runRound(options: RigOptions, seconds: number): Promise<Ro
     return { events: books.rows.length, journal: books.journal, breaches }
   } finally {
     await rig.close()
+  }
+}
+
+/** Repeats a command of the operator until it ends. Its process may have been killed, or the machine may be busy. */
+async function insist(command: () => Promise<string | undefined>): Promise<void> {
+  for (let tries = 1; ; tries += 1) {
+    const outcome = await command()
+    if (outcome === 'ended') return
+    if (tries === TRIES) throw new Error(`A command fails without faults: ${outcome ?? 'its process has ended'}`)
   }
 }
 

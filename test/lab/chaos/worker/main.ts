@@ -33,8 +33,8 @@ const METHODS = {
   },
   write: async (): Promise<void> => station && writeOne(station),
   redrive: async (share: number): Promise<void> => station && redrive(station, share),
-  intervene: async (act: Act): Promise<void> => station && intervene(station, act),
-  finish: async (): Promise<void> => station && finish(station),
+  intervene: async (act: Act) => station && intervene(station, act).then(() => 'ended', String),
+  finish: async () => station && finish(station).then(() => 'ended', String),
 }
 export type Methods = typeof METHODS
 export type MethodName = keyof Methods

@@ -40,8 +40,11 @@ export async function intervene(station: Station, act: Act): Promise<void> {
     await trueClock.sleep(PAUSE_MS)
     return void (await ops.resume(system, { name: HOLDING }))
   }
-  const list = trueClock.random() < 0.7 ? ops.listDeadLetters : ops.listRetries
-  const { items } = await list(system, { limit: 3 })
+  const [dead, retries] = await Promise.all([
+    ops.listDeadLetters(system, { limit: 4 }),
+    ops.listRetries(system, { limit: 2 }),
+  ])
+  const items = [...dead.items, ...retries.items]
   const item = items[Math.floor(trueClock.random() * items.length)]
   const body = item && (await readBody(station, item))
   if (item === undefined || body === undefined) return
