@@ -9,7 +9,8 @@ import { openSpares } from './processes.ts'
 import { type RoundResult, runRound } from './round.ts'
 
 /**
- * `npm run chaos [-- --seconds N] [--seed S] [--speed X] [--json]` runs everything with faults and crashes.
+ * `npm run chaos [-- --seconds N] [--seed S] [--speed X] [--json]` runs everything with faults and crashes. `--seconds`
+ * counts only the time with faults. `--minutes N` instead starts new rounds until so much real time has passed.
  *
  * Writers, relay, sweeper, consumers, workers and operators run in their own processes, on local engines. Their
  * requests fail, they are killed and frozen, and their clocks are wrong. The seed decides when. Then everything is
@@ -35,17 +36,19 @@ async function main(): Promise<void> {
   const { values } = parseArgs({
     options: {
       seconds: { type: 'string', default: '45' },
+      minutes: { type: 'string', default: '0' },
       seed: { type: 'string', default: '1' },
       speed: { type: 'string', default: '0' },
       json: { type: 'boolean', default: false },
     },
   })
-  const number = (name: 'seconds' | 'seed' | 'speed', min: number): number => {
+  const number = (name: 'seconds' | 'minutes' | 'seed' | 'speed', min: number): number => {
     const value = Number(values[name])
     if (Number.isSafeInteger(value) && value >= min) return value
     throw new Error(`--${name} must be a whole number from ${min}.`)
   }
   const [seconds, seed, speed] = [number('seconds', 3), number('seed', 0), number('speed', 0)]
+  const minutes = number('minutes', 0)
   const folder = mkdtempSync(join(tmpdir(), 'chaos-'))
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
@@ -55,11 +58,14 @@ async function main(): Promise<void> {
   const bearable = Math.round(Math.min(FASTEST, Math.max(SLOWEST, (FASTEST * START_MS) / spares.startMs)))
   const rounds: RoundResult[] = []
   const count = Math.ceil(seconds / ROUND_SECONDS)
-  for (let n = 0; n < count && rounds.every(({ breaches }) => breaches.length === 0); n++) {
+  const goesOn = (): boolean => (minutes > 0 ? process.uptime() < minutes * 60 : rounds.length < count)
+  for (let n = 0; goesOn() && rounds.every(({ breaches }) => breaches.length === 0); n++) {
     const options = { spares, counts, folder, seed: seed * SEEDS_APART + n, speed: speed || bearable }
-    rounds.push(await runRound(options, seconds / count))
+    rounds.push(await runRound(options, minutes > 0 ? ROUND_SECONDS : seconds / count))
     const events = rounds.reduce((sum, round) => sum + round.events, 0)
-    process.stderr.write(`round ${n + 1} of ${count}: ${events} events, ${counts.kills} processes killed\n`)
+    process.stderr.write(
+      `round ${n + 1}${minutes > 0 ? '' : ` of ${count}`}: ${events} events, ${counts.kills} processes killed\n`,
+    )
   }
   spares.stop()
 
@@ -69,6 +75,7 @@ async function main(): Promise<void> {
     rounds.flatMap(({ journal }) => journal.filter((line) => line.kind === kind)).length
   const figures = {
     seed,
+    rounds: rounds.length,
     events: rounds.reduce((sum, { events }) => sum + events, 0),
     requests: counts.requests,
     faults: [...counts.faults.values()].reduce((sum, times) => sum + times, 0),
