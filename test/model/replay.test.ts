@@ -14,8 +14,8 @@ function open(...handlers: Handler[]) {
   const requests: string[] = []
   const run = async (options: Partial<ReplayOptions>) => {
     const summary = await site.operate((system) => {
-      const send = (command: object) => {
-        requests.push(command.constructor.name)
+      const send = (command: { input: { TableName?: string } }) => {
+        if (command.input.TableName === 'outbox') requests.push(command.constructor.name)
         return system.dynamo.send(command as never)
       }
       const dynamo = { ...system.dynamo, send } as never

@@ -77,18 +77,18 @@ describe('a replay', () => {
 
   it('ends a group with its newest event, also one that is written meanwhile or still on its way', async () => {
     await put(...numbers(3).map((n) => step('g', n)))
-    const { clock } = world.system
+    const { dynamo } = world.system
     const news: RowImage[] = [
       orderedRow('g', 4, { source, body: JSON.stringify({ group: 'g', n: 4 }) }),
       step('g', 4),
       step('g', 5),
     ]
-    const sleep = async (ms: number): Promise<void> => {
-      const [next] = news.splice(0, 1)
-      if (next !== undefined) await world.putRow(next)
-      await clock?.sleep(ms)
+    // Before each read that follows the scan, the group moves on.
+    const send = async (command: object) => {
+      if (/^(Query|BatchGetItem)/.test(command.constructor.name)) await put(...news.splice(0, 1))
+      return dynamo.send(command as never)
     }
-    expect(await start({}, { clock: { ...systemClock, sleep } })).toMatchObject({ replayed: 5, left: 0 })
+    expect(await start({}, { dynamo: { ...dynamo, send } as never })).toMatchObject({ replayed: 5, left: 0 })
     expect(sequencesOf('g')).toEqual(numbers(5))
   })
 
