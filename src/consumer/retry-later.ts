@@ -31,7 +31,8 @@ const NAME = 'RetryLater'
 export function retryLater(options: RetryLaterOptions = {}): Error {
   checkOptions('retryLater', options, OPTIONS)
   const { seconds = null, all = false, reason = 'the handler asked to retry later' } = options
-  const isInRange = typeof seconds === 'number' && seconds >= 0 && seconds <= MAX_SECONDS
+  // `Number(header)` is NaN for a date, and the time until a date can be negative. Neither may cost an attempt.
+  const isInRange = typeof seconds === 'number' && (Number.isNaN(seconds) || seconds <= MAX_SECONDS)
   if (!isInRange && seconds !== null && typeof seconds !== 'string')
     throw invalidSetting('retryLater: seconds', `must be from 0 to ${MAX_SECONDS}, or the text of a Retry-After header`)
   if (typeof all !== 'boolean') throw invalidSetting('retryLater: all', 'must be true or false')

@@ -55,8 +55,8 @@ describe('1,000 events in 100 groups are charged once and in order', { timeout: 
     expect(all.refused).toBeLessThan(each.refused / 10)
   })
 
-  it('after an outage of 3 days', async () => {
-    expect((await rideOut(3 * DAY, { seconds: 60, all: true }, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
+  it.each([{ seconds: 60, all: true }, { seconds: 1800 }])('after an outage of 3 days, with %o', async (wait) => {
+    expect((await rideOut(3 * DAY, wait, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
   })
 })
 
@@ -70,6 +70,8 @@ describe('retryLater', () => {
     [new Date(0).toUTCString(), 1],
     [null, 5],
     ['soon', 5],
+    [Number.NaN, 5],
+    [-1, 1],
     [200_000, 200_000],
   ])('waits for seconds: %j, without using an attempt', async (seconds, least) => {
     const { kit, pay } = setup({ maxAttempts: 1 })
@@ -82,12 +84,9 @@ describe('retryLater', () => {
     expect((kit.clock.now() - START) / 1000).toSatisfy((waited) => waited >= least && waited <= least * 1.2 + 1)
   })
 
-  it.each([{ seconds: -1 }, { seconds: Number.NaN }, { seconds: 1e9 }, { all: 1 }, { second: 5 }, 30])(
-    'refuses %o',
-    (bad) => {
-      expect(() => retryLater(bad as never)).toThrow(/^retryLater/)
-    },
-  )
+  it.each([{ seconds: {} }, { seconds: 1e9 }, { all: 1 }, { second: 5 }, 30])('refuses %o', (bad) => {
+    expect(() => retryLater(bad as never)).toThrow(/^retryLater/)
+  })
 
   it.each(['waits', 'is paused'])('makes dead letters before SQS deletes a group that %s', async (how) => {
     const { kit, pay } = setup()
