@@ -124,7 +124,11 @@ it.each(HINT_PLANS)(
     })
 
     let killed = 0
-    stage.onStop(() => void killed++)
+    const lostSweeps: number[] = []
+    stage.onStop(({ role }) => {
+      killed += 1
+      if (role === 'sweeper') lostSweeps.push(scheduler.now())
+    })
     const optionsOf = (process: Process) => ({
       client: dynamo.clientFor(process),
       tableName: 'outbox',
@@ -162,7 +166,14 @@ it.each(HINT_PLANS)(
     expect([...handled].filter(([, times]) => times.length !== 1)).toEqual([])
     const delays = [...handled].map(([key, [at = 0]]) => at - (due.get(key) ?? 0))
     expect(Math.min(...delays)).toBeGreaterThanOrEqual(0)
-    expect(Math.max(...delays)).toBeLessThan(5 * MINUTE)
+    // A minute until a sweep fires it, two of grace, one until the next sweep, and one for each sweep that was killed.
+    for (const [key, [at = 0]] of handled) {
+      const since = due.get(key) ?? 0
+      const lost = lostSweeps.filter((time) => time > since && time < at).length
+      expect(at - since, key).toBeLessThan((4 + lost) * MINUTE)
+    }
+    // In the plan with lossy wake-ups, five sweeps are killed while one timer is due.
+    if (hints !== 'lossy') expect(Math.max(...delays)).toBeLessThan(5 * MINUTE)
     const usual = hints === 'lost' || hints === 'lossy' ? MINUTE : 2000
     const punctual = [...handled.keys()].flatMap((key, n) => (foreseen.has(key) ? [(delays[n] ?? 0) < usual] : []))
     expect(punctual.filter(Boolean).length).toBeGreaterThan(punctual.length * 0.6)
