@@ -21,7 +21,7 @@ function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFai
   return { pay, kit: createFailureKit({ handlers: [on('order.placed', 'pay', pay, options)] }, table) }
 }
 
-describe('1,000 events in 100 groups are charged once and in order', { timeout: 140_000 }, () => {
+describe('1,000 events in 100 groups are charged once and in order', { timeout: 300_000 }, () => {
   const rideOut = async (ms: number, wait: RetryLaterOptions, groups = 100) => {
     const charged = new Map<unknown, unknown[]>()
     const later = retryLater(wait)

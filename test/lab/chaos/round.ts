@@ -54,7 +54,7 @@ export async function runRound(options: RigOptions, seconds: number): Promise<Ro
 }
 
 /** Repeats a command of the operator until it ends. Its process may have been killed, or the machine may be busy. */
-async function insist(command: () => Promise<string | undefined>): Promise<void> {
+async function insist(command: () => Promise<unknown>): Promise<void> {
   for (let tries = 1; ; tries += 1) {
     const outcome = await command()
     if (outcome === 'ended') return

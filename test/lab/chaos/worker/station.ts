@@ -32,13 +32,14 @@ export type Station = ReturnType<typeof openStation>
 /** Everything that a process works with. */
 export function openStation(assignment: Assignment) {
   const { name, seed, skewMs, scale, endpoint, outboxTable, journal, fixed } = assignment
+  // The deployed functions wait 2 seconds. Commands wait longer, because they also poll queues and scan tables.
+  const requestTimeout = assignment.role === 'operator' ? 15_000 : 2000
   const config = {
     endpoint,
     region: 'us-east-1',
     credentials: { accessKeyId: 'local', secretAccessKey: 'local' },
-    // The same as in the deployed functions.
     maxAttempts: 2,
-    requestHandler: { connectionTimeout: 1000, requestTimeout: 2000, throwOnRequestTimeout: true },
+    requestHandler: { connectionTimeout: requestTimeout / 2, requestTimeout, throwOnRequestTimeout: true },
   }
   const dynamo = new DynamoDBClient(config)
   const documentClient = DynamoDBDocumentClient.from(dynamo, { marshallOptions: { removeUndefinedValues: true } })
