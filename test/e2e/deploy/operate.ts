@@ -53,7 +53,8 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
   await expectEffects({ ...mailsAsked(2), purged: 'MAIL 1, MAIL 1, MAIL 1' })
 }
 
-export const killRedrives = (): Promise<string> => killRepeatedly(REDRIVE, 25)
+/** A redrive reads much before it changes anything. So these kills are at its first two sends. */
+export const killRedrives = (): Promise<string> => killRepeatedly(REDRIVE, 2, 'SendMessage')
 
 export async function redriveAll(): Promise<string> {
   await eventually('the messages that killed commands have hidden', async () => {
@@ -62,6 +63,7 @@ export async function redriveAll(): Promise<string> {
   })
   const { code, json } = await outbox<RedriveSummary>(...REDRIVE)
   assert.deepEqual([code, json.kept, json.left, json.hidden], [0, 0, 0, 0])
+  assert(json.done < MAILS, 'the killed redrives have sent some events')
   await expectEffects(mailsAsked(1))
   await eventually('no dead letters', async () => (await outbox<Listed>('dead-letters')).json.total === 0)
   return `${json.done} were left for the last run`

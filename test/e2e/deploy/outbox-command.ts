@@ -21,12 +21,12 @@ export async function outboxAs<Json>(
 }
 
 /** Runs a command several times. Each run is killed at a random request, before or after AWS has answered it. */
-export async function killRepeatedly(argv: readonly string[], upTo: number): Promise<string> {
+export async function killRepeatedly(argv: readonly string[], upTo: number, counted = ''): Promise<string> {
   const random = seededRandom(1)
   const points: string[] = []
   for (let n = 0; n < KILLS; n++) {
     const point = `${random() < 0.5 ? 'before' : 'after'} ${1 + Math.floor(random() * upTo)}`
-    const env = { ...process.env, KILL_AT_REQUEST: point }
+    const env = { ...process.env, KILL_AT_REQUEST: point, KILL_COUNTS: counted }
     const { signal, code, out, err } = await run(process.execPath, ['--import', KILLER, BIN, ...argv], { env })
     assert.equal(signal, 'SIGKILL', `ended with ${code}, not ${point}: ${err}${out}`)
     points.push(point)

@@ -113,9 +113,6 @@ async function checkPermissions(log: string): Promise<string> {
 /** These have their own stacks, so they run while the sample waits for its sweeper. */
 async function deployOthers(): Promise<void> {
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
-  await step(['upgrade'], 'an upgrade from a141603 loses no waiting event and no dead letter', () =>
-    upgradeStack(folder),
-  )
   // Their protected tables would stay.
   if (onAws) return
   await step(['deployments'], 'docs/deploy.md, word by word', () => followDeployPage(join(shop, 'deploy')))
@@ -136,6 +133,10 @@ try {
   await step(['doctor'], 'a changed setting is deployed in place', updateInPlace)
   await step(SAMPLE, 'orders are handled once, those of a customer in order', placeOrders)
   await step(['alarms', 'doctor', 'operators'], 'an alarm reaches a subscriber', hearAlarm)
+  // Here, because `doctor` would only wait for the sample's first sweep.
+  await step(['upgrade'], 'an upgrade from a141603 loses no waiting event and no dead letter', () =>
+    upgradeStack(folder),
+  )
   await step(['doctor', 'operators'], 'doctor finds nothing', () => findNothing(!onAws))
   await step(['doctor'], 'doctor finds changed settings, and fixes them', () => fixDrifts(shop))
   await step(['operators'], 'events that fail for good are dead-lettered', dieAHundredTimes)
