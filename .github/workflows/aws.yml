@@ -31,11 +31,10 @@ jobs:
         if: always() && steps.credentials.outcome == 'success'
         timeout-minutes: 15
         run: |
-          for stack in OutboxSample Shop; do
+          # A stack goes before the one whose exports it uses.
+          for stack in OutboxSample Shop Upgraded BlueShop BlueShipping GreenShipping GreenShop; do
             # CloudFormation does not delete a stack while it updates it.
             until aws cloudformation delete-stack --stack-name $stack; do sleep 15; done
-          done
-          for stack in OutboxSample Shop; do
             aws cloudformation wait stack-delete-complete --stack-name $stack
           done
           # Lambda has created the log groups of README's functions, not the stack.

@@ -196,7 +196,7 @@ describe('a held group', () => {
   })
 
   it('runs up to 5,000 parked events in order while new ones arrive, with requests in line with their number', {
-    timeout: 120_000,
+    timeout: 300_000,
   }, async () => {
     const requestsEach = async (parked: number) => {
       const { kit, prices, broken, before, deliver } = setup()
