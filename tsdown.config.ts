@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineConfig } from 'tsdown'
-import { lateCdkImports } from './build/late-cdk-imports.ts'
+import { lateCdkImports } from './.ci/build/late-cdk-imports.ts'
 
 const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as { version: string }
 

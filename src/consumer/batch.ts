@@ -3,12 +3,12 @@ import type { ClaimRequest } from '../ledger/decide-claim.ts'
 import { unavailable } from '../ledger/ledger.ts'
 import { pagesOf } from '../pages.ts'
 import { eachAtOnce } from '../pool.ts'
+import { claimRequest, type Job } from './attempt/run-handler.ts'
 import { deliver } from './delivery.ts'
 import type { Invocation } from './invocation.ts'
 import { planJobs } from './jobs.ts'
 import type { Message } from './message.ts'
 import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
-import { claimRequest, type Job } from './run-handler.ts'
 import { type Delivery, type DeliveryDependencies, runOf } from './run-job.ts'
 
 /**

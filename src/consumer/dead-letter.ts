@@ -5,8 +5,14 @@ import type { Exhausted } from '../ledger/decide-claim.ts'
 import { unavailable } from '../ledger/ledger.ts'
 import type { Letter } from '../ledger/letter.ts'
 import { given } from '../options.ts'
+import {
+  claimRequest,
+  type HandlerRun,
+  notWritten,
+  type RunDependencies,
+  type RunOutcome,
+} from './attempt/run-handler.ts'
 import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
-import { claimRequest, type HandlerRun, notWritten, type RunDependencies, type RunOutcome } from './run-handler.ts'
 
 /**
  * Stores the letter, copies it to the dead-letter queue, and marks the row as dead. Then the message can be deleted.

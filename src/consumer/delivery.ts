@@ -2,10 +2,10 @@ import { waitSeconds } from '../backoff.ts'
 import { unavailable } from '../ledger/ledger.ts'
 import { isFifo } from '../options.ts'
 import { thrownFields } from '../thrown.ts'
+import { type Job, waitForLedger } from './attempt/run-handler.ts'
 import { runHolding } from './hold.ts'
 import { planJobs, refusing } from './jobs.ts'
 import type { Message } from './message.ts'
-import { type Job, waitForLedger } from './run-handler.ts'
 import { type Delivery, type DeliveryDependencies, runJob, yieldUntil } from './run-job.ts'
 
 /**

@@ -3,10 +3,10 @@ import type { Hold } from '../ledger/items.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import type { Letter } from '../ledger/letter.ts'
 import type { Letters } from '../ledger/letters.ts'
+import { claimRequest, type Job } from './attempt/run-handler.ts'
 import { deadLetterCopy } from './dead-letter.ts'
 import { planJob } from './jobs.ts'
 import { type Message, readMessage } from './message.ts'
-import { claimRequest, type Job } from './run-handler.ts'
 import { type Delivery, type DeliveryDependencies, runJob, runOf, yieldUntil } from './run-job.ts'
 
 type HoldDependencies = DeliveryDependencies & { readonly letters: Letters }

@@ -5,6 +5,7 @@ export { permanentError } from '../errors.ts'
 export type { LargeNumbers } from '../event/read-json.ts'
 export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
 export type { Ledger } from '../ledger/ledger.ts'
+export { type RetryLaterOptions, retryLater } from './attempt/retry-later.ts'
 export { type Consumer, type ConsumerOptions, createConsumer } from './consumer.ts'
 export type { Envelope } from './formats.ts'
 export {
@@ -32,5 +33,4 @@ export type {
   VisibilityEntry,
   VisibilityOutcome,
 } from './queue.ts'
-export { type RetryLaterOptions, retryLater } from './retry-later.ts'
 export { createSqsQueue, type SqsQueueOptions } from './sqs-queue.ts'

@@ -4,9 +4,9 @@ import { roundFrom } from '../event/hashed-id.ts'
 import { encodeTypes } from '../ledger/taken-types.ts'
 import { given } from '../options.ts'
 import type { MetricKey } from '../telemetry.ts'
+import type { Job } from './attempt/run.ts'
 import type { Handler, HandlerContext, Registry } from './handler.ts'
 import type { Message } from './message.ts'
-import type { Job } from './run.ts'
 
 /**
  * How long an event waits for a missing handler, in ms. During a deployment, the new code may write an event before the

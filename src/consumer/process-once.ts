@@ -5,8 +5,8 @@ import type { Ledger } from '../ledger/ledger.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, isText, RANGES } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { type Logger, type Telemetry, unfailing } from '../telemetry.ts'
+import { runHandler } from './attempt/run-handler.ts'
 import type { HandlerContext } from './handler.ts'
-import { runHandler } from './run-handler.ts'
 
 export type ProcessOnceOptions = {
   /** The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */

@@ -1,13 +1,13 @@
 import { waitSeconds, yieldSeconds } from '../backoff.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import { isText } from '../options.ts'
+import { type HandlerRun, type Job, type RunDependencies, type RunOutcome, runHandler } from './attempt/run-handler.ts'
 import { deadLetter } from './dead-letter.ts'
 import type { Registry } from './handler.ts'
 import type { Invocation } from './invocation.ts'
 import { HANDLER_MISSING_MS, refusing } from './jobs.ts'
 import type { Message, ReadingOptions } from './message.ts'
 import type { ConsumerQueue } from './queue.ts'
-import { type HandlerRun, type Job, type RunDependencies, type RunOutcome, runHandler } from './run-handler.ts'
 
 export type DeliveryDependencies = RunDependencies & {
   readonly queue: ConsumerQueue

@@ -2,7 +2,7 @@ import { TransactWriteItemsCommand, type Update } from '@aws-sdk/client-dynamodb
 import { marshalItem } from '../aws/marshal.ts'
 import { jitter } from '../backoff.ts'
 import { sha256 } from '../event/event.ts'
-import { classifyError } from '../outbox/classify-error.ts'
+import { classifyError } from '../outbox/failures/classify-error.ts'
 import { readRows } from './dynamo-reads.ts'
 import {
   type Hold,

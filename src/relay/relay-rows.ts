@@ -3,7 +3,7 @@ import { expectedOf } from '../table/guard.ts'
 import type { PendingRow, RowReading } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
 import type { Progress } from '../table/transitions.ts'
-import type { OrderedReading } from './read-group.ts'
+import type { OrderedReading } from './groups/read-group.ts'
 import type { Answer, Destination, RelayRun } from './run.ts'
 
 /**

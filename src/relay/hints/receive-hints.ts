@@ -2,7 +2,7 @@ import { errorName } from '../../errors.ts'
 import { formatSequence } from '../../event/event.ts'
 import { keyText } from '../../table/row.ts'
 import { fireTimers } from '../fire-timers.ts'
-import { relayGroup } from '../relay-group.ts'
+import { relayGroup } from '../groups/relay-group.ts'
 import type { RelayRun } from '../run.ts'
 import { mergeHints, readHint } from './hint.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { notWritten } from '../../../src/consumer/run-handler.ts'
+import { notWritten } from '../../../src/consumer/attempt/run-handler.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../src/ledger/ledger.ts'
 import type { LedgerRow } from '../../../src/ledger/ledger-row.ts'
 import { silentTelemetry } from '../../../src/telemetry.ts'

@@ -2,7 +2,7 @@ import { type AttributeValue, PutItemCommand, ScanCommand } from '@aws-sdk/clien
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { eachAtOnce } from '../../../src/pool.ts'
 import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
-import { createSweeper } from '../../../src/relay/sweeper.ts'
+import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import type { RowImage } from '../../../src/table/read-row.ts'
 import { LOCAL_REGION } from '../../../src/testing/lambda/lambda-events.ts'

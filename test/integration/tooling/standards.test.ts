@@ -53,7 +53,7 @@ it('docs/architecture.md lists the folders that exist, and no others', async () 
     ...Array.from(row.matchAll(/`([\w/-]+)\/`/g), ([, subfolder]) => `${folder}/${subfolder}`),
   ])
   const found = new Set(['examples'])
-  const files = '{build,cdk,docs,functions,src,test}/**/*.{ts,tsx,json,md,png}'
+  const files = '{cdk,docs,functions,src,test}/**/*.{ts,tsx,json,md,png}'
   for await (const file of glob(files, { cwd: ROOT, exclude: ['**/node_modules'] }))
     found.add(dirname(file)).add(dirname(file).split('/', 2).join('/'))
   expect(listed.toSorted()).toEqual([...found].sort())

@@ -1,5 +1,5 @@
 import { isOutboxError } from '../../../src/errors.ts'
-import { createSweeper, type SweepReport } from '../../../src/relay/sweeper.ts'
+import { createSweeper, type SweepReport } from '../../../src/relay/sweep/sweeper.ts'
 import { DUE_HORIZON_MS, rowState } from '../../../src/table/row.ts'
 import type { Item } from '../stage/dynamo.ts'
 import type { Process } from '../stage/process.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { classifyError } from '../../../src/outbox/classify-error.ts'
+import { classifyError } from '../../../src/outbox/failures/classify-error.ts'
 import { awsError, networkError, transactionCanceled } from '../../support/faults.ts'
 
 describe('an error of DynamoDB', () => {

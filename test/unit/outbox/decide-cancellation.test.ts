@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Cancellation, decideCancellation, type Found } from '../../../src/outbox/decide-cancellation.ts'
+import { type Cancellation, decideCancellation, type Found } from '../../../src/outbox/failures/decide-cancellation.ts'
 
 const FAILED = 'ConditionalCheckFailed'
 

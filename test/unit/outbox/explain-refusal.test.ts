@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import { explainInvalid, explainRefusal, explainSilence } from '../../../src/outbox/explain-refusal.ts'
+import { explainInvalid, explainRefusal, explainSilence } from '../../../src/outbox/failures/explain-refusal.ts'
 import { awsError, networkError } from '../../support/faults.ts'
 
 afterEach(() => vi.unstubAllEnvs())

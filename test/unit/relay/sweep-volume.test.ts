@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { beginRun } from '../../../src/relay/run.ts'
-import { sweep } from '../../../src/relay/sweeper.ts'
+import { sweep } from '../../../src/relay/sweep/sweeper.ts'
 import { runs } from '../../model/runs.ts'
 import { proves } from '../../support/cases.ts'
 import { arrivals } from '../../support/fake-queue.ts'

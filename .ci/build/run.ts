@@ -3,18 +3,18 @@ import { createHash } from 'node:crypto'
 import { existsSync, globSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { build } from 'tsdown'
-import { buildFunctions } from '../functions/build.ts'
+import { buildFunctions } from '../../functions/build.ts'
 import { renderNotices } from './notices.ts'
 
 /**
- * `node build/run.ts [--if-changed]` builds the package into `dist`.
+ * `node .ci/build/run.ts [--if-changed]` builds the package into `dist`.
  *
  * npm runs `prepare` on each install and pack, and twice for a git URL. So with `--if-changed`, this does nothing if
  * sources and `dist` are as the last build left them. It also leaves standard output to `npm pack`.
  */
 
 const STAMP = 'dist/.built'
-const WATCHED = ['{src,cdk,functions,build,dist,examples/shop/src}/**', 'package*.json', 'ts*.{json,ts}']
+const WATCHED = ['{src,cdk,functions,.ci/build,dist,examples/shop/src}/**', 'package*.json', 'ts*.{json,ts}']
 
 function fingerprint(): string {
   const hash = createHash('sha256')

@@ -1,9 +1,9 @@
-import { jitter } from '../backoff.ts'
-import { formatSequence } from '../event/event.ts'
-import type { GroupRange } from '../table/queries.ts'
-import { keyOf, numberOf, type RowReading, textsOf } from '../table/read-row.ts'
-import { isOrderedKey } from '../table/row.ts'
-import type { RelayRun } from './run.ts'
+import { jitter } from '../../backoff.ts'
+import { formatSequence } from '../../event/event.ts'
+import type { GroupRange } from '../../table/queries.ts'
+import { keyOf, numberOf, type RowReading, textsOf } from '../../table/read-row.ts'
+import { isOrderedKey } from '../../table/row.ts'
+import type { RelayRun } from '../run.ts'
 
 /** How many reads in a row may miss a row of the group. After that, the sweeper handles the group. */
 export const TORN_READS = 5

@@ -1,7 +1,7 @@
-import { waitSeconds, yieldSeconds } from '../backoff.ts'
-import type { Clock } from '../clock.ts'
-import { failureReason, memberOf } from '../errors.ts'
-import { checkOptions, invalidSetting } from '../options.ts'
+import { waitSeconds, yieldSeconds } from '../../backoff.ts'
+import type { Clock } from '../../clock.ts'
+import { failureReason, memberOf } from '../../errors.ts'
+import { checkOptions, invalidSetting } from '../../options.ts'
 
 export type RetryLaterOptions = {
   /**

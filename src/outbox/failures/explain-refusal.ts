@@ -1,7 +1,7 @@
-import { errorName, memberOf } from '../errors.ts'
-import { DEV_VARIABLE } from '../settings.ts'
-import type { Call } from './call.ts'
-import type { Session } from './commit.ts'
+import { errorName, memberOf } from '../../errors.ts'
+import { DEV_VARIABLE } from '../../settings.ts'
+import type { Call } from '../call.ts'
+import type { Session } from '../commit.ts'
 
 type Around = { readonly session: Pick<Session, 'region' | 'readRows'>; readonly tables: readonly string[] }
 

@@ -1,20 +1,20 @@
-import { jitter, waitSeconds, yieldSeconds } from '../backoff.ts'
-import { permanentError } from '../errors.ts'
-import { causeOf } from '../event/cause.ts'
-import { sha256 } from '../event/event.ts'
-import type { ClaimRequest } from '../ledger/decide-claim.ts'
+import { jitter, waitSeconds, yieldSeconds } from '../../backoff.ts'
+import { permanentError } from '../../errors.ts'
+import { causeOf } from '../../event/cause.ts'
+import { sha256 } from '../../event/event.ts'
+import type { ClaimRequest } from '../../ledger/decide-claim.ts'
 import {
   type Claim,
   type ClaimOutcome,
   type LedgerWriteOutcome,
   type Unavailable,
   unavailable,
-} from '../ledger/ledger.ts'
-import { type LedgerKey, NEVER, nameEvent } from '../ledger/ledger-row.ts'
-import type { Logger } from '../telemetry.ts'
+} from '../../ledger/ledger.ts'
+import { type LedgerKey, NEVER, nameEvent } from '../../ledger/ledger-row.ts'
+import type { Logger } from '../../telemetry.ts'
+import { refusing } from '../jobs.ts'
 import { createCommitContext } from './commit-context.ts'
 import { decideResult, type Ended, errorFields } from './decide-result.ts'
-import { refusing } from './jobs.ts'
 import { lookUnderLongId } from './long-id.ts'
 import { spread } from './retry-later.ts'
 import type { HandlerRun, RunDependencies, RunOutcome } from './run.ts'

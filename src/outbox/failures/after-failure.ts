@@ -1,15 +1,15 @@
-import { plainItem } from '../aws/marshal.ts'
-import { memberOf, OutboxError } from '../errors.ts'
-import { given } from '../options.ts'
-import type { Call } from './call.ts'
+import { plainItem } from '../../aws/marshal.ts'
+import { memberOf, OutboxError } from '../../errors.ts'
+import { given } from '../../options.ts'
+import type { Call } from '../call.ts'
+import type { CommitOutcome, CommitResult, Session } from '../commit.ts'
+import type { Attempt, Findings } from '../plan-attempt.ts'
+import { committed, duplicate } from '../result.ts'
+import type { RowAction } from '../row-action.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
-import type { CommitOutcome, CommitResult, Session } from './commit.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid, explainRefusal, explainSilence, tablesOf } from './explain-refusal.ts'
 import { judgeRow, type Seen } from './judge-row.ts'
-import type { Attempt, Findings } from './plan-attempt.ts'
-import { committed, duplicate } from './result.ts'
-import type { RowAction } from './row-action.ts'
 
 /** A try that ended with an error, or without an answer. */
 export type Failed = {

@@ -1,4 +1,5 @@
-import { formatSequence } from '../event/event.ts'
+import { formatSequence } from '../../event/event.ts'
+import type { RelayRun } from '../run.ts'
 import {
   type GroupLimit,
   type GroupRows,
@@ -10,7 +11,6 @@ import {
   readDownward,
   readUpward,
 } from './read-group.ts'
-import type { RelayRun } from './run.ts'
 
 /** How many earlier rows the relay searches for the start of the pending rows. After that, the sweeper handles the group. */
 const MOST_BELOW = 100

@@ -1,11 +1,11 @@
-import { plainItem } from '../aws/marshal.ts'
-import { rowState } from '../table/row.ts'
-import type { Call } from './call.ts'
-import { type CancelState, cancelStateOf } from './cancel-row.ts'
+import { plainItem } from '../../aws/marshal.ts'
+import { rowState } from '../../table/row.ts'
+import type { Call } from '../call.ts'
+import { repeatedEvent } from '../hashed-row.ts'
+import type { StoredEvent } from '../plan-attempt.ts'
+import type { RowAction } from '../row-action.ts'
+import { type CancelState, cancelStateOf } from '../timers/cancel-row.ts'
 import type { Found } from './decide-cancellation.ts'
-import { repeatedEvent } from './hashed-row.ts'
-import type { StoredEvent } from './plan-attempt.ts'
-import type { RowAction } from './row-action.ts'
 
 /** What is stored at the key of a row. `stored`: the event of an earlier call. `cancel`: what a key's cancel finds. */
 export type Seen = { readonly found: Found; readonly stored?: StoredEvent; readonly cancel?: CancelState }

@@ -1,7 +1,7 @@
-import type { NewEvent } from '../event/event.ts'
-import type { CommitResult, EnqueuedEvent } from '../outbox/commit.ts'
-import type { Logger } from '../telemetry.ts'
-import { parseTime } from '../time.ts'
+import type { NewEvent } from '../../event/event.ts'
+import type { CommitResult, EnqueuedEvent } from '../../outbox/commit.ts'
+import type { Logger } from '../../telemetry.ts'
+import { parseTime } from '../../time.ts'
 
 const DROPPED =
   'ctx.commit dropped a deliverAt, because the key of its event was used or canceled before. To move or repeat an event, give it a `timer` instead of a `key`'

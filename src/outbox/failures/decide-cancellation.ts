@@ -1,5 +1,5 @@
-import type { OnExisting } from './commit.ts'
-import type { RowAction } from './row-action.ts'
+import type { OnExisting } from '../commit.ts'
+import type { RowAction } from '../row-action.ts'
 
 /**
  * What is stored at the key of one of this call's rows:

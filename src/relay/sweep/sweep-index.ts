@@ -1,7 +1,15 @@
-import { errorName } from '../errors.ts'
-import type { IndexEntry } from '../table/queries.ts'
-import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, keyText, rowNames } from '../table/row.ts'
-import type { RelayRun } from './run.ts'
+import { errorName } from '../../errors.ts'
+import type { IndexEntry } from '../../table/queries.ts'
+import {
+  ALL_PENDING_SHARDS,
+  DUE_HORIZON_MS,
+  GRACE_MS,
+  isDueAt,
+  isOrderedKey,
+  keyText,
+  rowNames,
+} from '../../table/row.ts'
+import type { RelayRun } from '../run.ts'
 
 /** How many entries of a shard one read returns. All 64 shards together have at most 32,000 entries, or about 10 MB. */
 const LOOK_ENTRIES = 500

@@ -1,10 +1,10 @@
-import { jitter } from '../backoff.ts'
-import { formatSequence } from '../event/event.ts'
-import { keyText } from '../table/row.ts'
+import { jitter } from '../../backoff.ts'
+import { formatSequence } from '../../event/event.ts'
+import { keyText } from '../../table/row.ts'
+import { type Lane, openLane, reachable, relayRows } from '../relay-rows.ts'
+import type { RelayRun } from '../run.ts'
 import { findAhead, findStart, type Search, type Start } from './find-start.ts'
 import { findGap, type GroupRows, isPassed, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
-import { type Lane, openLane, reachable, relayRows } from './relay-rows.ts'
-import type { RelayRun } from './run.ts'
 
 /** If a row was marked less than this time ago, another process is probably sending the rows after it. ms */
 export const ACTIVE_MS = 5_000
