@@ -18,12 +18,16 @@ type ClientSettings = {
 
 /**
  * Settings for one HTTP/1 client of the AWS SDK. Region, credentials and endpoint come from the environment. A request
- * is tried twice, and each try waits 2 s for its answer. The SDK's own timeouts would also count the wait for a socket.
+ * is tried twice, and each try waits `requestMs` for its answer. The SDK's own timeouts would also count the wait for a
+ * socket.
  */
-export function clientSettings(): ClientSettings {
+export function clientSettings(requestMs: number = REQUEST_MS): ClientSettings {
   return {
     maxAttempts: 2,
-    requestHandler: { httpAgent: watched(new HttpAgent(POOL)), httpsAgent: watched(new HttpsAgent(POOL)) },
+    requestHandler: {
+      httpAgent: watched(new HttpAgent(POOL), requestMs),
+      httpsAgent: watched(new HttpsAgent(POOL), requestMs),
+    },
   }
 }
 
@@ -31,8 +35,8 @@ export function clientSettings(): ClientSettings {
 type AddRequest = (request: ClientRequest, ...more: unknown[]) => void
 
 /** Gives the requests of an agent a time limit, and keeps them from connections that have probably been dropped. */
-function watched<Agent extends HttpAgent>(agent: Agent): Agent {
-  const limit = createTimeLimit(REQUEST_MS)
+function watched<Agent extends HttpAgent>(agent: Agent, requestMs: number): Agent {
+  const limit = createTimeLimit(requestMs)
   const add = Reflect.get(agent, 'addRequest') as AddRequest
   // A timer could not close idle connections, because none runs while Lambda has frozen the process.
   const freedAt = new WeakMap<Socket, number>()

@@ -1,24 +1,22 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
+import { clientSettings } from '../../../src/aws/client-settings.ts'
+import { createSqsClient } from '../../../src/aws/sqs-client.ts'
 import { REGION } from './events.ts'
 
 export type Clients = { readonly dynamo: DynamoDBClient; readonly sqs: SQSClient }
 
-/**
- * The same settings as in the functions of this package (`clientSettings()`), but with more time for a request. On a
- * busy machine, the engine may need more than 2 s for a hundred requests at once.
- */
-const OURS = {
-  maxAttempts: 2,
-  requestHandler: { connectionTimeout: 1000, requestTimeout: 10_000, throwOnRequestTimeout: true },
-}
+/** More than the deployed functions allow: on a busy machine, the engine is slow with a hundred requests at once. */
+const REQUEST_MS = 10_000
 
-/** The clients of the peers have no settings, as in their documentation. */
+/** Ours have the settings of the deployed functions. Those of the peers have none, as in their documentation. */
 export function createClients(side: 'ours' | 'peer', endpoint: { dynamo: string; sqs: string }): Clients {
   const credentials = { accessKeyId: 'bench', secretAccessKey: 'bench' }
-  const common = { region: REGION, credentials, ...(side === 'ours' ? OURS : {}) }
+  const dynamo = { region: REGION, credentials, endpoint: endpoint.dynamo }
+  const sqs = { ...dynamo, endpoint: endpoint.sqs }
+  if (side === 'peer') return { dynamo: new DynamoDBClient(dynamo), sqs: new SQSClient(sqs) }
   return {
-    dynamo: new DynamoDBClient({ ...common, endpoint: endpoint.dynamo }),
-    sqs: new SQSClient({ ...common, endpoint: endpoint.sqs, ...(side === 'ours' ? { md5: false } : {}) }),
+    dynamo: new DynamoDBClient({ ...clientSettings(REQUEST_MS), ...dynamo }),
+    sqs: createSqsClient({ ...clientSettings(REQUEST_MS), ...sqs }),
   }
 }

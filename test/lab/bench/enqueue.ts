@@ -35,7 +35,7 @@ export const measureEnqueue: Part = async (say) => {
     return outbox.transact({ writes: [orderOf(orderId)], events: [event] })
   })
   const byHand = side((orderId) => transactByHand(dynamo, 'outbox', orderId))
-  const samples = await interleave([ours, byHand], { rounds: 11, warmUp: 3 })
+  const samples = await interleave([ours, byHand], { rounds: 61, warmUp: 3 })
   stub.stop()
   return [
     {

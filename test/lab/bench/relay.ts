@@ -38,7 +38,7 @@ export const measureRelay: Part = async (say) => {
         actions: ['SendMessageBatch', 'UpdateItem'],
       }),
     ],
-    { rounds: 7, warmUp: 3 },
+    { rounds: 41, warmUp: 3 },
   )
   say(`${GROUPS} groups of ${EVENTS / GROUPS} events`)
   // The events of the groups alternate, so that ten records in a row are always from ten groups.
@@ -50,7 +50,7 @@ export const measureRelay: Part = async (say) => {
       sideOf(stub, ours, { identities: ordered, actions: marks }),
       sideOf(stub, byHand(peer, stub, 'none'), { identities: ordered, actions: ['SendMessageBatch'] }),
     ],
-    { rounds: 25, warmUp: 5 },
+    { rounds: 101, warmUp: 5 },
   )
   stub.stop()
   const eachTen = compare(perCpuSecond, single, markingEachTen)

@@ -5,7 +5,7 @@ import { createClients } from '../clients.ts'
 import { startEngine } from '../engine.ts'
 import { type Item, identities, pendingRow } from '../events.ts'
 import type { Part } from '../figure.ts'
-import { interleave, median } from '../rounds.ts'
+import { interleave, median, type RoundsOptions } from '../rounds.ts'
 import { silent } from '../steps.ts'
 import { startStub } from '../stub.ts'
 import { busyGroup } from './speed.ts'
@@ -16,8 +16,10 @@ const HOUR = 3_600_000
 const TIMERS = 100_000
 /** Two whole looks at the index. A longer backlog repeats them. */
 const BACKLOG = 64_000
-/** Enough rows that the compiler and the reads which every sweep makes count for little. */
-const SAMPLE = { rows: 16_000, warmUp: 1, rounds: 2 }
+/** Enough rows that the reads which every sweep makes count for little. */
+const SAMPLE_ROWS = 16_000
+/** Node optimizes the code during the first 50,000 rows. That is half of the timers, but little of a long backlog. */
+const ROUNDS = { backlog: { warmUp: 3, rounds: 7 }, timers: { warmUp: 1, rounds: 2 } }
 
 function backlog(count: number, now: number): Item[] {
   return identities(count, 'order').map((identity, n) => pendingRow(identity, now - HOUR + n))
@@ -38,8 +40,8 @@ function timers(count: number, due: number): Item[] {
  */
 export const measureVolume: Part = async (say) => {
   say('CPU time for a row of a backlog, and for a timer')
-  const rowMs = await cpuMsPerRow(backlog(SAMPLE.rows, Date.now()))
-  const timerMs = await cpuMsPerRow(timers(SAMPLE.rows, Date.now() - 1000))
+  const rowMs = await cpuMsPerRow(backlog(SAMPLE_ROWS, Date.now()), ROUNDS.backlog)
+  const timerMs = await cpuMsPerRow(timers(SAMPLE_ROWS, Date.now() - 1000), ROUNDS.timers)
   const wiring = readWiring()
   /** Seconds from the time at which the rows are due until all are sent. */
   const drain = (cpuMs: number, aheadMs: number, rowsAt: (due: number) => Item[]): Promise<number> =>
@@ -80,8 +82,8 @@ export const measureVolume: Part = async (say) => {
 }
 
 /** The sweeper sends these rows with the real SDK, to engines in other processes. */
-async function cpuMsPerRow(rows: readonly Item[]): Promise<number> {
-  const names = Array.from({ length: SAMPLE.warmUp + SAMPLE.rounds }, (_, n) => `round-${n}`)
+async function cpuMsPerRow(rows: readonly Item[], options: RoundsOptions): Promise<number> {
+  const names = Array.from({ length: options.warmUp + options.rounds }, (_, n) => `round-${n}`)
   const engine = await startEngine(names.map((name) => ({ name, definition: OUTBOX_TABLE, rows })))
   const stub = await startStub()
   const { dynamo, sqs } = createClients('ours', { dynamo: engine.endpoint, sqs: stub.endpoint })
@@ -96,7 +98,7 @@ async function cpuMsPerRow(rows: readonly Item[]): Promise<number> {
     if (relayed !== rows.length) throw new Error(`${relayed} of ${rows.length} rows were relayed`)
   }
   try {
-    const [samples = []] = await interleave([{ prepare: () => sweep }], SAMPLE)
+    const [samples = []] = await interleave([{ prepare: () => sweep }], options)
     return (1000 * median(samples.map(({ cpu }) => cpu))) / rows.length
   } finally {
     stub.stop()
