@@ -1,5 +1,6 @@
 import { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from './backoff.ts'
 import { OutboxError } from './errors.ts'
+import { mapMembers } from './members.ts'
 
 /** A range of whole numbers. `min` and `max` are allowed too. */
 export type Range = { readonly min: number; readonly max: number; readonly default: number; readonly unit: string }
@@ -127,5 +128,5 @@ type Given<Properties> = { [Key in keyof Properties]?: Exclude<Properties[Key], 
  * property.
  */
 export function given<Properties extends object>(properties: Properties): Given<Properties> {
-  return Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined)) as Given<Properties>
+  return mapMembers(properties, (value) => value) as Given<Properties>
 }

@@ -1,6 +1,7 @@
 import { types } from 'node:util'
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../errors.ts'
+import { mapMembers } from '../members.ts'
 
 /** An item, key or set of expression values in DynamoDB's own form. */
 export type AttributeItem = Readonly<Record<string, AttributeValue>>
@@ -60,15 +61,19 @@ const CONTENT: ReadonlyMap<string, Check> = new Map<string, Check>([
 /** Returns whether a value looks like an AttributeValue: one member that names a type, with content of this type. */
 function isAttributeValue(value: unknown, depth = 0): value is AttributeValue {
   if (!isMap(value) || depth > MAX_DEPTH) return false
-  const [only, ...others] = Object.entries(value).filter(([, content]) => content !== undefined)
-  return only !== undefined && others.length === 0 && CONTENT.get(only[0])?.(only[1], depth) === true
+  let members = 0
+  for (const name of Object.keys(value)) {
+    if (value[name] === undefined) continue
+    if (++members > 1 || !CONTENT.get(name)?.(value[name], depth)) return false
+  }
+  return members === 1
 }
 
 export function isAttributeItem(item: unknown): item is AttributeItem {
   return isMap(item) && Object.values(item).every((value) => isAttributeValue(value))
 }
 
-function isMap(value: unknown): value is object {
+function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null
 }
 
@@ -94,10 +99,13 @@ export function marshalItem(item: object, options: MarshallOptions = OWN_ITEMS):
 }
 
 /** Undefined members of an item are always left out. In a map inside the item, that depends on the options. */
-function marshalMembers(container: object, options: MarshallOptions, dropUndefined = false) {
-  const members: readonly [unknown, unknown][] = types.isMap(container) ? [...container] : Object.entries(container)
-  const kept = members.filter(([, value]) => isKept(value, dropUndefined))
-  return Object.fromEntries(kept.map(([name, value]) => [String(name), marshalNativeValue(value, options)]))
+function marshalMembers(
+  container: object,
+  options: MarshallOptions,
+  dropUndefined = false,
+): Record<string, AttributeValue> {
+  const members = types.isMap(container) ? Object.fromEntries(container) : container
+  return mapMembers(members, (value) => (isKept(value, dropUndefined) ? marshalNativeValue(value, options) : undefined))
 }
 
 function isKept(value: unknown, dropUndefined = false): boolean {

@@ -37,6 +37,7 @@ export function encodeBody(parts: BodyParts): string {
 
 /** In JSON text, these two characters can only be inside a string. So escaping them does not change the meaning. */
 export function escapeNoncharacters(text: string): string {
+  if (!text.includes('\uFFFE') && !text.includes('\uFFFF')) return text
   return text.replace(/[\uFFFE\uFFFF]/g, (character) => `\\u${character.charCodeAt(0).toString(16)}`)
 }
 
@@ -125,6 +126,7 @@ function isUriWithSlash(source: string): boolean {
  * change.
  */
 export function encodeSource(source: string): string {
+  if (/^[\w.-]+$/.test(source)) return source
   const scheme = /^[A-Za-z][A-Za-z0-9+.-]*:/.test(source)
   const forbidden = scheme ? /[^\w\-.~!$&'()*+,;=@?:]/g : /[^\w\-.~!$&'()*+,;=@?]/g
   return source.replace(forbidden, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`)

@@ -70,7 +70,7 @@ function write(given: unknown, position: Position): string | undefined {
       return String(value)
     case 'number':
       if (!Number.isFinite(value)) throw refused(path, String(value), 'a finite number, null or text')
-      return JSON.stringify(value)
+      return String(value)
     case 'undefined':
       return undefined
     case 'object':
@@ -144,8 +144,10 @@ function invalid(path: string, rule: string): OutboxError {
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
-  const members = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
-  return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${canonicalJson(member)}`).join(',')}}`
+  let text = ''
+  for (const name of Object.keys(value).sort())
+    text += `${text && ','}${JSON.stringify(name)}:${canonicalJson(Reflect.get(value, name))}`
+  return `{${text}}`
 }
 
 /** Returns whether two JSON values are equal. The order of members does not matter, the order in arrays does. */

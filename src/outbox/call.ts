@@ -165,7 +165,7 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
   const drafts: Draft[] = []
   const draftOf: { draft: number; twin: boolean }[] = []
   const byKey = new Map<string, number>()
-  const taken = Array.from(events, (event, n) => ({
+  const taken = [...events].map((event, n) => ({
     draft: draftEvent(event, `events[${n}]`, around),
     schema: schemaOf(event),
   }))
@@ -185,7 +185,7 @@ function draftEvent(given: NewEvent, path: string, { traceparent, newId, now }: 
   const valid = validateEvent(given, path)
   const dataText = jsonText(valid.data, `${path}.data`)
   const headers = traceparent === undefined ? valid.headers : { traceparent, ...valid.headers }
-  const deliverAt = Date.parse(valid.deliverAt ?? '')
+  const deliverAt = valid.deliverAt === undefined ? now : Date.parse(valid.deliverAt)
   if (deliverAt > now + MAX_AHEAD_MS) throw invalidEvent(`${path}.deliverAt`, 'must be at most a year ahead')
   const later = deliverAt > now ? { deliverAt } : {}
   const draft = { event: { ...valid, headers }, path, id: newId(), dataText, ...later }
@@ -211,6 +211,7 @@ async function checkSchema(schema: StandardSchema, { dataText, path }: Draft): P
  * those that are given in the same call.
  */
 function checkNumbering(drafts: readonly Draft[]): void {
+  if (drafts.length < 2) return
   const given = new Set(drafts.filter(({ event }) => event.sequence !== 'auto').map(groupOf))
   if (drafts.some((draft) => draft.event.sequence === 'auto' && given.has(groupOf(draft))))
     throw invalidEvent(

@@ -1,6 +1,7 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { type AttributeItem, isAttributeItem } from '../aws/marshal.ts'
 import { OutboxError } from '../errors.ts'
+import { given } from '../options.ts'
 import type { AttributeWrite, ClientKind, ClientWrite } from './item-forms.ts'
 
 /** Limits of `TransactWriteItems`. https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/transaction-apis.html */
@@ -130,7 +131,7 @@ function rowTarget(path: string, write: AttributeWrite): Target {
 
 /** The name of a table, also from its ARN (`arn:aws:dynamodb:region:account:table/name`). */
 function tableOf(nameOrArn: string | undefined): string {
-  return nameOrArn?.split(':table/').at(-1) ?? ''
+  return nameOrArn?.slice(nameOrArn.lastIndexOf('/') + 1) ?? ''
 }
 
 /** One text for equal values. Numbers that are written differently, such as 1 and 1.0, are equal keys. */
@@ -152,8 +153,8 @@ const ACTIONS = ['Put', 'Update', 'Delete', 'ConditionCheck'] as const
  * document client would store AttributeValues as maps, without an error. Without `kind`, both forms are allowed.
  */
 export function checkForm(write: ClientWrite, index: number, kind?: ClientKind): void {
-  const names = Object.entries(write ?? {}).filter(([, body]) => body !== undefined)
-  const name = ACTIONS.find((action) => names[0]?.[0] === action)
+  const names = Object.keys(given(write ?? {}))
+  const name = ACTIONS.find((action) => names[0] === action)
   const fail = (path: string, rule: string) => refused(`${path} ${rule}`, path)
   if (names.length !== 1 || name === undefined)
     throw fail(`writes[${index}]`, `must have exactly one of ${ACTIONS.join(', ')}`)
@@ -192,7 +193,7 @@ export function plainWrite(write: ClientWrite): ClientWrite {
  */
 export function itemSize(item: AttributeItem): number {
   let size = 0
-  for (const [name, value] of Object.entries(item)) size += Buffer.byteLength(name) + valueSize(value)
+  for (const name of Object.keys(item)) size += Buffer.byteLength(name) + valueSize(item[name] as AttributeValue)
   return size
 }
 
@@ -214,10 +215,12 @@ function valueSize(value: AttributeValue): number {
  * trailing zeros are free.
  */
 function numberSize(text: string): number {
-  const digits = text
-    .replace(/e.*$/i, '')
-    .replace(/[^\d]/g, '')
-    .replace(/^0+|0+$/g, '').length
+  let [digits, seen] = [0, 0]
+  for (const character of text) {
+    if (character === 'e' || character === 'E') break
+    if (character >= '1' && character <= '9') digits = ++seen
+    else if (character === '0' && seen > 0) seen += 1
+  }
   return Math.ceil(digits / 2) + 1 + (text.startsWith('-') ? 1 : 0)
 }
 

@@ -9,7 +9,7 @@ import type { CommitOutcome, CommitRequest, Session } from './commit.ts'
 import { afterFailure, giveUp, type Retry } from './failures/after-failure.ts'
 import { classifyError } from './failures/classify-error.ts'
 import { explainRefusal } from './failures/explain-refusal.ts'
-import { type AttributeWrite, type ClientWrite, marshalAction } from './item-forms.ts'
+import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from './item-forms.ts'
 import { type Numbering, numberingAfter } from './number-events.ts'
 import { type Attempt, type Findings, NOTHING_FOUND, planAttempt } from './plan-attempt.ts'
 import { committed, duplicate } from './result.ts'
@@ -39,16 +39,16 @@ async function sendCall(deps: CommitDeps, call: Call): Promise<CommitOutcome> {
   const wait = createWait(clock, request.deadline)
   const first = await plan(deps, call, NOTHING_FOUND, wait)
   if ('status' in first) return first
-  checkAttempt(call, first, session)
+  const writes = request.writes.map((write, n) => marshalWrite(session, write, n))
   let attempt = first
+  let own = ownWrites(first).map(marshalAction)
+  checkAttempt(call, first, writes, own)
   let maybeApplied = false
   for (;;) {
-    const own = [...attempt.guards, ...attempt.actions.map(({ write }) => write)]
-    const TransactItems = [...request.writes, ...own.map(session.fromOwn)]
-    if (TransactItems.length === 0)
+    if (writes.length + own.length === 0)
       return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
     try {
-      await (request.send ?? session.send)({ TransactItems, ClientRequestToken: attempt.token })
+      await sendAttempt(session, request, attempt, [...writes, ...own])
       return committed(call, attempt)
     } catch (error) {
       const failed = { call, attempt, maybeApplied, error }
@@ -59,9 +59,28 @@ async function sendCall(deps: CommitDeps, call: Call): Promise<CommitOutcome> {
       if (next.findings === undefined) continue
       const planned = await plan(deps, call, next.findings, wait)
       if ('status' in planned) return planned
-      if (!isDeepStrictEqual(planned.actions, attempt.actions)) attempt = planned
+      if (isDeepStrictEqual(planned.actions, attempt.actions)) continue
+      attempt = planned
+      own = ownWrites(planned).map(marshalAction)
     }
   }
+}
+
+/** The actions that follow those of the caller. */
+function ownWrites({ guards, actions }: Attempt): readonly InternalWrite[] {
+  return [...guards, ...actions.map(({ write }) => write)]
+}
+
+/** The caller's own `send` gets the actions in the form of the client, instead of `marshalled`. */
+function sendAttempt(
+  session: Session,
+  { send, writes }: CommitRequest,
+  attempt: Attempt,
+  marshalled: AttributeWrite[],
+): Promise<unknown> {
+  const ClientRequestToken = attempt.token
+  if (send === undefined) return session.send({ TransactItems: marshalled, ClientRequestToken })
+  return send({ TransactItems: [...writes, ...ownWrites(attempt).map(session.fromOwn)], ClientRequestToken })
 }
 
 /**
@@ -72,14 +91,10 @@ async function sendCall(deps: CommitDeps, call: Call): Promise<CommitOutcome> {
 async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait): Promise<Attempt | CommitOutcome> {
   const { session, clock } = deps
   try {
-    const numberings = await Promise.all(
-      [...numberedGroups(call, findings)].map(async (pk): Promise<[string, Numbering]> => {
-        return [pk, numberingAfter(await session.highestSequence(call.tableName, pk), clock.now())]
-      }),
-    )
+    const numberings = await readNumberings(deps, call, findings)
     const timers = await readTimers(session, call)
     const token = (findings === NOTHING_FOUND && call.request.token) || clock.id()
-    return planAttempt(call, { token, findings, timers, numberings: new Map(numberings) })
+    return planAttempt(call, { token, findings, timers, numberings })
   } catch (error) {
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)
@@ -93,19 +108,44 @@ async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait
   }
 }
 
+async function readNumberings(
+  { session, clock }: CommitDeps,
+  call: Call,
+  findings: Findings,
+): Promise<ReadonlyMap<string, Numbering>> {
+  const groups = numberedGroups(call, findings)
+  if (groups.size === 0) return new Map()
+  const read = async (pk: string): Promise<[string, Numbering]> => [
+    pk,
+    numberingAfter(await session.highestSequence(call.tableName, pk), clock.now()),
+  ]
+  return new Map(await Promise.all([...groups].map(read)))
+}
+
 /** The keys of the groups in which the call needs `auto` numbers. */
 function numberedGroups({ drafts }: Call, { stored }: Findings): ReadonlySet<string> {
-  const autos = drafts.filter(({ event }, n) => event.sequence === 'auto' && !stored.has(n))
-  return new Set(autos.flatMap((draft) => groupOf(draft) ?? []))
+  const groups = new Set<string>()
+  for (const [n, draft] of drafts.entries()) {
+    const pk = groupOf(draft)
+    if (pk !== undefined && draft.event.sequence === 'auto' && !stored.has(n)) groups.add(pk)
+  }
+  return groups
 }
 
 /** Throws `INVALID_TRANSACTION` if an attempt breaks a limit of DynamoDB. Nothing was sent then. */
-function checkAttempt(call: Call, { guards, actions, findings }: Attempt, session: Session): void {
-  const { writes } = call.request
+function checkAttempt(
+  call: Call,
+  { guards, actions, findings }: Attempt,
+  writes: readonly AttributeWrite[],
+  own: readonly AttributeWrite[],
+): void {
+  const rows: { path: string; write: AttributeWrite }[] = []
+  for (const [n, { path }] of actions.entries())
+    if (path !== undefined) rows.push({ path, write: own[guards.length + n] as AttributeWrite })
   checkTransaction({
-    writes: writes.map((write, n) => marshalWrite(session, write, n)),
-    guards: guards.map(marshalAction),
-    rows: actions.flatMap(({ path, write }) => (path === undefined ? [] : [{ path, write: marshalAction(write) }])),
+    writes,
+    guards: own.slice(0, guards.length),
+    rows,
     numbered: numberedGroups(call, findings).size,
     idleTimers: call.timers.length - actions.filter(({ holds }) => holds === 'replaced').length,
   })

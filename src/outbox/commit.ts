@@ -133,7 +133,7 @@ export type Session = {
   /** Region of the client. */
   readonly region: () => Promise<string>
   /**
-   * Converts an action of the caller to DynamoDB's own form, to measure and compare it. Throws if a value cannot be
+   * Converts an action of the caller to DynamoDB's own form, to check and send it. Throws if a value cannot be
    * converted.
    */
   readonly toAttributes: (write: ClientWrite) => AttributeWrite
@@ -141,7 +141,7 @@ export type Session = {
   readonly fromOwn: (action: InternalWrite) => ClientWrite
   /** Converts the old item of a failed condition to the form of the client. It may have this form already. */
   readonly toClientForm: (item: Readonly<Record<string, unknown>>) => unknown
-  readonly send: SendTransaction
+  readonly send: (input: { TransactItems: AttributeWrite[]; ClientRequestToken: string }) => Promise<unknown>
   /**
    * Reads from the outbox table whose rows these are, in one snapshot. The result has the order of the keys, and
    * undefined where there is no row. Rejects while a transaction is writing one of them.

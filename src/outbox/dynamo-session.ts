@@ -62,8 +62,7 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
     // The SDK leaves the items of a failed condition in DynamoDB's own form.
     toClientForm: (item) =>
       kind === 'documentClient' && isAttributeItem(item) ? unmarshalNative(item, unmarshallOptions) : item,
-    send: ({ TransactItems, ...rest }) =>
-      client.send(new TransactWriteItemsCommand({ ...rest, TransactItems: TransactItems.map(toAttributes) })),
+    send: (input) => client.send(new TransactWriteItemsCommand(input)),
     ...reads(client),
   }
 }

@@ -16,6 +16,7 @@ import {
   type RowKey,
   rowKey,
   rowVersion,
+  UNIT_BYTES,
   waitingShard,
   workerShard,
 } from '../table/row.ts'
@@ -64,9 +65,10 @@ type Plan = Pick<Attempt, 'token' | 'findings' | 'timers'> & {
  */
 export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): Attempt {
   const places = placeEvents(call.drafts, numberings, findings.stored)
-  const superseded = new Set(timers.filter((timer) => isSuperseded(call, timer)).map(({ event }) => event))
-  const written = [...places.keys()].filter((n) => !findings.stored.has(n) && !superseded.has(n))
-  const actions = written.flatMap((n) => eventActions(call, findings, n, places[n]))
+  const superseded = timers.filter((timer) => isSuperseded(call, timer)).map(({ event }) => event)
+  const written = places.map((_, n) => n).filter((n) => !findings.stored.has(n) && !superseded.includes(n))
+  const actions: RowAction[] = []
+  for (const n of written) actions.push(...eventActions(call, findings, n, places[n]))
   for (const [pk, { others }] of numberings)
     for (const sequence of others) actions.push(freeNumber(call.tableName, { pk, sk: formatSequence(sequence) }))
   actions.push(...cancelActions(call, findings))
@@ -148,6 +150,8 @@ export function buildRow(
       path,
       `has ${bytes} bytes as JSON. A message can have at most ${MAX_BODY_BYTES}. Store large data in S3, and put its address into the event`,
     )
+  // JSON is larger than the item, and quicker to measure. Most rows are too small for compression to save anything.
+  if (bytes + Buffer.byteLength(JSON.stringify(row)) <= UNIT_BYTES) return { ...row, body: text }
   return { ...row, body: packBody(text, itemSize(marshalItem({ ...row, body: '' }))) }
 }
 

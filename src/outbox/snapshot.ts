@@ -10,22 +10,32 @@ const MAX_DEPTH = 100
  * Copies an action, so that later changes of the caller's objects do not reach the request. Objects keep their class,
  * because it decides how they are stored.
  */
-export function snapshot<Value>(value: Value, ancestors: readonly object[] = []): Value {
-  if (typeof value !== 'object' || value === null) return value
-  if (ancestors.length > MAX_DEPTH || ancestors.includes(value)) return value
-  const path = [...ancestors, value]
-  return copyObject(value, (member) => snapshot(member, path)) as Value
+export function snapshot<Value>(value: Value): Value {
+  const ancestors: object[] = []
+  const copy: Copy = (member) => {
+    if (typeof member !== 'object' || member === null) return member
+    if (ancestors.length > MAX_DEPTH || ancestors.includes(member)) return member
+    ancestors.push(member)
+    const copied = copyObject(member, copy)
+    ancestors.pop()
+    return copied
+  }
+  return copy(value) as Value
 }
 
-function copyObject(value: object, copy: (member: unknown) => unknown): object {
+type Copy = (member: unknown) => unknown
+
+function copyObject(value: object, copy: Copy): object {
   if (Array.isArray(value)) return value.map(copy)
   if (types.isSet(value)) return new Set([...value].map(copy))
   if (types.isMap(value)) return new Map([...value].map(([name, member]) => [name, copy(member)]))
   if (ArrayBuffer.isView(value)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))
   if (types.isAnyArrayBuffer(value)) return value.slice(0)
   if (types.isDate(value) || types.isBoxedPrimitive(value) || 'toAttributeValue' in value) return value
-  const members = Object.fromEntries(Object.entries(value).map(([name, member]) => [name, copy(member)]))
-  return Object.setPrototypeOf(members, Object.getPrototypeOf(value))
+  const members: Record<string, unknown> = { ...value }
+  for (const name of Object.keys(members)) if (typeof members[name] === 'object') members[name] = copy(members[name])
+  const prototype: object | null = Object.getPrototypeOf(value)
+  return prototype === Object.prototype ? members : Object.setPrototypeOf(members, prototype)
 }
 
 /** Copies an event, with its data as JSON reads it now. A wrong event is refused later, with its place in the call. */

@@ -220,7 +220,7 @@ export const MAX_BODY_BYTES = 1_048_576 - 4096
 /** The most bytes that the unpacked body of another program may have. */
 const MAX_UNPACKED_BYTES = 1_048_576
 /** DynamoDB bills each write by whole KB of the item. */
-const UNIT_BYTES = 1024
+export const UNIT_BYTES = 1024
 
 /**
  * Compresses a body with gzip if the row then has at least one billed KB less. You pay for a row three times: twice for

@@ -87,7 +87,8 @@ it('converts native values like the document client of the SDK, with any of its 
       const request = { TransactItems: [write], ClientRequestToken: 'token' }
       const theirs = await bodyOf(() => documentClient.send(new TransactWriteCommand(request)))
       const session = createSession({ kind: 'documentClient', client: documentClient })
-      expect(await bodyOf(() => session.send(request))).toEqual(theirs)
+      const ours = async () => session.send({ ...request, TransactItems: [session.toAttributes(write)] })
+      expect(await bodyOf(ours)).toEqual(theirs)
       // The SDK refuses to read 1e+21, which DynamoDB itself would return as digits.
       if (theirs === undefined || translate.marshallOptions?.allowImpreciseNumbers) return
 

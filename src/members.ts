@@ -1,0 +1,18 @@
+/**
+ * A new object with the converted values of this one. It leaves out those that become undefined. This runs several times
+ * for each event, and `Object.entries` with `Object.fromEntries` takes several times as long.
+ */
+export function mapMembers<Value>(
+  members: object,
+  convert: (value: unknown) => Value | undefined,
+): Record<string, Value> {
+  let mapped: Record<string, Value> = {}
+  for (const name of Object.keys(members)) {
+    const value = convert((members as Readonly<Record<string, unknown>>)[name])
+    if (value === undefined) continue
+    // An assignment to this name would set the prototype.
+    if (name === '__proto__') mapped = { ...mapped, [name]: value }
+    else mapped[name] = value
+  }
+  return mapped
+}
