@@ -97,6 +97,7 @@ export function scaledClock(scale: TimeScale): Clock {
 export type SkippingClock = Clock & {
   /** Jumps to this time, in ms since 1970. Every `sleep` that ends before it resolves. */
   readonly skipTo: (time: number) => void
+  readonly hasSkipped: () => boolean
 }
 
 export function skippingClock(clock: Clock): SkippingClock {
@@ -128,6 +129,7 @@ export function skippingClock(clock: Clock): SkippingClock {
       const end = now() + ms
       while (await nap(end - now(), signal)) if (now() >= end) return
     },
+    hasSkipped: () => skipped > 0,
     skipTo: (time) => {
       skipped += Math.max(0, time - now())
       for (const end of naps) end.abort(SKIPPED)

@@ -196,6 +196,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     ...createStarters(connection, {
       ...connections,
       keep,
+      hasSkipped: clock.hasSkipped,
       onRelay: (options) => {
         relay = options
       },

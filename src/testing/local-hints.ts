@@ -33,6 +33,20 @@ export function connectHints(
 }
 
 /**
+ * The hints of a local relay. After the clock has jumped, it sends no wake-ups. `Date.now()` has not jumped, so a timer
+ * that the app sets an hour ahead could look due, and would fire in the middle of a test.
+ */
+export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, hasSkipped: () => boolean): HintQueues {
+  const hints = createSqsHints({ client: sqs, ...urls })
+  return {
+    ...hints,
+    wakeUp: async (message, signal) => {
+      if (!hasSkipped()) await hints.wakeUp?.(message, signal)
+    },
+  }
+}
+
+/**
  * The hints of a local sweeper: those of the relay that runs at this moment, or none. As a source, it lets `idle` wait
  * for the timers that a sweep has found.
  */

@@ -37,14 +37,17 @@ export async function runOneHandler(aws: LocalAwsConnection, handler: Handler, e
   const { source = 'test', timer } = { ...event }
   const fired = timer === undefined ? {} : { deliverAt: clock.now() }
   const body = bodyOf(id, { type: handler.types[0], ...fired, ...event, source }, handler, clock.now())
+  const documentClient = nativeClient(dynamo)
+  const outbox = createOutbox({ documentClient, tableName: outboxTable, clock })
   if (timer !== undefined) {
+    // An event may wait under this name. Without its pointer, it could no longer be moved or canceled.
+    await outbox.transact({ cancels: [{ source, timer }] })
     // The timer points to this event, as if it had just fired. So the handler can set it again.
     const Item = marshalItem({ ...timerRowKey({ source, timer }), call: id, eventKey: id, eventId: id })
     await dynamo.send(new PutItemCommand({ TableName: outboxTable, Item }))
   }
 
   const thrown: unknown[] = []
-  const documentClient = nativeClient(dynamo)
   // A new name for each run, so that a pause or a hold of one run does not stop the next.
   const name = `test-${id}`
   const consumer = createConsumer({
@@ -54,7 +57,7 @@ export async function runOneHandler(aws: LocalAwsConnection, handler: Handler, e
     clock,
     queue: NO_QUEUE,
     ledger: createLedger({ documentClient, tableName: ledgerTable, clock }),
-    outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
+    outbox,
   })
   let committed: Committed = { items: [], events: [], cancels: [] }
   const context = {

@@ -12,7 +12,6 @@ import { createOutbox } from '../outbox/create-outbox.ts'
 import { nativeClient } from '../outbox/dynamo-session.ts'
 import type { DocumentClient } from '../outbox/item-forms.ts'
 import type { Route } from '../relay/destinations.ts'
-import { createSqsHints } from '../relay/hints/sqs-hints.ts'
 import { createRelay } from '../relay/relay.ts'
 import { RELAY_OPTIONS, type RelayOptions } from '../relay/run.ts'
 import { createSqsPublisher } from '../relay/sqs-publisher.ts'
@@ -30,7 +29,7 @@ import type { QueueSettings, QueueSource } from './lambda/queue-source.ts'
 import type { Schedule, ScheduledEvent } from './lambda/schedule.ts'
 import type { StreamSettings } from './lambda/stream-batches.ts'
 import type { StreamSource } from './lambda/stream-source.ts'
-import { connectHints, createHintQueues, createSweeperHints, type HintUrls } from './local-hints.ts'
+import { connectHints, createHintQueues, createRelayHints, createSweeperHints, type HintUrls } from './local-hints.ts'
 import { runOneHandler, type TestEvent } from './run-handler.ts'
 import { createQueue, type LocalQueueInfo } from './sqs/local-queue.ts'
 import { createTypeRouter, type TypeRouter } from './type-router.ts'
@@ -105,6 +104,8 @@ export function relayFilter(wakeUps: boolean): FilterPattern {
 
 type StarterDependencies = Connections & {
   readonly keep: (source: Source) => void
+  /** Whether the clock has jumped forward. */
+  readonly hasSkipped: () => boolean
   /** Gets the options of the relay when it starts. */
   readonly onRelay: (options: RelayOptions) => void
 }
@@ -112,7 +113,7 @@ type StarterDependencies = Connections & {
 /** The functions that start relay, sweeper and consumer with the same settings as in AWS. */
 export function createStarters(
   connection: LocalAwsConnection,
-  { keep, onRelay, ...aws }: StarterDependencies,
+  { keep, hasSkipped, onRelay, ...aws }: StarterDependencies,
 ): Starters {
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = connection
 
@@ -170,7 +171,7 @@ export function createStarters(
   }
   const connectWithHints = async (options: RelayOptions, mapping: RelayStart['mapping']): Promise<StreamSource> => {
     const urls = await createHintQueues(connection, `relay-${++relays}`)
-    const relay = createRelay({ ...options, hints: createSqsHints({ client: sqs, ...urls }) })
+    const relay = createRelay({ ...options, hints: createRelayHints(connection, urls, hasSkipped) })
     const stream = await connectRelay(relay, true, mapping)
     connectHints(aws, urls, relay)
     hintUrls = urls

@@ -1,0 +1,52 @@
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { z } from 'zod'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { createOutbox, defineEvent, type NewEvent } from '../../../src/index.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/index.ts'
+
+const Check = defineEvent({ type: 'check', schema: z.number() })
+const timer = { source: 'shop', timer: 'zoë 😀' }
+const inAnHour = (data: number): NewEvent => Check.create({ ...timer, data, deliverAt: Date.now() + 3_600_000 })
+
+let aws: LocalAws
+let checked: number[]
+const check = on(Check, 'check', async ({ data }, ctx) => {
+  checked.push(data)
+  await ctx.commit([], { events: [inAnHour(data + 1)] })
+})
+
+beforeEach(async () => {
+  aws = await startLocalAws()
+  checked = []
+  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  await aws.deliverTo(createConsumer({ name: 'shop', handlers: [check] }))
+})
+afterEach(async () => {
+  vi.unstubAllEnvs()
+  await aws.stop()
+})
+
+it('after a skip, a timer that is set from Date.now() waits for the next skip', async () => {
+  await createOutbox().transact({ events: [inAnHour(1)] })
+  for (const expected of [[1], [1, 2], [1, 2, 3]]) {
+    await aws.skipToNextEvent()
+    expect(aws.queue('relay-1-wake-ups').depth().delayed).toBe(0)
+    expect(checked).toEqual(expected)
+  }
+  expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
+})
+
+it('runHandler leaves at most one event under a timer, however often it runs', async () => {
+  await createOutbox().transact({ events: [inAnHour(1)] })
+  for (const data of [1, 2]) await aws.runHandler(check, { ...timer, data })
+  expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
+  expect(await aws.skipToNextEvent()).toBe(false)
+})
+
+it('deliverTo sends an event whose key was canceled before, without a sweeper', async () => {
+  const names = { source: 'shop', key: 'k' }
+  await createOutbox().transact({ cancels: [names] })
+  await createOutbox().transact({ events: [Check.create({ ...names, data: 1 })] })
+  await aws.idle()
+  expect(checked).toEqual([1])
+})
