@@ -16,6 +16,8 @@ type Options = NameFlags & {
   readonly limit: string
 }
 
+const TIMER_ENDED = 'No event waits under this timer. Its last event has expired.'
+
 export function showCommand(io: Io): Command {
   const about = {
     name: 'show',
@@ -36,11 +38,12 @@ export function showCommand(io: Io): Command {
       ? readEventName(system, args, options, search)
       : findTimer(system, { source, timer }))
     if (ref === undefined) throw usageError('Timer not found. It was never set, or it ended more than 30 days ago.')
+    if (ref === 'expired') throw usageError(TIMER_ENDED)
     if (isGroup(ref)) throw usageError('`show` needs --sequence with --group.')
     const progress = showProgress(io, 'rows and messages read')
     const request = { ...search, ...paging, ...given({ data: options.data }), onProgress: progress.seen }
     const view = await showEvent(system, ref, request).finally(progress.end)
-    if (view === undefined) throw usageError(NOT_FOUND)
+    if (view === undefined) throw usageError(timer === undefined ? NOT_FOUND : TIMER_ENDED)
     if (options.json) printJson(io, view)
     else io.out(renderEvent(view, io.columns))
     return EXIT.ok
