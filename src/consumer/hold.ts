@@ -5,7 +5,7 @@ import type { Letter } from '../ledger/letter.ts'
 import type { Letters } from '../ledger/letters.ts'
 import { claimRequest, type Job } from './attempt/run-handler.ts'
 import { deadLetterCopy } from './dead-letter.ts'
-import { planJob } from './jobs.ts'
+import { isReplayed, planJob } from './jobs.ts'
 import { type Message, readMessage } from './message.ts'
 import { type Delivery, type DeliveryDependencies, runJob, runOf, yieldUntil } from './run-job.ts'
 
@@ -28,7 +28,7 @@ export async function runHolding(
 ): Promise<number | undefined> {
   const { letters } = dependencies
   const { message, invocation, turn } = delivery
-  const parking = await letters.park(claimRequest(runOf(delivery, job)), message)
+  const parking = await letters.park(claimRequest(runOf(delivery, job)), message, isReplayed(message))
   if (parking.status === 'deferred') return parking.until
   if (parking.status === 'free') return (await runJob(dependencies, delivery, job)).due
   let { hold } = parking

@@ -36,8 +36,8 @@ export function planJobs(message: Planned, registry: Registry): readonly Job[] {
   const names = new Set(named.filter((name) => name !== noHandler))
   if (named.includes(noHandler)) for (const name of takers) names.add(name)
   // A replay goes to all destinations of the event, so it may name handlers of other consumers or types. A dead letter
-  // goes to one queue, so it must not be lost if its handler is unknown. Only a dead letter has a number of attempts.
-  const isReplay = rerun !== undefined && rerun.attempts === undefined
+  // goes to one queue, so it must not be lost if its handler is unknown.
+  const isReplay = isReplayed(message)
   if (isReplay) {
     const known = new Set(handlers.map(nameOf))
     for (const name of names)
@@ -51,6 +51,11 @@ export function planJobs(message: Planned, registry: Registry): readonly Job[] {
     // A dead letter that had no handler is new to each one. If a replay has brought it meanwhile, it is a duplicate.
     ...(!isReplay && !named.includes(name) && { round: roundFrom(event.life, 0) }),
   }))
+}
+
+/** Whether a replay has sent the message. Only a dead letter has a number of attempts. */
+export function isReplayed({ rerun }: Planned): boolean {
+  return rerun !== undefined && rerun.attempts === undefined
 }
 
 /** Returns the job of one handler, given as `consumer/handler`. `isShared`: other handlers get the same event. */

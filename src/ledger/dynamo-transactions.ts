@@ -18,6 +18,7 @@ import {
 import { FOREVER, type LedgerKey, type LedgerRow, NEVER } from './ledger-row.ts'
 import { type Letter, packLetter } from './letter.ts'
 import { letterPlace, OPEN_KEYS, openKeys } from './open-index.ts'
+import { PARKED, reopened } from './row-changes.ts'
 
 /**
  * A change of one item. It is always sent as an update, because a consumer's role may allow nothing else. To delete an
@@ -38,6 +39,7 @@ type Found = LedgerKey & { readonly row?: LedgerRow | undefined; readonly parts?
 const KEEP_SECONDS = 30 * 86_400
 
 const seconds = (ms: number): number => Math.floor(ms / 1000)
+const nextToken = (row: LedgerRow | undefined, now: number): string => sha256(`${row?.token} ${now}`).slice(0, 32)
 const removed = (...names: readonly string[]): Item => Object.fromEntries(names.map((name) => [name, undefined]))
 
 /** How long the consumer that wrote this row keeps its rows, in seconds. */
@@ -92,9 +94,19 @@ export function storeLetter(
 }
 
 /** Empties the letter of a row that is done. The row leaves its hold, and expires again. */
-export function dropLetter(found: Found, now: number, set: Item = {}): readonly ItemChange[] {
-  const gone = removed('letter', 'queue', 'keep', 'hold', 'position', ...OPEN_KEYS)
+function dropLetter(found: Found, now: number, set: Item = {}): readonly ItemChange[] {
+  const gone = removed('letter', 'queue', 'keep', 'hold', 'position', 'again', ...OPEN_KEYS)
   return [changeRow(found, { ...gone, expires: seconds(now) + keepOf(found.row), ...set }), ...emptyParts(found, now)]
+}
+
+/** For a row that is done: empties its letter, or parks it again if a replay has given it a later position. */
+export function finishLetter(found: Found, now: number): readonly ItemChange[] {
+  const { row } = found
+  if (row?.again === undefined || row.position === undefined || row.again.position <= row.position)
+    return dropLetter(found, now)
+  const { position, openKey } = row.again
+  const state = { ...reopened(row, now), ...PARKED, token: nextToken(row, now), changed: now, expires: FOREVER }
+  return [changeRow(found, { ...state, position, again: undefined, since: now, ...openKeys('dead', openKey) })]
 }
 
 type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: number; readonly set?: Item }
@@ -106,14 +118,13 @@ type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: nu
  */
 export function closeRow(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
   const { row } = found
-  const token = sha256(`${row?.token} ${now}`).slice(0, 32)
   return dropLetter(found, now, {
     ...(row === undefined && { lease: 0, attempts: 0, runs: 0, due: 0 }),
     // Without a row, the round of the copy is not known. It is earlier than now.
     ...(row?.status !== 'done' && {
       status: 'done',
       closed: as,
-      token,
+      token: nextToken(row, now),
       round: row ? row.round + 1 : now,
       changed: now,
     }),

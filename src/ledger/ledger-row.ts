@@ -57,6 +57,8 @@ type RowDetails = {
   /** The hold that the event is in, and its position there. */
   readonly hold: string
   readonly position: number
+  /** A replay came while the event was in the hold. Once it is done, it is parked again here. */
+  readonly again: { readonly position: number; readonly openKey: string }
   /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
   /** The handler has finished this event in an earlier round. */
@@ -174,6 +176,7 @@ const DETAILS = Object.entries({
   keep: Number.isSafeInteger,
   hold: isText,
   position: Number.isSafeInteger,
+  again: (value) => Number.isSafeInteger(Object(value).position) && isText(Object(value).openKey),
   wrote: (value) => Array.isArray(value) && value.every(isNames),
   finished: (value) => value === true,
   closed: isText,

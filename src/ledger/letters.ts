@@ -6,7 +6,7 @@ import { type Held, isForgotten, isTombstone, readHold, readItems, readPosition,
 import {
   changeHold,
   closeRow,
-  dropLetter,
+  finishLetter,
   type ItemChange,
   setPosition,
   storeLetter,
@@ -16,7 +16,7 @@ import { type Hold, holdId, holdKey, type Item, type LedgerTable, parseHold, row
 import { isExpired, type LedgerKey, type LedgerRow, openState, parseLedgerRow } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
 import { placeOf } from './open-index.ts'
-import { reopened } from './row-changes.ts'
+import { PARKED, reopened } from './row-changes.ts'
 
 /** What a consumer does with letters and holds. Each call can be repeated, and rejects if DynamoDB does not answer. */
 export type Letters = {
@@ -25,12 +25,12 @@ export type Letters = {
   readonly isEnded: (id: string) => Promise<boolean>
   /** Stores a dead letter, and holds its group if the handler asks for that. A forgotten event is closed instead. */
   readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
-  /** Empties the letter of a row that is done. */
+  /** Empties the letter of a row that is done, unless a replay still needs it. */
   readonly drop: (key: LedgerKey) => Promise<void>
   /** Closes a dead row whose event has run in a later round, under another id or name. */
   readonly closeMoved: (key: LedgerKey, round: number) => Promise<void>
-  /** If the group is held, parks the event, unless it is finished or parked already. */
-  readonly park: (request: ClaimRequest, letter: Letter) => Promise<Parking>
+  /** If the group is held, parks the event, unless it is finished or parked already. A replay always comes last. */
+  readonly park: (request: ClaimRequest, letter: Letter, isReplay?: boolean) => Promise<Parking>
   readonly holdOf: (request: Wanted, groupId: string) => Promise<Hold>
   /** The event at the head of a hold. Undefined if it has left, or the hold is empty. */
   readonly head: (hold: Hold) => Promise<Held | undefined>
@@ -100,7 +100,9 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const { hold } = found
     const next = { ...hold, tail: Math.max(hold.tail, position + 1), token: clock.id() }
     const changes = [changeHold(hold, next, clock.now()), setPosition(hold, position, found, clock.now())]
-    return [next, [...storing(found, letter, { ...set, hold: hold.id, position }), ...changes]]
+    // An older version leaves `again` behind when the row leaves its hold.
+    const entering = positionOf(found) === undefined && { again: undefined }
+    return [next, [...storing(found, letter, { hold: hold.id, position, ...entering, ...set }), ...changes]]
   }
 
   const forgetting = (found: Found): readonly ItemChange[] => closeRow(found, { as: 'forgotten', now: clock.now() })
@@ -108,7 +110,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
   const head: Letters['head'] = async (hold) =>
     hold.head < hold.tail ? readPosition(table, hold.id, hold.head) : undefined
 
-  const park: Letters['park'] = (request, letter) =>
+  const park: Letters['park'] = (request, letter, isReplay = false) =>
     settle<Parking>(async () => {
       const found = await find(request, letter.groupId)
       const { row, hold } = found
@@ -121,7 +123,13 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       const isHead = row === undefined && request.round > 0 && (await head(hold))?.id === found.id
       // The new token stops a claim that has read the row before it had a position.
       const set = { ...step.set, token: clock.id() }
-      const [next, changes] = holding(found, letter, set, isHead ? hold.head : positionOf(found))
+      const position = isHead ? hold.head : positionOf(found)
+      // The replay may have parked older events behind this one. They must not be the last to run.
+      const again = { position: hold.tail, openKey: row?.openKey ?? placeOf({ ...found, ...found.about }) }
+      const [next, changes] =
+        isReplay && position !== undefined && position < hold.tail - 1
+          ? holding(found, letter, { ...set, position, again })
+          : holding(found, letter, set, position)
       return [{ status: 'held', hold: next }, changes]
     })
 
@@ -146,7 +154,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       settle(async () => {
         const [row] = await readRows(table, [key])
         if (row?.status !== 'done' || row.letter === undefined) return [undefined]
-        return [undefined, dropLetter({ ...key, row }, clock.now())]
+        return [undefined, finishLetter({ ...key, row }, clock.now())]
       }),
     closeMoved: (key, round) =>
       settle(async () => {
@@ -180,15 +188,7 @@ function decideParking(
   now: number,
 ): { readonly set: Item } | { readonly until: number } | undefined {
   const { row } = found
-  const anew = {
-    status: 'failed',
-    due: 0,
-    lease: 0,
-    attempts: 0,
-    runs: row?.runs ?? 0,
-    round: request.round,
-    changed: now,
-  }
+  const anew = { ...PARKED, runs: row?.runs ?? 0, round: request.round, changed: now }
   if (row === undefined) return { set: anew }
   const decision = decideClaim(row, { ...request, holds: false }, now)
   // A duplicate of a finished event must not be parked: its row could expire before its turn, and it would run twice.

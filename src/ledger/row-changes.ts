@@ -16,6 +16,9 @@ export function reopened(row: LedgerRow, now: number, life = 0): Item {
   return { ...ended, ...(row.closed === undefined && { finished: true }) }
 }
 
+/** The state of an event that is parked, and has not been tried in its turn. */
+export const PARKED: Item = { status: 'failed', due: 0, lease: 0, attempts: 0 }
+
 /** Each write of a row costs one unit for each KB. */
 const MAX_ERRORS_BYTES = 4096
 

@@ -1,5 +1,5 @@
 import { OutboxError } from '../../errors.ts'
-import { closeRow, dropLetter, transact } from '../../ledger/dynamo-transactions.ts'
+import { closeRow, finishLetter, transact } from '../../ledger/dynamo-transactions.ts'
 import { rowKey } from '../../ledger/items.ts'
 import { given } from '../../options.ts'
 import { type HistoryEntry, withEntry } from '../inspect/row-summary.ts'
@@ -46,8 +46,8 @@ export async function tidy(handling: Handling): Promise<void> {
   await changeHandling(handling, withoutLetter)
 }
 
-function withoutLetter(found: Handling): ReturnType<typeof dropLetter> {
-  return found.row?.status === 'done' && found.parts > 0 ? dropLetter(found, found.ledger.clock.now()) : []
+function withoutLetter(found: Handling): ReturnType<typeof finishLetter> {
+  return found.row?.status === 'done' && found.parts > 0 ? finishLetter(found, found.ledger.clock.now()) : []
 }
 
 /**

@@ -6,7 +6,8 @@ import type { ReplayOptions } from './replay-options.ts'
 
 /**
  * Throws `INVALID_USE` if a handler holds a selected group. The replay would park its finished events behind the newer
- * ones, so the handler would end with an old state. It finds nothing without the ledger's index.
+ * ones. It finds nothing without the ledger's index. For a hold that it does not see, the consumer runs the newer events
+ * once more at the end.
  */
 export async function refuseHeld(
   system: CheckedSystem,

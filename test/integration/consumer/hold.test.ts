@@ -4,6 +4,7 @@ import { type HandleFunction, on, permanentError, retryLater } from '../../../sr
 import { firstInHold } from '../../../src/ledger/dynamo-reads.ts'
 import { tombstone, transact } from '../../../src/ledger/dynamo-transactions.ts'
 import { FOREVER } from '../../../src/ledger/ledger-row.ts'
+import { tidy } from '../../../src/ops/ledger/change-row.ts'
 import { runs } from '../../model/runs.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { HELD_MS } from '../../support/consumer-kit.ts'
@@ -35,7 +36,13 @@ function setup(table?: Parameters<typeof createFailureKit>[1]) {
   }
   const states = async () => (await kit.list('dead')).map(({ event, state }) => `${event?.sequence} ${state}`)
   const key = (n: number) => kit.key(price(n))
-  return { kit, prices, broken, before, handle, handler, deliver, fix, states, key }
+  const replay = async (...numbers: number[]) => {
+    await kit.clock.advance(1000)
+    const rerun = { round: kit.clock.now(), handlers: ['shop/pay'] }
+    await kit.send(...numbers.map((n) => ({ ...price(n), rerun })))
+    await kit.drain()
+  }
+  return { kit, prices, broken, before, handle, handler, deliver, fix, replay, states, key }
 }
 
 describeOnBoth('a hold', 'ledgerTable', (open) => {
@@ -47,6 +54,52 @@ describeOnBoth('a hold', 'ledgerTable', (open) => {
     await fix()
     await deliver(5)
     expect([prices, await states()]).toEqual([upTo(5), []])
+  })
+
+  it('runs a parked event in its turn, and again in the turn of its replay', async () => {
+    const { prices, deliver, fix, replay, states } = setup(await open())
+    await deliver(1, 2, 3)
+    await replay(1, 2, 2, 3)
+    await deliver(4)
+    await fix()
+    expect([prices, await states()]).toEqual([[1, 2, 3, 1, 2, 3, 4], []])
+  })
+})
+
+describe('the second turn of a replayed event', () => {
+  it('is not needed for the last event of a hold', async () => {
+    const { prices, deliver, fix, replay } = setup()
+    await deliver(2)
+    await replay(2)
+    await fix()
+    expect(prices).toEqual([2])
+  })
+
+  it('is discarded with the event', async () => {
+    const { kit, prices, deliver, replay, states, key } = setup()
+    await deliver(1, 2)
+    await replay(1, 2)
+    await kit.discard(key(2))
+    await deliver(3)
+    expect([prices, await states()]).toEqual([[1, 1, 3], []])
+  })
+
+  it('stays if a command finds the event done after its first turn', async () => {
+    const { kit, prices, broken, deliver, replay, states, key } = setup()
+    await deliver(1, 2)
+    await replay(1, 2)
+    kit.wire.around = (_, send) =>
+      send().finally(async () => {
+        for (const handling of await kit.letters(key(2))) await tidy(handling)
+      })
+    broken.delete(2)
+    broken.add(1)
+    await kit.redriveAll()
+    await kit.drain()
+    expect([prices, await states()]).toEqual([
+      [1, 2],
+      ['1 dead', '2 parked'],
+    ])
   })
 })
 

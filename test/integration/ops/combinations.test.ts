@@ -69,6 +69,21 @@ it('replays a held group only after its redrive', async () => {
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 1', 'pay 2'])
 })
 
+it('ends with the newest event if a group becomes held during a replay', async () => {
+  const shop = await openFailingShop(HOLD)
+  shop.fails = (run) => run === 'pay 2'
+  await shop.order([1], 'g')
+  for (const key of ['2', '3']) await shop.write({ key, group: 'g' })
+  await shop.relayPending()
+  await replay({ ...shop.system, clock: shop.clock }, { ...ANN, source: 'shop', handlers: ['c/pay'], group: 'g' })
+  await shop.run()
+  shop.fix()
+  await redrive(shop.system, ALL)
+  await shop.run()
+  expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 1', 'pay 2', 'pay 3'])
+  expect((await listDeadLetters(shop.system)).items).toEqual([])
+})
+
 it('discards by id the dead letter of one handler, and not the parked event of another', async () => {
   const shop = await openFailingShop({ ...HOLD, names: ['pay', 'mail'] })
   shop.fails = (run) => ['pay 1', 'mail 2'].includes(run)
