@@ -20,7 +20,7 @@ import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { shellWord } from '../words.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
-import { eraseCopies, inEffects, inQueue, inTables, outOfSight, type Remnant } from './remains.ts'
+import { eraseCopies, inEffects, inQueue, inRelay, inTables, outOfSight, type Remnant } from './remains.ts'
 
 /** Names all events of a group. */
 export type GroupRef = { readonly source: string; readonly group: string; readonly sequence?: never }
@@ -30,7 +30,10 @@ export type ForgetOptions = SearchOptions & {
   readonly by: string
   /** Why. Recorded. 1–128 bytes. */
   readonly reason?: string
-  /** Also forgets an event that was not delivered yet, or is retried or parked. No handler tries it again. Default: false. */
+  /**
+   * Also forgets an event that was not delivered yet, or is retried or parked. No handler tries it again. One that is on
+   * its way may still run once: see `remains`. Default: false.
+   */
   readonly undelivered?: boolean
   /** Also forgets the events that it caused, and those that they caused. Default: they are only listed. */
   readonly related?: boolean
@@ -122,6 +125,7 @@ export async function forget(
   const unfound = named.filter((event) => !exists(event))
   const remains = [
     ...[...after, ...unfound].flatMap((event) => inTables(checked, event)),
+    ...after.flatMap((event) => inRelay(checked, event)),
     ...(options.related ? inEffects(checked, after) : []),
     ...(copies?.remains ?? []),
     ...queued.flat(),

@@ -1,7 +1,7 @@
 import { REFRESH_MS, readPauseEnds } from '../../ledger/dynamo-pauses.ts'
 import { NEVER } from '../../ledger/ledger-row.ts'
 import { given } from '../../options.ts'
-import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
+import { GRACE_MS, KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import { readStored } from '../dead-letters/stored-letters.ts'
 import { type FoundEvent, isOpaque } from '../inspect/find-event.ts'
@@ -51,6 +51,20 @@ export function inTables({ outboxTable }: CheckedSystem, { id, needsScan, handli
       text: `${name} ${started}`,
     })),
   ]
+}
+
+/** A relay starts to send a row at most a minute after it has read it. The request then takes at most 5 seconds. */
+const SENDING_MS = 65_000
+
+/** A relay sends a pending row as it has read it. It reads a new row from the stream, which `forget` cannot change. */
+export function inRelay({ clock, outboxTable = '' }: CheckedSystem, { id, row }: FoundEvent): readonly Remnant[] {
+  if (row?.summary.state !== 'pending') return []
+  const now = clock.now()
+  const { forgotten = now, created = forgotten } = row.summary
+  const lastRead = Math.max(forgotten, Math.min(created, forgotten) + GRACE_MS)
+  const minutes = Math.ceil((lastRead + SENDING_MS - now) / 60_000)
+  const text = `the relay may have read it already. Then it is still sent and handled. Run \`forget\` again in ${count(minutes, 'minute')}`
+  return minutes > 0 ? [{ where: 'outbox', name: outboxTable, id, text }] : []
 }
 
 /** Deletes the copies of events, and those of other dead letters that are resolved. `found`: the events before. */
@@ -162,10 +176,20 @@ export async function inQueue(
       due = created,
     } = row?.summary ?? {}
     const until = Math.max(created, due, ...rows.map(({ movedTo, changed }) => (movedTo ? changed : 0))) + retentionMs
-    if (isReached || until < now || (state !== 'relayed' && accepted.length === 0)) return []
-    const text = `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has`
-    return [{ ...place, text, until }]
+    // A row is sent first, and marked afterwards.
+    const mayBeSent = state === 'relayed' || state === 'pending' || accepted.length > 0
+    if (isReached || until < now || !mayBeSent) return []
+    return [{ ...place, text: unhandledText(system, consumer, handlings), until }]
   })
+}
+
+/** A finished row does not name its queue. In a shared ledger, only the consumer's name says whose row it is. */
+function unhandledText(system: CheckedSystem, consumer: ConsumerResources, handlings: FoundEvent['handlings']): string {
+  const shared = handlings.filter(({ ledger }) => ledger.tableName === consumer.ledgerTable)
+  const unknown = shared.find((one) => consumerOf(system, one) === undefined)
+  if (unknown === undefined || shared.some((one) => consumerOf(system, one) === consumer))
+    return `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has`
+  return `the queue is not empty, and the shared ledger does not say whether ${unknown.name} is a handler of ${consumer.name}. Give each consumer the name that it has in \`createConsumer\`, with \`consumerName\` or --consumer. Then run \`forget\` again`
 }
 
 /** Finds effects that were out of reach: those written during the call, and those in the outbox of another service. */

@@ -1,11 +1,14 @@
+import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/handler.ts'
-import { discard, forget, listDeadLetters, pause, showEvent } from '../../../src/ops/index.ts'
+import { discard, type ForgetReport, forget, listDeadLetters, pause, showEvent } from '../../../src/ops/index.ts'
 import { openFailingShop, upTo } from '../../support/failing-shop.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
 import { row } from '../../support/outbox-rows.ts'
 
 const ANN = { by: 'ann' }
+const UNDELIVERED = { ...ANN, undelivered: true }
+const K = { source: 'shop', key: 'k' }
 const cloudEvent = (source: string, id: string, more = {}) =>
   JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
 
@@ -20,6 +23,67 @@ it('an event that dies after it was forgotten leaves nothing', async () => {
   await shop.run()
   expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
   expect(await shop.search('secret')).toEqual([])
+})
+
+it('a message that was just sent is reported until its consumer has received it', async () => {
+  const shop = await openFailingShop()
+  shop.fix()
+  await shop.write({ key: 'k' })
+  await shop.relayPending()
+  expect((await forget(shop.system, K, UNDELIVERED)).remains).toMatchObject([{ where: 'queue' }])
+  await shop.run()
+  expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
+})
+
+it('a pending event is reported, because the relay may have read it already', async () => {
+  const shop = await openFailingShop()
+  await shop.write({ key: 'k', data: 'secret' })
+  let report: ForgetReport | undefined
+  shop.system.sqs.middlewareStack.add(
+    (next, { commandName }) =>
+      async (request) => {
+        if (commandName === 'SendMessageBatchCommand') report ??= await forget(shop.system, K, UNDELIVERED)
+        return next(request)
+      },
+    { step: 'initialize' },
+  )
+  await shop.relayPending()
+  expect(await shop.search('secret')).toEqual(['c.fifo'])
+  expect(report?.remains).toMatchObject([{ where: 'outbox', text: expect.stringContaining('the relay') }])
+  expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
+})
+
+it('an event that stays pending is reported while a relay can send it, or a queue may have it', async () => {
+  const shop = await openFailingShop()
+  await shop.write({ key: 'k' })
+  const placesAfter = async (ms: number) => {
+    shop.skip(ms)
+    return (await forget(shop.system, K, UNDELIVERED)).remains?.map(({ where }) => where)
+  }
+  expect(await placesAfter(0)).toEqual(['outbox'])
+  expect(await placesAfter(2.5 * MINUTE)).toEqual(['outbox'])
+  expect(await placesAfter(MINUTE)).toBeUndefined()
+  shop.send('sent, and not marked')
+  expect(await placesAfter(0)).toEqual(['queue'])
+})
+
+it('consumers that share a ledger are told apart by their names, and a wrong name is reported', async () => {
+  const shop = await openFailingShop()
+  shop.fix()
+  await shop.order(['k'])
+  shop.send('another message')
+  const { QueueUrl: queueUrl = '' } = await shop.system.sqs.send(
+    new CreateQueueCommand({ QueueName: 'other.fifo', Attributes: { FifoQueue: 'true' } }),
+  )
+  const remainsAs = async (name: string) => {
+    const consumers = shop.system.consumers.flatMap((one) => [
+      { ...one, name },
+      { ...one, name: 'Other', queueUrl },
+    ])
+    return (await forget({ ...shop.system, consumers }, K, ANN)).remains
+  }
+  expect(await remainsAs('Shop')).toMatchObject([{ text: expect.stringMatching(/whether c\/pay .* `consumerName`/) }])
+  expect(await remainsAs('c')).toBeUndefined()
 })
 
 it.each([false, true])(
