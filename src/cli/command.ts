@@ -8,7 +8,7 @@ import type { OutboxSystem } from '../ops/system.ts'
 import { shellWord } from '../ops/words.ts'
 import { given } from '../options.ts'
 import { CONSUMERS_VARIABLE } from '../settings.ts'
-import { WITH_TIMEOUT } from './client-settings.ts'
+import { withTimeout } from './client-settings.ts'
 import { explainError } from './explain-error.ts'
 import { EXIT, type ExitCode, type Io, usageError } from './io.ts'
 import { askCloudWatch } from './oldest-message.ts'
@@ -127,11 +127,11 @@ type FoundSystem = { readonly system: OutboxSystem; readonly entry: DeployedOutb
  */
 async function findSystem(options: SystemOptions, io: Io): Promise<FoundSystem> {
   const region = given({ region: options.region })
-  const sqs = new SQSClient({ ...WITH_TIMEOUT, ...region })
+  const sqs = new SQSClient({ ...withTimeout(), ...region })
   const entry =
     (await findByName(options, { io, sqs })) ??
     choose(
-      await readAll(new SSMClient({ ...WITH_TIMEOUT, ...region })),
+      await readAll(new SSMClient({ ...withTimeout(), ...region })),
       options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM'],
     )
   const { outboxTable } = entry
@@ -147,7 +147,7 @@ async function findSystem(options: SystemOptions, io: Io): Promise<FoundSystem> 
     ledgerTables,
     readOldestMessage,
   })
-  return { system: { dynamo: new DynamoDBClient({ ...WITH_TIMEOUT, ...region }), sqs, consumers, ...optional }, entry }
+  return { system: { dynamo: new DynamoDBClient({ ...withTimeout(), ...region }), sqs, consumers, ...optional }, entry }
 }
 
 /** Undefined if the options name no resources. */

@@ -3,7 +3,7 @@ import { systemClock } from '../clock.ts'
 import { queueName } from '../ops/sqs-queues.ts'
 import type { OutboxSystem } from '../ops/system.ts'
 import type { Environment } from '../settings.ts'
-import { WITH_TIMEOUT } from './client-settings.ts'
+import { withTimeout } from './client-settings.ts'
 
 const WINDOW_MS = 600_000
 
@@ -17,7 +17,7 @@ export function askCloudWatch(
     // AWS knows nothing about a local queue.
     const isLocal = queueUrl.startsWith('http:') || Boolean(env['AWS_ENDPOINT_URL_SQS'] || env['AWS_ENDPOINT_URL'])
     if (isLocal && !env['AWS_ENDPOINT_URL_CLOUDWATCH']) return undefined
-    client ??= new CloudWatchClient({ ...WITH_TIMEOUT, ...region })
+    client ??= new CloudWatchClient({ ...withTimeout(), ...region })
     const now = systemClock.now()
     const { Datapoints = [] } = await client.send(
       new GetMetricStatisticsCommand({

@@ -5,7 +5,7 @@ import { given } from '../../options.ts'
 import { LEDGER_TABLE } from '../../table/definition.ts'
 import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
-import { WITH_TIMEOUT } from '../client-settings.ts'
+import { withTimeout } from '../client-settings.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 
@@ -72,7 +72,7 @@ function connect({ endpoint: named, region, yes }: Options, { env }: Io): Dynamo
   if (endpoint !== undefined && isLoopback(endpoint)) {
     const credentials = env['AWS_ACCESS_KEY_ID'] ? undefined : LOCAL
     return new DynamoDBClient({
-      ...WITH_TIMEOUT,
+      ...withTimeout(),
       endpoint,
       region: region ?? env['AWS_REGION'] ?? 'us-east-1',
       ...given({ credentials }),
@@ -82,7 +82,7 @@ function connect({ endpoint: named, region, yes }: Options, { env }: Io): Dynamo
     throw usageError(
       `${endpoint === undefined ? 'This would create the tables in AWS' : `The endpoint ${endpoint} is on another machine`}. Add --yes to do that, or use a DynamoDB on this machine: --endpoint http://127.0.0.1:8000.`,
     )
-  return new DynamoDBClient({ ...WITH_TIMEOUT, ...given({ endpoint, region }) })
+  return new DynamoDBClient({ ...withTimeout(), ...given({ endpoint, region }) })
 }
 
 /** Whether an endpoint is on this machine. Throws a usage error if it is not a URL. */

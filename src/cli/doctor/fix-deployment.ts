@@ -4,7 +4,7 @@ import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { errorName } from '../../errors.ts'
 import type { Finding, Fix } from '../../ops/doctor/deployment.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
-import { WITH_TIMEOUT } from '../client-settings.ts'
+import { withTimeout } from '../client-settings.ts'
 
 /** `refused`: AWS did not accept the change. `unconfirmed`: it did, but a second look does not show the change yet. */
 export type AppliedFix = {
@@ -55,7 +55,7 @@ async function apply({ dynamo, sqs }: OutboxSystem, fix: Fix): Promise<void> {
     case 'mapping': {
       const { FilterCriteria, ...change } = fix.change
       const filters = FilterCriteria === undefined ? {} : { FilterCriteria: { Filters: [...FilterCriteria.Filters] } }
-      const lambda = new LambdaClient({ ...WITH_TIMEOUT, region: await dynamo.config.region() })
+      const lambda = new LambdaClient({ ...withTimeout(), region: await dynamo.config.region() })
       await lambda.send(new UpdateEventSourceMappingCommand({ UUID: fix.id, ...change, ...filters }))
     }
   }

@@ -7,11 +7,11 @@ import {
 import { GetTopicAttributesCommand, SNSClient } from '@aws-sdk/client-sns'
 import { errorName } from '../../errors.ts'
 import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
-import { WITH_TIMEOUT } from '../client-settings.ts'
+import { withTimeout } from '../client-settings.ts'
 
 /** Reads the alarms that watch one of these tables or queues. Throws errors of AWS. */
 export async function readAlarms(region: string, watched: readonly string[]): Promise<readonly AlarmFacts[]> {
-  const client = new CloudWatchClient({ ...WITH_TIMEOUT, region })
+  const client = new CloudWatchClient({ ...withTimeout(), region })
   const alarms: MetricAlarm[] = []
   const composites: CompositeAlarm[] = []
   for await (const page of paginateDescribeAlarms({ client }, { AlarmTypes: ['MetricAlarm', 'CompositeAlarm'] })) {
@@ -43,7 +43,7 @@ function actionsOf(alarm: MetricAlarm, composites: readonly CompositeAlarm[]): s
 
 /** Reads the SNS topics of alarms. Never throws: a topic can be in another account, and is then reported as unread. */
 export function readTopics(region: string, alarms: readonly AlarmFacts[]): Promise<readonly TopicFacts[]> {
-  const client = new SNSClient({ ...WITH_TIMEOUT, region })
+  const client = new SNSClient({ ...withTimeout(), region })
   const arns = new Set(alarms.flatMap(({ actions = [] }) => actions).filter((arn) => arn.split(':')[2] === 'sns'))
   return Promise.all(Array.from(arns, (arn) => readTopic(client, arn)))
 }

@@ -22,13 +22,13 @@ import { readPulse } from '../../ops/inspect/status.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
 import { VARIABLES } from '../../settings.ts'
 import { describeIndex, describeKeys } from '../../table/definition.ts'
-import { WITH_TIMEOUT } from '../client-settings.ts'
+import { withTimeout } from '../client-settings.ts'
 import { readAlarms, readTopics } from './read-alarms.ts'
 
 /** Reads everything that `checkDeployment` needs. Missing resources are undefined. Throws all other errors of AWS. */
 export async function readDeployment(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
   const region = await system.dynamo.config.region()
-  const lambda = new LambdaClient({ ...WITH_TIMEOUT, region })
+  const lambda = new LambdaClient({ ...withTimeout(), region })
   const [outboxTable, relay, sweeper, relayMappings, consumers, alarms] = await Promise.all([
     names.outboxTable === undefined ? undefined : readTable(system.dynamo, names.outboxTable),
     readFunction(lambda, names.relay),
