@@ -28,12 +28,21 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
   const call = await openCall(deps, request)
   if (call === undefined)
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
-  const contended = [...numberedGroups(call, NOTHING_FOUND), ...call.timers.map((timer) => timerRowKey(timer).pk)]
-  const send = (): Promise<CommitOutcome> => sendCall(deps, call)
-  return deps.outbox === undefined ? send() : deps.outbox.turns(contended, request.deadline, send)
+  const send = (rejoin?: () => Promise<void>): Promise<CommitOutcome> => sendCall(deps, call, rejoin)
+  return deps.outbox === undefined ? send() : deps.outbox.turns(contendedBy(call), request.deadline, send)
 }
 
-async function sendCall(deps: CommitDeps, call: Call): Promise<CommitOutcome> {
+/** The groups and timers for which the call takes turns. Timers have no Region, because a cancel does not know it. */
+function contendedBy(call: Call): readonly string[] {
+  const names = call.timers.map((timer) => `${call.tableName} ${timerRowKey(timer).pk}`)
+  for (const pk of numberedGroups(call, NOTHING_FOUND)) names.push(`${call.region} ${call.tableName} ${pk}`)
+  return names
+}
+
+/** The reasons which show that another call was faster. */
+const CONFLICTS: ReadonlySet<string> = new Set(['ConditionalCheckFailed', 'TransactionConflict'])
+
+async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<void>): Promise<CommitOutcome> {
   const { session, clock } = deps
   const { request } = call
   const wait = createWait(clock, request.deadline)
@@ -57,6 +66,7 @@ async function sendCall(deps: CommitDeps, call: Call): Promise<CommitOutcome> {
       maybeApplied = next.maybeApplied
       if (!(await wait(next.pace))) return giveUp(session, { ...failed, maybeApplied }, next)
       if (next.findings === undefined) continue
+      if (CONFLICTS.has(next.reason)) await rejoin?.()
       const planned = await plan(deps, call, next.findings, wait)
       if ('status' in planned) return planned
       if (isDeepStrictEqual(planned.actions, attempt.actions)) continue

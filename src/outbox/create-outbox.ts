@@ -11,7 +11,7 @@ import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting 
 import { commitTransaction } from './commit-transaction.ts'
 import { chooseClient, createSession } from './dynamo-session.ts'
 import type { AttributeWrite, ClientChoice, ClientWrite, DocumentWrite, SendTransaction } from './item-forms.ts'
-import { createTurns } from './turns.ts'
+import { turnsOf } from './turns.ts'
 
 export type OutboxOptions = ClientChoice & {
   /** The outbox table. Default: the environment variable `OUTBOX_TABLE`, which `addProducer` of the constructs sets. */
@@ -134,7 +134,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   if (region !== undefined && !isText(region))
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
-  const outbox = { tableName, delivery, region, traceparent, turns: createTurns(clock) }
+  const outbox = { tableName, delivery, region, traceparent, turns: turnsOf(clock) }
   const chosen = chooseClient(options)
   const session = createSession(chosen)
   const commit = (request: CommitRequest) => commitTransaction({ session, clock, outbox }, request)

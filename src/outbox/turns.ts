@@ -3,11 +3,14 @@ import type { Clock } from '../clock.ts'
 /**
  * Runs `work` when all earlier work with one of the same names has had its turn. At `deadline` (ms of the clock), it
  * stops waiting.
+ *
+ * After a conflict, `work` calls `rejoin`. If it was started together with all that waited, it then waits for a new turn.
+ * That happens only once, so that a call still ends soon during an outage.
  */
 export type Turns = <Result>(
   names: readonly string[],
   deadline: number | undefined,
-  work: () => Promise<Result>,
+  work: (rejoin?: () => Promise<void>) => Promise<Result>,
 ) => Promise<Result>
 
 /** How long a call that hangs can keep the next one waiting. Milliseconds. */
@@ -19,6 +22,18 @@ type Turn = {
   /** Resolves when the turn begins, with the number of calls that hung just before it. */
   readonly begun: Promise<number>
   readonly ended: Promise<void>
+}
+
+/** `isCrowded`: all calls that waited have started at once. */
+type Begun = { readonly isCrowded: boolean; readonly end: () => void }
+
+const shared = new WeakMap<Clock, Turns>()
+
+/** The turns of all outbox objects with this clock. Outside tests, a process has only one clock. */
+export function turnsOf(clock: Clock): Turns {
+  const turns = shared.get(clock) ?? createTurns(clock)
+  shared.set(clock, turns)
+  return turns
 }
 
 /**
@@ -40,8 +55,7 @@ export function createTurns(clock: Clock): Turns {
     return (await isInTime(ended, TURN_MS)) ? 0 : hung + 1
   }
 
-  return async (names, deadline, work) => {
-    if (names.length === 0) return work()
+  const begin = async (names: readonly string[], deadline: number | undefined): Promise<Begun> => {
     // A call joins all its lines in one step, so two calls never wait for each other.
     const before = names.flatMap((name) => last.get(name) ?? [])
     const { promise: ended, resolve: end } = Promise.withResolvers<void>()
@@ -50,14 +64,30 @@ export function createTurns(clock: Clock): Turns {
     const leave = (): void => {
       for (const name of names) if (last.get(name) === turn) last.delete(name)
     }
+    const isLate = before.length > 0 && deadline !== undefined && !(await isInTime(turn.begun, deadline - clock.now()))
+    const isCrowded = !isLate && (await turn.begun) >= MAX_HUNG
+    // Later calls form a new line.
+    if (isCrowded) leave()
+    return {
+      isCrowded,
+      end: () => {
+        end()
+        leave()
+      },
+    }
+  }
+
+  return async (names, deadline, work) => {
+    if (names.length === 0) return work()
+    const first = await begin(names, deadline)
+    let second: Begun | undefined
     try {
-      if (before.length > 0 && deadline !== undefined) await isInTime(turn.begun, deadline - clock.now())
-      // Later calls form a new line.
-      else if ((await turn.begun) >= MAX_HUNG) leave()
-      return await work()
+      return await work(async () => {
+        if (first.isCrowded) second ??= await begin(names, deadline)
+      })
     } finally {
-      end()
-      leave()
+      first.end()
+      second?.end()
     }
   }
 }

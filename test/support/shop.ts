@@ -58,7 +58,8 @@ export async function openShop(dynamo: TestDynamo, { kind, translate }: ShopOpti
     faults,
     outboxTable,
     outbox: createOutbox({ ...choice(), ...options } as never),
-    other: createOutbox({ ...choice(dynamo.client), ...options } as never),
+    // With the same clock object, the two would take turns and never conflict.
+    other: createOutbox({ ...choice(dynamo.client), ...options, clock: { ...clock } } as never),
     newOrder: (id, more = {}) =>
       ({
         Put: {

@@ -1,3 +1,4 @@
+import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createTurns } from '../../../src/outbox/turns.ts'
@@ -6,6 +7,7 @@ import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { testClock } from '../../support/clock.ts'
 import { networkError, transactionCanceled } from '../../support/faults.ts'
 
+const NOON = Date.UTC(2026, 0, 31, 12)
 const event = { source: 'shop', type: 't', group: 'hot', data: 1 }
 const where = { tableName: 'outbox', region: 'us-east-1' }
 
@@ -35,6 +37,44 @@ describe('calls for one group', () => {
     expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
   })
 
+  it('take turns across outbox objects', async () => {
+    const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
+    const results = await Promise.all(
+      Array.from({ length: 100 }, () => createOutbox(options).transact({ events: [event] })),
+    )
+    expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
+  })
+
+  it.each([{ tableName: 'other' }, { region: 'eu-west-1' }])('do not wait for an outbox with %o', async (other) => {
+    const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
+    const silent = Object.assign(Object.create(options.client), { send: () => new Promise(() => {}) })
+    void createOutbox({ ...options, ...other, client: silent }).transact({ events: [event] })
+    expect(await createOutbox(options).transact({ events: [event] })).toMatchObject({ duplicate: false })
+  })
+
+  it.each([{}, { deadline: NOON + 60_000 }])('take turns again after DynamoDB has stalled, with %o', async (more) => {
+    const clock = { ...createManualClock(NOON), random: () => 0.5 }
+    const dynamo = createFakeDynamo()
+    const outbox = createOutbox({ client: dynamo.client, ...where, clock })
+    let requests = 0
+    const send = async (input: object) => {
+      requests += 1
+      await clock.sleep(Math.max(10, NOON + 3500 - clock.now()))
+      return dynamo.client.send(new TransactWriteItemsCommand(input as never))
+    }
+    const statuses: string[] = []
+    for (let n = 0; n < 100; n++)
+      void outbox
+        .commit({ writes: [], events: [event], onExisting: 'cancel', send, ...more })
+        .then(({ status }) => statuses.push(status))
+    while (statuses.length < 100) {
+      await new Promise(setImmediate)
+      await clock.advance(10)
+    }
+    expect(statuses).toEqual(Array(100).fill('committed'))
+    expect(requests).toBeLessThan(300)
+  })
+
   it('do not hold up other groups, or block each other over two groups', async () => {
     expect(await starts([['a', 'b'], 200], [['c'], 200], [['b', 'a'], 200], [['a'], 200])).toEqual([0, 0, 200, 400])
   })
@@ -57,7 +97,7 @@ describe('calls for one group', () => {
       events: [event],
       send: async ({ TransactItems }) => {
         numbers.push(Number(Object(TransactItems[0]?.Put?.Item).sk.S) % 1e9)
-        if (numbers.length === 1) await createOutbox(options).transact({ events: [event] })
+        if (numbers.length === 1) await createOutbox({ ...options, clock: testClock() }).transact({ events: [event] })
         if (errors.length > 0) throw errors.shift()
       },
     })

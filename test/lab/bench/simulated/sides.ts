@@ -49,7 +49,8 @@ export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: H
     mappings,
     metrics,
     writer: () => {
-      const outbox = createOutbox({ client: cloud.clients().dynamo, tableName, clock })
+      // With the same clock object, writers would take turns as if they were one process.
+      const outbox = createOutbox({ client: cloud.clients().dynamo, tableName, clock: { ...clock } })
       return (events) => outbox.transact({ writes: [orderOf(clock.id())], events })
     },
     start: (role, { dynamo: client, sqs }) => {
