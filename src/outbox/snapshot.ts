@@ -1,7 +1,7 @@
 import { types } from 'node:util'
-import type { NewEvent } from '../event/event.ts'
+import type { Cancel, NewEvent } from '../event/event.ts'
 import { jsonText } from '../event/json.ts'
-import { validateEvent } from '../event/validate.ts'
+import { checkCancel, validateEvent } from '../event/validate.ts'
 
 /** Deeper than the deepest item of DynamoDB, also as AttributeValues. What lies below is refused later. */
 const MAX_DEPTH = 100
@@ -45,5 +45,14 @@ export function snapshotEvent(event: NewEvent): NewEvent {
     return { ...event, ...valid, ...(event.headers && { headers }), data: JSON.parse(jsonText(data, 'data')) }
   } catch {
     return event
+  }
+}
+
+/** Copies the names of cancels. A wrong list is refused later, with the place of its mistake. */
+export function snapshotCancels(cancels: readonly Cancel[]): readonly Cancel[] {
+  try {
+    return cancels.map((cancel) => checkCancel(cancel, 'cancel'))
+  } catch {
+    return cancels
   }
 }

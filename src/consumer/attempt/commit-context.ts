@@ -8,7 +8,7 @@ import { parseDetails } from '../../ledger/ledger-row.ts'
 import { checkOptions, given } from '../../options.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer } from '../../outbox/commit.ts'
 import type { ClientWrite } from '../../outbox/item-forms.ts'
-import { snapshot, snapshotEvent } from '../../outbox/snapshot.ts'
+import { snapshot, snapshotCancels, snapshotEvent } from '../../outbox/snapshot.ts'
 import type { Logger } from '../../telemetry.ts'
 import type { Commit } from '../handler.ts'
 import type { Reporter } from '../local-report.ts'
@@ -191,8 +191,8 @@ function planRequest(
   const request = {
     writes: snapshot(writes),
     guards: [ledger.completion(claim)],
-    events,
-    cancels,
+    events: Array.isArray(events) ? [...events] : events,
+    cancels: snapshotCancels(cancels),
     onExisting: 'commit',
     deadline,
   } as const

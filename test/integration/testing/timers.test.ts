@@ -50,3 +50,17 @@ it('deliverTo sends an event whose key was canceled before, without a sweeper', 
   await aws.idle()
   expect(checked).toEqual([1])
 })
+
+it('commit cancels what its list had at the time of the call', async () => {
+  await createOutbox().transact({ events: [inAnHour(1)] })
+  const clear = on(Check, 'clear', async (_, ctx) => {
+    const cancel = { ...timer }
+    const cancels = [cancel]
+    const committed = ctx.commit([], { cancels })
+    cancel.timer = 'another'
+    cancels.pop()
+    await committed
+  })
+  await aws.runHandler(clear, { data: 1 })
+  expect(await aws.skipToNextEvent()).toBe(false)
+})
