@@ -18,6 +18,8 @@ export default defineConfig(({ mode }) => ({
     isolate: false,
     // Node runs the TypeScript files directly.
     experimental: { viteModuleRunner: false, nodeLoader: false },
+    // Otherwise a client without a Region or credentials would ask the instance metadata service.
+    env: { AWS_EC2_METADATA_DISABLED: 'true' },
     testTimeout: 20_000,
     hookTimeout: 20_000,
     reporters: ['default', './test/support/tooling/cases-reporter.ts'],

@@ -6,6 +6,7 @@ export default defineConfig({
     include: ['test/e2e/drills/*.drill.ts'],
     maxWorkers: 2,
     isolate: false,
+    env: { AWS_EC2_METADATA_DISABLED: 'true' },
     experimental: { viteModuleRunner: false, nodeLoader: false },
     reporters: ['verbose'],
     testTimeout: 900_000,

@@ -6,6 +6,7 @@ export default defineConfig({
     include: ['test/e2e/upgrade/**/*.test.ts'],
     globalSetup: './test/support/tooling/test-files.ts',
     isolate: false,
+    env: { AWS_EC2_METADATA_DISABLED: 'true' },
     experimental: { viteModuleRunner: false, nodeLoader: false },
     testTimeout: 120_000,
     hookTimeout: 120_000,
