@@ -10,7 +10,7 @@ import type { Answer, Destination, RelayRun } from './run.ts'
  * Rows that were read longer ago than this are not sent, in ms. They may have been sent meanwhile, and the queue might
  * no longer recognize the duplicate.
  */
-const READ_AGE_MS = 60_000
+export const READ_AGE_MS = 60_000
 
 /** Rows that are sent in order during one run: the rows of a group, or a single unordered row. */
 export type Lane = {

@@ -1,7 +1,7 @@
 import type { Clock } from '../clock.ts'
 
 /** The longest time for one call to AWS in ms, including the SDK's own retries. */
-const LONGEST_CALL_MS = 5_000
+export const LONGEST_CALL_MS = 5_000
 /** The time at the end of an invocation that is kept free for answers and marks, in ms. */
 const MARGIN_MS = 5_000
 

@@ -82,7 +82,7 @@ function renderDone(report: ForgetReport, width: number): string {
 }
 
 const OUT_OF_REACH =
-  'Source, type, key and group stay until the rows expire. The stream keeps a row for 24 hours after each change. Backups are not changed.'
+  'Source, type, key, group and timer stay until the rows expire. The stream keeps a row for 24 hours after each change. Backups are not changed.'
 
 function remnantText({ where, name, id, text, until }: Remnant): string {
   const end = until === undefined ? '' : `, until ${time(until)} at the latest`

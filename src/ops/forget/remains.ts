@@ -1,6 +1,8 @@
 import { REFRESH_MS, readPauseEnds } from '../../ledger/dynamo-pauses.ts'
 import { NEVER } from '../../ledger/ledger-row.ts'
 import { given } from '../../options.ts'
+import { READ_AGE_MS } from '../../relay/relay-rows.ts'
+import { LONGEST_CALL_MS } from '../../relay/time-budget.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import { readStored } from '../dead-letters/stored-letters.ts'
@@ -53,8 +55,8 @@ export function inTables({ outboxTable }: CheckedSystem, { id, needsScan, handli
   ]
 }
 
-/** A relay starts to send a row at most a minute after it has read it. The request then takes at most 5 seconds. */
-const SENDING_MS = 65_000
+/** The longest time from a relay's read of a row until the end of the request that sends it. */
+const SENDING_MS = READ_AGE_MS + LONGEST_CALL_MS
 
 /** A relay sends a pending row as it has read it. It reads a new row from the stream, which `forget` cannot change. */
 export function inRelay({ clock, outboxTable = '' }: CheckedSystem, { id, row }: FoundEvent): readonly Remnant[] {
