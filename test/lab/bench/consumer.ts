@@ -65,7 +65,7 @@ export const measureConsumer: Part = async (say) => {
   const sides = (['ours', 'peer'] as const).map((side) =>
     sideOf((handle) => CONSUMERS[side](createClients(side, at), stub.queueUrl, handle)),
   )
-  const samples = await interleave(sides, { rounds: 9, warmUp: 4 })
+  const samples = await interleave(sides, { rounds: 41, warmUp: 4 })
   say('requests for one batch')
   const [ours, peer] = [await countRequests('ours'), await countRequests('peer')]
   stub.stop()
