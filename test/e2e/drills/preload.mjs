@@ -1,10 +1,11 @@
 import { writeSync } from 'node:fs'
 import { ClientRequest } from 'node:http'
+import { peakKilobytes } from '../../support/peak-memory.ts'
 
 // The command lives in the time of its drill, and says how much memory it needed.
 const { now } = Date
 Date.now = () => now() + Number(process.env.DRILL_SKIPPED_MS)
-process.on('exit', () => writeSync(2, `peak ${process.resourceUsage().maxRSS} KB\n`))
+process.on('exit', () => writeSync(2, `peak ${peakKilobytes()} KB\n`))
 
 // It also prints each kind of request once, with only the members that decide about permissions.
 const KEPT =

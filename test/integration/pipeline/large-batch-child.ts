@@ -4,6 +4,7 @@ import { SQSClient } from '@aws-sdk/client-sqs'
 import { createRelay } from '../../../src/relay/relay.ts'
 import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
 import type { StreamEvent } from '../../../src/relay/stream-record.ts'
+import { peakKilobytes } from '../../support/peak-memory.ts'
 
 /** Relays the batch on standard input, and prints how many records still failed and the most memory that it held, in MB. */
 const [dynamoEndpoint = '', sqsEndpoint = '', tableName = '', queueUrl = '', region = ''] = process.argv.slice(2)
@@ -18,5 +19,5 @@ const event = (await json(process.stdin)) as StreamEvent
 let failures = event.Records.length
 // As Lambda does, it hands the batch over again: on a busy machine a call may take too long.
 for (let tries = 0; tries < 3 && failures > 0; tries++) failures = (await relay(event)).batchItemFailures.length
-const megabytes = process.resourceUsage().maxRSS / 1024
+const megabytes = peakKilobytes() / 1024
 process.stdout.write(JSON.stringify({ failures, megabytes }), () => process.exit())
