@@ -177,9 +177,9 @@ export function createCrew({ spares, layer, clock, nextSkew, common }: CrewOptio
  * A Lambda function whose processes belong to the crew. As on Lambda, each process has one invocation at a time, stays
  * warm, and is killed at the timeout. A frozen one continues with its writes afterwards.
  *
- * `onDeath` gets the event that a process had when it died or was given up.
+ * `onDeath` gets the invocation that a process had when it died or was given up.
  */
-export function crewFunction(crew: Crew, role: Role, onDeath: (event: unknown) => void = () => {}): ProcessFunction {
+export function crewFunction(crew: Crew, role: Role, onDeath: (invoke: Invoke) => void = () => {}): ProcessFunction {
   const createRunner = <Event>(): Runner<Event> => {
     const idle = new Set<Member>()
     const take = async (): Promise<Member> => {
@@ -199,7 +199,7 @@ export function crewFunction(crew: Crew, role: Role, onDeath: (event: unknown) =
           const invoke: Invoke = { event, functionName, requestId, deadline }
           const answer = member.call('invoke', invoke)
           const abandon = (): void => {
-            onDeath(event)
+            onDeath(invoke)
             crew.dismiss(member)
           }
           ended.addEventListener('abort', abandon, { once: true })
@@ -209,7 +209,7 @@ export function crewFunction(crew: Crew, role: Role, onDeath: (event: unknown) =
             if (!ended.aborted) {
               ended.removeEventListener('abort', abandon)
               if (member.isAlive()) idle.add(member)
-              else onDeath(event)
+              else onDeath(invoke)
             }
           }
         }

@@ -13,6 +13,7 @@ import { startFaultLayer } from './faults/fault-layer.ts'
 import type { Counts } from './faults/kills.ts'
 import { ACTS, EFFECTS_TABLE, FUNCTION_MS, QUEUES, type QueueName, SIDE_MAX_BYTES } from './plan.ts'
 import { createCrew, crewFunction, type Spares } from './processes.ts'
+import type { Invoke } from './worker/main.ts'
 
 /** The share of processes with a correct clock, and how far the other clocks are off at most, in ms. */
 const RIGHT_CLOCKS = 0.4
@@ -86,9 +87,10 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
   const stream = await connectRelay(3)
   const hinted = connectHints(aws, hints, crewFunction(crew, 'relay'), FUNCTION_MS)
   aws.schedule({ name: 'sweeper', handler: crewFunction(crew, 'sweeper'), everyMs: 60_000, timeoutMs: 60_000 })
-  const onDeath = (event: unknown): void => {
+  const onDeath = ({ event, requestId }: Invoke): void => {
     const decoded = (event as SqsEvent).Records.map(({ body }) => decodeBody(body))
-    const line: JournalLine = { kind: 'death', ids: decoded.flatMap((one) => (one.ok ? [one.event.id] : [])) }
+    const ids = decoded.flatMap((one) => (one.ok ? [one.event.id] : []))
+    const line: JournalLine = { kind: 'death', ids, invocation: requestId }
     appendFileSync(journal, `${JSON.stringify(line)}\n`)
   }
   const consumers = QUEUES.map((name) =>

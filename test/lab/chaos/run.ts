@@ -13,8 +13,8 @@ import { type RoundResult, runRound } from './round.ts'
  * counts only the time with faults. `--minutes N` instead starts new rounds until so much real time has passed.
  *
  * Writers, relay, sweeper, consumers, workers and operators run in their own processes, on local engines. Their
- * requests fail, they are killed and frozen, and their clocks are wrong. The seed decides when. Then everything is
- * delivered, and the stored data is checked.
+ * requests fail, they are killed and frozen, and their clocks are wrong. Then everything is delivered, and the
+ * stored data is checked. The seed gives the random numbers, but not the order of the processes: no run repeats.
  *
  * The exit code is 1 if an event was lost, doubled, reordered, stuck, or dead before its last attempt, or if forgotten
  * data has reappeared. It is also 1 if nothing happened.
@@ -80,6 +80,8 @@ async function main(): Promise<void> {
     requests: counts.requests,
     faults: [...counts.faults.values()].reduce((sum, times) => sum + times, 0),
     kills: counts.kills,
+    parked: new Set(rounds.flatMap(({ journal }) => journal.flatMap((line) => (line.kind === 'parked' ? line.id : []))))
+      .size,
     discarded: noted('discarded'),
     forgotten: noted('forgotten'),
     paused: noted('paused'),
@@ -119,7 +121,8 @@ function renderBreaches(breaches: RoundResult['breaches'], seed: number): string
   const describe = ({ kind, id, tx, what }: Breach): string => [kind, id, tx, what].filter(Boolean).join('  ')
   const traced = breaches.filter(({ trace }) => trace.length > 0)
   return [
-    `FAILED: ${breaches.length} events or transactions are not as they should be. To repeat this run: --seed ${seed}`,
+    `FAILED: ${breaches.length} events or transactions are not as they should be.`,
+    `Keep this output. --seed ${seed} draws the same random numbers again, but processes race, so no run repeats.`,
     ...breaches.map(describe),
     ...traced.flatMap((breach) => ['', describe(breach), ...breach.trace]),
     '',

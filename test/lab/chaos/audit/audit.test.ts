@@ -93,7 +93,10 @@ const withTransaction = (tx: string, change: object): Partial<Books> => ({
 })
 const withLines = (...lines: JournalLine[]): Partial<Books> => ({ journal: [...journal, ...lines] })
 const four = Array.from({ length: 4 }, () => failure(step, 'main/apply'))
-const death: JournalLine = { kind: 'death', ids: [ping.id] }
+const death: JournalLine = { kind: 'death', ids: [ping.id], invocation: 'i1' }
+const deathBehind: JournalLine = { ...death, ids: [pair.id] }
+const head = (invocation: string): JournalLine => ({ kind: 'head', id: ping.id, invocation })
+const givingUp = (act: 'discard' | 'forget'): JournalLine => ({ kind: 'giving up', act, id: ping.id, body: '' })
 const late = { effects: changed(effects, step, { late: true }) }
 const passed = { journal: [...without(journal, pair), outside(pair, 'main/notify')] }
 const forgotten = withLines({ kind: 'forgotten', id: step.id })
@@ -123,6 +126,11 @@ describe('The audit finds nothing wrong', () => {
     ['if an event that is too long becomes a dead letter', { rows: changed(rows, ping, long) }],
     ['if an attempt was spent on a failure', { ...spent, ...withLines(failure(ping, 'main/notify')) }],
     ['if an attempt was spent on a crash', { ...spent, ...withLines(death) }],
+    ['if a parked event has crashed in the batch of another one', { ...spent, ...withLines(head('i1'), deathBehind) }],
+    [
+      'if a forgotten event was stopped',
+      { ...spent, ...withLines(givingUp('forget'), letter(ping, 'main/notify', 1)) },
+    ],
     ['if a dead letter has failed four times', withLines(...four, letter(step, 'main/apply', 4))],
     [
       'if a dead letter has failed for good',
@@ -213,6 +221,16 @@ describe('The audit finds', () => {
     ['deadUnrun: the queue main itself has moved it', withLines(letter(step, undefined, 0))],
     ['deadUnrun: its queue refused it: AccessDenied', { rows: changed(rows, ping, { failure: 'AccessDenied' }) }],
     ['deadUnrun: main/notify has spent 1 attempts on 0 failures', spent],
+    ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(head('i2'), deathBehind) }],
+    ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(givingUp('discard')) }],
+    [
+      'deadUnrun: main/notify has spent 2 attempts on 1 failures',
+      { entries: changed(entries, ping, { attempts: 2 }), ...withLines(givingUp('forget')) },
+    ],
+    [
+      'deadUnrun: main/notify has spent 2 attempts on 1 failures',
+      { entries: changed(entries, ping, { attempts: 2 }), ...withLines(head('i1'), head('i1'), death) },
+    ],
 
     ['stuck: its row is pending', { rows: changed(rows, ping, { state: 'pending' }) }],
     ['stuck: its row is dead', { rows: changed(rows, ping, { ...long, state: 'dead' }) }],

@@ -41,6 +41,10 @@ function indexBooks(books: Books) {
   const linesOf = <Kind extends string>(kind: Kind) =>
     books.journal.filter((line): line is Extract<typeof line, { kind: Kind }> => line.kind === kind)
   const byName = <Item extends Handled>(items: readonly Item[]) => new Map(items.map((item) => [nameOf(item), item]))
+  const heads = Map.groupBy(linesOf('head'), ({ invocation }) => invocation)
+  const interrupted = linesOf('death').flatMap(({ ids, invocation }) => [
+    ...new Set([...ids, ...(heads.get(invocation) ?? []).map(({ id }) => id)]),
+  ])
   return {
     ...books,
     rowOf: new Map(books.rows.map((row) => [row.id, row])),
@@ -52,15 +56,13 @@ function indexBooks(books: Books) {
     outcomes: linesOf('outcome'),
     letters: linesOf('letter'),
     givenUp: new Set(linesOf('giving up').map(({ id }) => id)),
+    forgetting: new Set(linesOf('giving up').flatMap(({ act, id }) => (act === 'forget' ? [id] : []))),
     forgotten: new Set(linesOf('forgotten').map(({ id }) => id)),
     discarded: linesOf('discarded'),
     outside: linesOf('effect'),
     outsideOf: byName(linesOf('effect')),
     failures: Map.groupBy(linesOf('failure'), nameOf),
-    deaths: Map.groupBy(
-      linesOf('death').flatMap(({ ids }) => ids),
-      (id) => id,
-    ),
+    deaths: Map.groupBy(interrupted, (id) => id),
   }
 }
 
@@ -195,12 +197,15 @@ function auditOrder({ rowOf, entryOf, effects, outside }: Index, report: Report)
   }
 }
 
-/** No event is dead before its last attempt, and only failures and crashes have used up attempts. */
-function auditDeadLetters({ rows, entries, letters, failures, deaths }: Index, report: Report): void {
+/**
+ * No event is dead before its last attempt, and only failures and crashes have used up attempts. A consumer that stops a
+ * forgotten event books that as one last attempt, without running the handler.
+ */
+function auditDeadLetters({ rows, entries, letters, failures, deaths, forgetting }: Index, report: Report): void {
   const auditAttempts = ({ id, handler, attempts }: Pick<StoredEntry, 'id' | 'handler' | 'attempts'>): void => {
     const failed = failures.get(nameOf({ handler, id })) ?? []
     // The journal does not know which of the handlers of a process had caused its crash.
-    const possible = failed.length + (deaths.get(id)?.length ?? 0)
+    const possible = failed.length + (deaths.get(id)?.length ?? 0) + (forgetting.has(id) ? 1 : 0)
     if (attempts > possible && !failed.some(({ isPermanent }) => isPermanent))
       report('deadUnrun', `${handler} has spent ${attempts} attempts on ${possible} failures`, { id })
   }
@@ -211,7 +216,7 @@ function auditDeadLetters({ rows, entries, letters, failures, deaths }: Index, r
       continue
     }
     const isPermanent = failures.get(nameOf({ handler, id }))?.some((failure) => failure.isPermanent)
-    if (attempts < MAX_ATTEMPTS && !isPermanent)
+    if (attempts < MAX_ATTEMPTS && !isPermanent && !forgetting.has(id))
       report('deadUnrun', `${handler} is dead after ${attempts} attempts`, { id })
     else auditAttempts({ id, handler, attempts })
   }

@@ -34,8 +34,12 @@ export type JournalLine =
   | { readonly kind: 'discarded'; readonly id: string; readonly handler: string }
   | { readonly kind: 'forgotten'; readonly id: string }
   | { readonly kind: 'paused' }
+  /** An event was put behind a dead letter of its group. */
+  | { readonly kind: 'parked'; readonly id: string }
+  /** An invocation is about to claim the event at the head of a hold. Its batch need not have that event. */
+  | { readonly kind: 'head'; readonly id: string; readonly invocation: string }
   /** A consumer died, or was frozen until its time was over, while it had messages of these events. */
-  | { readonly kind: 'death'; readonly ids: readonly string[] }
+  | { readonly kind: 'death'; readonly ids: readonly string[]; readonly invocation: string }
 
 export type StoredRow = {
   readonly id: string

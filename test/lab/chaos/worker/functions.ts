@@ -3,6 +3,7 @@ import {
   createLedger,
   createSqsQueue,
   type HandlerContext,
+  type Ledger,
   on,
   retryLater,
 } from '../../../../src/consumer/index.ts'
@@ -60,7 +61,34 @@ export function functionOf(station: Station): AnyFunction | undefined {
   const name = QUEUES.find((queue) => role === `consumer-${queue}`)
   if (name === undefined) return undefined
   const queue = createSqsQueue({ client: sqs, ...queues[name] })
-  return createConsumer({ ...shared, name, queue, handlers: handlersOf(station, name) })
+  let invocation = ''
+  const ledger = notingHolds(station, shared.ledger, () => invocation)
+  const consumer = createConsumer({ ...shared, ledger, name, queue, handlers: handlersOf(station, name) })
+  return (event, context) => {
+    invocation = context.awsRequestId
+    return consumer(event, context)
+  }
+}
+
+/** Notes which events are parked, and which of them an invocation runs. */
+function notingHolds({ note }: Station, ledger: Ledger, invocation: () => string): Ledger {
+  const { letters } = ledger
+  if (letters === undefined) throw new Error('the ledger stores no letters')
+  return {
+    ...ledger,
+    claim: (request) => {
+      if (request.parked !== undefined) note({ kind: 'head', id: request.id, invocation: invocation() })
+      return ledger.claim(request)
+    },
+    letters: {
+      ...letters,
+      park: async (request, ...more) => {
+        const parking = await letters.park(request, ...more)
+        if (parking.status === 'held' && request.round === 0) note({ kind: 'parked', id: request.id })
+        return parking
+      },
+    },
+  }
 }
 
 function handlersOf(station: Station, name: string) {
