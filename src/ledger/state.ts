@@ -1,0 +1,117 @@
+import { type LedgerRow, NEVER } from './ledger-row.ts'
+
+/*
+ * Older versions run beside this one, and only know five statuses. So the state of a row is not stored. This file derives
+ * it, and `transitions.ts` changes it. docs/ledger.md draws both.
+ */
+
+export type State =
+  /** There is no row. */
+  | 'none'
+  /** Claimed, while the process may run other handlers too. */
+  | 'running'
+  /** Claimed after a crash, and the process runs nothing else. */
+  | 'alone'
+  /** The last attempt failed, and another one follows. */
+  | 'retrying'
+  /** The last run used up no attempt. */
+  | 'waiting'
+  /** Behind a dead letter of its group, and not tried yet. */
+  | 'parked'
+  /** No attempt is left, and the dead-letter queue has no copy yet. */
+  | 'exhausted'
+  | 'dead'
+  /** Dead, and an operator has sent it again. No consumer has claimed it since. */
+  | 'redriven'
+  | 'handled'
+  | 'discarded'
+  | 'forgotten'
+  /** The event goes on under another id or handler name. */
+  | 'moved'
+
+/** The index `open` has all of these but `closed`. A row that has ended is not listed from the index. */
+type Stored = Pick<LedgerRow, 'status' | 'due' | 'changed' | 'waits' | 'position' | 'closed'>
+
+/** Names the state of a row, or of its item in the index. It does not look at the expiry. */
+export function stateOf(row: Stored): Exclude<State, 'none'>
+export function stateOf(row: Stored | undefined): State
+export function stateOf(row: Stored | undefined): State {
+  if (row === undefined) return 'none'
+  switch (row.status) {
+    case 'running':
+    case 'alone':
+      return row.status
+    case 'failed':
+      if (row.due === NEVER) return 'exhausted'
+      if (row.position !== undefined && row.due === 0) return 'parked'
+      return row.waits ? 'waiting' : 'retrying'
+    case 'dead':
+      return row.changed < row.due && row.due < NEVER ? 'redriven' : 'dead'
+    case 'done':
+      return row.closed ?? 'handled'
+  }
+}
+
+const isAnyOf =
+  (...states: readonly State[]) =>
+  (row: Stored | undefined): boolean =>
+    states.includes(stateOf(row))
+
+/** A process has claimed it, and has stored no result. */
+export const isClaimed = isAnyOf('running', 'alone')
+/** Its handler is going to run without an operator's help, apart from what blocks its hold. */
+export const isActive = isAnyOf('running', 'alone', 'retrying', 'waiting', 'parked')
+/** Its attempts are used up. Only a later round runs it. */
+export const isGivenUp = isAnyOf('exhausted', 'dead', 'redriven')
+/** Given up, and the dead-letter queue has received its copy. */
+export const isDead = isAnyOf('dead', 'redriven')
+/** It has ended without its handler. */
+export const isClosed = isAnyOf('discarded', 'forgotten', 'moved')
+/** Handled or closed. */
+export const isDone = isAnyOf('handled', 'discarded', 'forgotten', 'moved')
+
+/** `waiting`: the last run used up no attempt. `parked`: behind a dead letter of its group, and not tried yet. */
+export type OpenState = 'retrying' | 'waiting' | 'running' | 'parked' | 'dead' | 'done'
+
+const LISTED_AS = {
+  running: 'running',
+  alone: 'running',
+  retrying: 'retrying',
+  waiting: 'waiting',
+  parked: 'parked',
+  exhausted: 'dead',
+  dead: 'dead',
+  redriven: 'dead',
+  handled: 'done',
+  discarded: 'done',
+  forgotten: 'done',
+  moved: 'done',
+} as const satisfies Record<Exclude<State, 'none'>, OpenState>
+
+/** The coarser `state` that listings show. */
+export function openState(row: Stored): OpenState {
+  return LISTED_AS[stateOf(row)]
+}
+
+/** From when a row may be claimed again in its round, in ms since 1970. Undefined if it is given up or done. */
+export function nextTry(row: LedgerRow | undefined): number | undefined {
+  if (row === undefined || !isActive(row)) return undefined
+  return isClaimed(row) ? row.lease : row.due
+}
+
+/** The hold that an event is in, and its position there. Undefined if it is in none. */
+export function placeInHold(
+  row: LedgerRow | undefined,
+): { readonly hold: string; readonly position: number } | undefined {
+  return row?.hold === undefined || row.position === undefined ? undefined : { hold: row.hold, position: row.position }
+}
+
+/** Whether its message is stored as a letter. */
+export function hasLetter(row: LedgerRow | undefined): boolean {
+  return row?.letter !== undefined
+}
+
+/** Whether the handler has finished this event, in this round or an earlier one. */
+export function wasHandled(row: LedgerRow | undefined): boolean {
+  return row?.finished === true || stateOf(row) === 'handled'
+}
