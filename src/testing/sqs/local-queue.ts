@@ -23,7 +23,7 @@ export type LocalQueueOptions = {
   readonly deadLetter?: boolean
   /** After this many receives, a message moves to the dead-letter queue. 1–1000. Default: 1000. */
   readonly maxReceiveCount?: number
-  /** Other attributes of `CreateQueue`. */
+  /** Other attributes of `CreateQueue`. Messages expire only if you set `MessageRetentionPeriod`. */
   readonly attributes?: Readonly<Record<string, string>>
 }
 
@@ -112,11 +112,19 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
   }
   let accepted = 0
   let isDown = false
+  // Tests skip weeks to reach a timer. So the 4 days that SQS has by default do not apply.
+  let retention = initial['MessageRetentionPeriod']
 
   const changed = (): void => {
     for (const listener of [...listeners]) listener()
   }
   const visibilityMs = (): number => Number(attributes['VisibilityTimeout']) * 1000
+
+  /** The messages, without those whose retention has ended. */
+  const kept = (): typeof state => {
+    if (retention !== undefined) state.expire(clock.now() - Number(retention) * 1000)
+    return state
+  }
 
   const accept: LocalQueue['accept'] = (message, moved) => {
     if (!('MessageBody' in message)) return accept(toEntry(message), message)
@@ -181,22 +189,24 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
     }),
     attributes: () => attributes,
     setAttributes: (more) => {
+      kept()
       attributes = { ...attributes, ...more }
+      retention = more['MessageRetentionPeriod'] ?? retention
     },
     receive: (max, hidden = visibilityMs()) =>
-      isDown ? [] : state.receive({ max, now: clock.now(), visibilityMs: hidden, ...deadLetterRule() }),
+      isDown ? [] : kept().receive({ max, now: clock.now(), visibilityMs: hidden, ...deadLetterRule() }),
     delete: (handle) => {
-      const result = state.delete(handle, clock.now())
+      const result = kept().delete(handle, clock.now())
       changed()
       return result
     },
     changeVisibility: (handle, hiddenMs) => {
-      const result = state.changeVisibility(handle, hiddenMs, clock.now())
+      const result = kept().changeVisibility(handle, hiddenMs, clock.now())
       changed()
       return result
     },
-    depth: () => state.depth(clock.now()),
-    nextVisibleAt: state.nextVisibleAt,
+    depth: () => kept().depth(clock.now()),
+    nextVisibleAt: (since) => kept().nextVisibleAt(since),
     purge: () => {
       state.purge()
       known.clear()

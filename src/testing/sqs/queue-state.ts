@@ -41,6 +41,8 @@ type QueueState = {
   readonly depth: (now: number) => QueueDepth
   /** When the next hidden message becomes visible, after `now`. Undefined if there is none. */
   readonly nextVisibleAt: (now: number) => number | undefined
+  /** Deletes the messages that were sent at this time or before it, also hidden ones. */
+  readonly expire: (sentUntil: number) => void
   readonly purge: () => void
 }
 
@@ -67,6 +69,8 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
   const handles = new Map<string, StoredMessage>()
   const spent = new Set<string>()
   let received = 0
+  /** No message was sent earlier. */
+  let oldest = Number.POSITIVE_INFINITY
 
   const groupOf = (message: StoredMessage): string => (fifo ? (message.groupId ?? '') : message.messageId)
   const all = (): StoredMessage[] => [...groups.values()].flat()
@@ -100,6 +104,7 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     add: (message) => {
       const group = groups.get(groupOf(message)) ?? []
       group.push(message)
+      oldest = Math.min(oldest, message.sentAt)
       groups.set(groupOf(message), group)
     },
     receive: (request) => {
@@ -142,6 +147,11 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     nextVisibleAt: (now) => {
       const times = all().flatMap((message) => (message.visibleAt > now ? [message.visibleAt] : []))
       return times.length === 0 ? undefined : times.reduce((first, time) => Math.min(first, time))
+    },
+    expire: (sentUntil) => {
+      if (oldest > sentUntil) return
+      for (const message of all()) if (message.sentAt <= sentUntil) remove(message)
+      oldest = all().reduce((first, { sentAt }) => Math.min(first, sentAt), Number.POSITIVE_INFINITY)
     },
     purge: () => {
       for (const message of all()) remove(message)

@@ -84,3 +84,22 @@ it('messages of a standard queue are independent, and an old handle can still de
   expect(queue.delete(a1?.handle ?? '')).toBe('ok')
   expect(queue.depth()).toEqual({ visible: 2, invisible: 0, delayed: 0 })
 })
+
+it('messages are deleted when a retention that was set ends, whether they are hidden or visible', async () => {
+  const { clock, queue, bodies } = start()
+  queue.setAttributes({ MessageRetentionPeriod: '60' })
+  const [a1] = queue.receive(1, 3_600_000)
+  await clock.advance(59_999)
+  queue.accept({ MessageBody: 'a3', MessageGroupId: 'a' })
+  expect(queue.depth()).toEqual({ visible: 3, invisible: 1, delayed: 0 })
+  await clock.advance(1)
+  expect(queue.depth()).toEqual({ visible: 1, invisible: 0, delayed: 0 })
+  expect(queue.delete(a1?.handle ?? '')).toBe('expired')
+  expect(bodies()).toEqual(['a3'])
+})
+
+it('without a retention that was set, a test can skip weeks', async () => {
+  const { clock, bodies } = start()
+  await clock.advance(40 * 86_400_000)
+  expect(bodies()).toEqual(['a1', 'a2', 'b1'])
+})
