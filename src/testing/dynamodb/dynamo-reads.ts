@@ -99,7 +99,10 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
   const sourceOf = ({ TableName, IndexName, ConsistentRead }: QueryInput | ScanInput): Source => {
     const table = tableOf(TableName)
     const source = IndexName === undefined ? table.base : table.indexes.get(IndexName)
-    if (source === undefined) throw invalid(`The table does not have the specified index: ${IndexName}`)
+    const state = table.indexStates.get(IndexName ?? '')
+    if (source === undefined || state === 'creating')
+      throw invalid(`The table does not have the specified index: ${IndexName}`)
+    if (state === 'backfilling') throw invalid(`Cannot read from backfilling global secondary index: ${IndexName}`)
     if (source !== table.base && ConsistentRead) throw invalid('Consistent reads are not supported on indexes')
     return source
   }

@@ -40,12 +40,17 @@ export type ItemChange = {
   readonly at: number
 }
 
+/** The steps of an index that is added to a table. DynamoDB refuses to read it until it is `active`. */
+export type IndexState = 'creating' | 'backfilling' | 'active'
+
 export type StoredTable = {
   readonly input: CreateTableInput
   readonly now: () => number
   readonly slots: ReadonlyMap<string, Slot>
   readonly base: Source
   readonly indexes: ReadonlyMap<string, Source>
+  /** An index that is not in here is active. */
+  readonly indexStates: Map<string, IndexState>
   readonly keyNames: readonly string[]
   /** Returns the slot of an item or key. Throws if the key is invalid. */
   readonly slotOf: (item: DynamoItem) => Slot
@@ -109,6 +114,7 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     slots,
     base,
     indexes,
+    indexStates: new Map(),
     keyNames,
     slotOf,
     check: (item) => {

@@ -23,10 +23,10 @@ export type DynamoState = {
 }
 
 /**
- * A fault for one part of a batch. A key stays unprocessed. A statement fails with `code`. With `applied`, it is
- * executed and its answer is an error all the same.
+ * A fault for one part of a batch. A key stays unprocessed. A statement fails with `code` and `message`, inside an answer
+ * with HTTP 200. With `applied`, it is executed and its answer is an error all the same.
  */
-export type PartFault = { readonly code: string; readonly applied?: boolean }
+export type PartFault = { readonly code: string; readonly message?: string; readonly applied?: boolean }
 export type FailPart = (part: number) => PartFault | undefined
 
 /** An action on one item. */
@@ -198,13 +198,14 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     const actions = Statements.map((statement) => statementOf(statement, tableOf))
     refuseTwice(actions)
     const answer = (action: StatementAction, fault: PartFault | undefined): object => {
-      if (fault !== undefined && !fault.applied) return { Error: { Code: fault.code } }
+      const failed = fault && { Error: { Code: fault.code, Message: fault.message } }
+      if (failed !== undefined && !fault?.applied) return failed
       const { table, slot, holds, change, showsItem, refused } = action
       const isBusy = slot.pending !== undefined
       const isRefused = !isBusy && !holds(slot.item)
       const shown = isRefused && showsItem && slot.item !== undefined ? { Item: slot.item } : {}
       if (!isBusy && !isRefused) put(table, slot, change(slot.item))
-      if (fault !== undefined) return { Error: { Code: fault.code } }
+      if (failed !== undefined) return failed
       if (isBusy) return { Error: { Code: 'TransactionConflict' } }
       return isRefused ? { Error: { Code: refused, ...shown } } : {}
     }

@@ -1,16 +1,18 @@
 import {
+  type BatchExecuteStatementInput,
+  type BatchStatementRequest,
   type CreateTableInput,
   DynamoDBClient,
   type TableDescription,
   type UpdateTimeToLiveInput,
 } from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../../clock.ts'
-import { checkOptions } from '../../options.ts'
+import { checkOptions, invalidSetting } from '../../options.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../table/definition.ts'
 import { createManualClock } from '../clocks.ts'
 import { inMemory, type ServiceFault } from '../fake-client.ts'
 import { createReads } from './dynamo-reads.ts'
-import { createStoredTable, type ItemChange, type StoredTable } from './dynamo-table.ts'
+import { createStoredTable, type IndexState, type ItemChange, type StoredTable } from './dynamo-table.ts'
 import { type DynamoItem, dynamoError, invalid } from './dynamo-values.ts'
 import { createWrites, type DynamoState, type FailPart, type PartFault, put } from './dynamo-writes.ts'
 
@@ -28,8 +30,12 @@ export type FakeDynamoOptions = {
    * request runs.
    */
   readonly failRequest?: (action: string, input: object) => ServiceFault | undefined
-  /** Returns an error for a single statement or key of a batch. `part` counts from 0. */
-  readonly failPart?: (action: string, part: number) => PartFault | undefined
+  /**
+   * Returns an error for a single statement or key of a batch. `part` counts from 0. `statement` is there for PartiQL. In
+   * this way DynamoDB reports a missing permission (`AccessDenied`), bad syntax (`ValidationError`) and a missing table
+   * (`ResourceNotFound`): the SDK throws nothing.
+   */
+  readonly failPart?: (action: string, part: number, statement?: BatchStatementRequest) => PartFault | undefined
 }
 
 const OPTIONS = { clock: true, luck: true, failRequest: true, failPart: true } satisfies Record<
@@ -51,6 +57,8 @@ export type FakeTable = {
   readonly delete: (partition: string, sort?: string) => void
   /** Calls the listener for every change, in order, like a stream. */
   readonly onChange: (listener: (change: ItemChange) => void) => void
+  /** Makes an index look as if it was just added: reads of it are refused until it is `active`. On AWS, that takes minutes. */
+  readonly setIndexState: (index: string, state: IndexState) => void
 }
 
 export type FakeDynamo = {
@@ -112,7 +120,8 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     const failure = failRequest?.(action, input)
     if (failure !== undefined) return failure
     try {
-      return await execute(action, input, (part) => failPart?.(action, part))
+      const { Statements = [] } = input as Partial<BatchExecuteStatementInput>
+      return await execute(action, input, (part) => failPart?.(action, part, Statements[part]))
     } catch (error) {
       const { name, message, ...members } = error as Error
       return { code: name, message, ...members }
@@ -138,6 +147,10 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
       },
       delete: (partition, sort) => put(stored, slotAt(partition, sort), undefined),
       onChange: stored.onChange,
+      setIndexState: (index, state) => {
+        if (!stored.indexes.has(index)) throw invalidSetting('index', `must exist, but ${name} has no index ${index}`)
+        stored.indexStates.set(index, state)
+      },
     }
   }
   const createTable: FakeDynamo['createTable'] = (input) => {
@@ -150,13 +163,23 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   return { client, outboxTable, ledgerTable, createTable, table, execute, requests }
 }
 
+const INDEX_STATUS = {
+  creating: { IndexStatus: 'CREATING', Backfilling: false },
+  backfilling: { IndexStatus: 'CREATING', Backfilling: true },
+  active: { IndexStatus: 'ACTIVE' },
+} as const satisfies Record<IndexState, object>
+
 /** Creates the actions that create and describe tables. */
 function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: DynamoState) {
   type Named = { readonly TableName?: string | undefined }
   const expiries = new Map<string, string | undefined>()
   const describe = ({ TableName: name }: Named): { readonly Table: TableDescription } => {
-    const { input, slots } = tableOf(name)
-    const { KeySchema, AttributeDefinitions, GlobalSecondaryIndexes, StreamSpecification } = input
+    const { input, slots, indexStates } = tableOf(name)
+    const { KeySchema, AttributeDefinitions, StreamSpecification } = input
+    const GlobalSecondaryIndexes = input.GlobalSecondaryIndexes?.map((index) => ({
+      ...index,
+      ...INDEX_STATUS[indexStates.get(index.IndexName ?? '') ?? 'active'],
+    }))
     const ItemCount = [...slots.values()].filter(({ item }) => item !== undefined).length
     const described = { KeySchema, AttributeDefinitions, GlobalSecondaryIndexes, StreamSpecification }
     return {

@@ -5,6 +5,7 @@ import { type PlainMessage, toEntry } from '../../deprecated/queue-message.ts'
 import { sha256 } from '../../event/event.ts'
 import { checkOptions, invalidSetting } from '../../options.ts'
 import { LOCAL_ACCOUNT, queueArn } from '../lambda/lambda-events.ts'
+import { createLateCounts } from './late-counts.ts'
 import {
   createDeduplicationWindow,
   createQueueState,
@@ -51,6 +52,13 @@ export type LocalQueue = {
   readonly delete: (handle: string) => HandleResult
   readonly changeVisibility: (handle: string, visibilityMs: number) => HandleResult
   readonly depth: () => QueueDepth
+  /** The counts that `GetQueueAttributes` reports. The same as `depth`, unless you call `setCountLag`. */
+  readonly reportedDepth: () => QueueDepth
+  /**
+   * From now on, `GetQueueAttributes` shows each change only after this many milliseconds. On AWS, its counts can be out
+   * of date for a minute or longer. 0 ends the lag.
+   */
+  readonly setCountLag: (ms: number) => void
   /**
    * When the next hidden message becomes visible, after `since`. Pass the time before your last `receive`. Otherwise
    * you miss messages that became visible in between.
@@ -115,7 +123,10 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
   // Tests skip weeks to reach a timer. So the 4 days that SQS has by default do not apply.
   let retention = initial['MessageRetentionPeriod']
 
+  const counts = createLateCounts(clock.now, () => kept().depth(clock.now()))
+
   const changed = (): void => {
+    counts.record()
     for (const listener of [...listeners]) listener()
   }
   const visibilityMs = (): number => Number(attributes['VisibilityTimeout']) * 1000
@@ -193,8 +204,12 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
       attributes = { ...attributes, ...more }
       retention = more['MessageRetentionPeriod'] ?? retention
     },
-    receive: (max, hidden = visibilityMs()) =>
-      isDown ? [] : kept().receive({ max, now: clock.now(), visibilityMs: hidden, ...deadLetterRule() }),
+    receive: (max, hidden = visibilityMs()) => {
+      if (isDown) return []
+      const messages = kept().receive({ max, now: clock.now(), visibilityMs: hidden, ...deadLetterRule() })
+      counts.record()
+      return messages
+    },
     delete: (handle) => {
       const result = kept().delete(handle, clock.now())
       changed()
@@ -206,10 +221,13 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
       return result
     },
     depth: () => kept().depth(clock.now()),
+    reportedDepth: counts.read,
+    setCountLag: counts.setLag,
     nextVisibleAt: (since) => kept().nextVisibleAt(since),
     purge: () => {
       state.purge()
       known.clear()
+      counts.record()
     },
     setOutage: (down) => {
       isDown = down

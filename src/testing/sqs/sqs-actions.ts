@@ -103,7 +103,7 @@ export function listQueues(queues: QueueRegistry, { QueueNamePrefix = '' }: SqsI
 }
 
 function getAttributes(queue: LocalQueue, { AttributeNames = [] }: SqsInput): SqsAnswer {
-  const { visible, invisible, delayed } = queue.depth()
+  const { visible, invisible, delayed } = queue.reportedDepth()
   const all = {
     ...queue.attributes(),
     ApproximateNumberOfMessages: String(visible),
