@@ -1,0 +1,71 @@
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../src/consumer/index.ts'
+import { pause } from '../../../src/ops/index.ts'
+import { transactionCanceled } from '../../support/faults.ts'
+import { asks, refused, unanswered } from '../../support/wire.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, type Run } from '../../support/wired-shop.ts'
+
+const receipt = (key = '') => ({ Put: { TableName: 'outbox', Item: { pk: { S: `receipt ${key}` }, sk: { S: '-' } } } })
+
+describe.each([
+  ['is down', refused()],
+  ['throttles', refused('ThrottlingException')],
+  ['refuses the role', refused('AccessDeniedException')],
+  ['lacks the table', refused('ResourceNotFoundException')],
+  ['has a conflict', () => Promise.reject(transactionCanceled('TransactionConflict', 'None'))],
+  ['does not answer', (_: unknown, request: never) => unanswered(async () => {}, request)],
+])('while DynamoDB %s, a commit uses up no attempt', (_, trouble) => {
+  it.each([
+    ['passes the error on', (error: unknown) => Promise.reject(error)],
+    ['wraps the error', (cause: unknown) => Promise.reject(new Error('could not save', { cause }))],
+    ['throws another error', () => Promise.reject(new TypeError('no result'))],
+    ['throws undefined', () => Promise.reject(undefined)],
+    ['ignores the error', () => {}],
+  ])('if the handler %s', async (_, react) => {
+    const shop = openWiredShop()
+    const attempts = new Set<number>()
+    shop.handle = ({ event, ctx }: Run) => {
+      attempts.add(ctx.attempt)
+      return ctx.commit([receipt(event.key)]).catch(react)
+    }
+    const end = shop.consumer.always(asks('TransactWriteItems', 'receipt'), trouble as never)
+    await shop.order([1], 'g')
+    await shop.run(2 * MINUTE)
+    end()
+    await shop.run(HOUR)
+    expect([[...attempts], await shop.listed()]).toEqual([[1], []])
+    expect(shop.outboxRows.get('receipt 1', '-')).toBeDefined()
+  })
+})
+
+describe.each([60, 600, 4 * 86_400])('with a retention of %i seconds, an event becomes a letter in time', (seconds) => {
+  const diesInTime = async (shop: ReturnType<typeof openWiredShop>): Promise<void> => {
+    await shop.order([1])
+    await shop.run(seconds * 900)
+    expect(shop.deadLetters.depth().visible).toBe(0)
+    await shop.run(seconds * 100 - 1)
+    expect(shop.deadLetters.depth().visible).toBe(1)
+    expect(await shop.listed()).toEqual(['1 dead'])
+  }
+
+  it('if its handler asks for a longer wait', async () => {
+    const shop = openWiredShop({ retentionSeconds: seconds, handler: { maxAttempts: 8 } })
+    shop.handle = () => Promise.reject(retryLater({ seconds: (14 * DAY) / 1000 }))
+    await diesInTime(shop)
+  })
+
+  it('if its next attempt would come later', () =>
+    diesInTime(
+      openWiredShop({
+        retentionSeconds: seconds,
+        handler: { maxAttempts: 100, backoff: { firstSeconds: 86_400, capSeconds: 86_400 } },
+      }),
+    ))
+
+  it('if its handler is paused', async () => {
+    const shop = openWiredShop({ retentionSeconds: seconds })
+    await pause(shop.system, { ...ANN, name: 'c/pay' })
+    await diesInTime(shop)
+    expect(shop.runs).toEqual([])
+  })
+})

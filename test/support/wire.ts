@@ -1,0 +1,111 @@
+import { expect, onTestFinished } from 'vitest'
+import { commandName } from './fast-client.ts'
+import { awsError, networkError } from './faults.ts'
+
+/** `text`: its input as JSON. `n` counts the requests of a wire from 0. */
+export type Request = { readonly action: string; readonly input: object; readonly text: string; readonly n: number }
+export type Match = (request: Request) => boolean
+export type Trouble = (send: () => Promise<unknown>, request: Request) => Promise<unknown>
+
+/** Requests whose action begins like this, and whose input has all these texts. */
+export const asks =
+  (action: string, ...texts: readonly string[]): Match =>
+  (request) =>
+    request.action.startsWith(action) && texts.every((text) => request.text.includes(text))
+
+export const refused =
+  (name = 'InternalServerError'): Trouble =>
+  () =>
+    Promise.reject(awsError(name))
+
+/** The request is applied, and its answer is lost. */
+export const unanswered: Trouble = async (send) => {
+  await send().catch(() => {})
+  throw networkError()
+}
+
+export const precededBy =
+  (other: () => unknown): Trouble =>
+  async (send) => {
+    await other()
+    return send()
+  }
+
+/** Something else happens while the answer is on its way. */
+export const followedBy =
+  (other: () => unknown): Trouble =>
+  async (send) => {
+    const answer = send()
+    await answer.catch(() => {})
+    await other()
+    return answer
+  }
+
+export type Wire = ReturnType<typeof createWire>
+
+/** The requests of one party to AWS. The test fails if it adds a trouble that no request meets. */
+export function createWire() {
+  const requests: Request[] = []
+  const rules: { readonly match: Match; readonly trouble: Trouble; left: number }[] = []
+  const add = (match: Match, trouble: Trouble, left: number): (() => void) => {
+    const rule = { match, trouble, left, isMet: false }
+    rule.trouble = (send, request) => {
+      rule.isMet = true
+      return trouble(send, request)
+    }
+    rules.push(rule)
+    const unmet = new Error('no request has met this trouble')
+    onTestFinished(() => expect(rule.isMet, unmet.stack).toBe(true))
+    return () => {
+      rule.left = 0
+    }
+  }
+  return {
+    requests,
+    once: (match: Match, trouble: Trouble): void => void add(match, trouble, 1),
+    /** Returns a function that ends the trouble. */
+    always: (match: Match, trouble: Trouble): (() => void) => add(match, trouble, Number.POSITIVE_INFINITY),
+    /** Matches the request that comes after so many more. */
+    nth: (count: number): Match => {
+      const wanted = requests.length + count
+      return ({ n }) => n === wanted
+    },
+    /** A client whose requests go through this wire. Once `isAlive` returns false, it neither sends nor answers. */
+    tap: <Client extends { readonly config: object }>(client: Client, isAlive = (): boolean => true): Client => {
+      const ifAlive = async <T>(next: () => T): Promise<T> => (isAlive() ? next() : new Promise(() => {}))
+      const send = async (command: { readonly input: object }, options?: object): Promise<unknown> => {
+        const { input } = command
+        const request = { action: commandName(command), input, text: JSON.stringify(input), n: requests.length }
+        requests.push(request)
+        const pass = (): Promise<unknown> =>
+          ifAlive(() => Reflect.apply(Reflect.get(client, 'send') as () => unknown, client, [command, options]))
+        const rule = rules.find(({ left, match }) => left > 0 && match(request))
+        if (rule === undefined) return pass()
+        rule.left -= 1
+        return rule.trouble(pass, request)
+      }
+      return {
+        config: client.config,
+        send: (...given: Parameters<typeof send>) => ifAlive(() => send(...given).finally(() => ifAlive(() => {}))),
+      } as unknown as Client
+    },
+  }
+}
+
+/** Plays a story once without trouble, and then once for each request that `act` has sent through the wire. */
+export async function atEachRequest<World>(
+  open: () => Promise<World>,
+  wireOf: (world: World) => Wire,
+  act: (world: World) => Promise<unknown>,
+  play: (world: World, match: Match, where: string) => Promise<void>,
+): Promise<void> {
+  const calm = await open()
+  const first = wireOf(calm).requests.length
+  await act(calm)
+  const requests = wireOf(calm).requests.slice(first)
+  expect(requests.length).toBeGreaterThan(0)
+  for (const [n, { action }] of requests.entries()) {
+    const world = await open()
+    await play(world, wireOf(world).nth(n), `request ${n}, ${action}`)
+  }
+}

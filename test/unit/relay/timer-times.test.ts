@@ -1,0 +1,38 @@
+import { describe, expect, it } from 'vitest'
+import { keyOfRow, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld } from '../../support/relay-world.ts'
+
+/** Timers that are due in so many ms. `early` gets those that have become pending or were sent before their time. */
+function withTimers(delays: readonly number[], hasQueue: boolean) {
+  const sent: { body: string }[] = []
+  const world = createRelayWorld(hasQueue ? { hints: { wakeUp: async (message) => sent.push(message) } } : {})
+  const start = world.clock.now()
+  const timers = delays.map((ms) => unorderedRow(`in ${ms}`, { due: start + ms, shard: 't#3' }))
+  const early: unknown[] = []
+  world.queue.before = async () => {
+    for (const timer of timers) {
+      const isFired = world.store.get(keyOfRow(timer))?.['shard']?.S !== 't#3'
+      if (isFired && world.clock.now() < Number(timer['due']?.N)) early.push(timer['pk']?.S)
+    }
+  }
+  return { ...world, sent, timers, early }
+}
+
+describe.each([[[100, 500, 900]], [[900, 100]], [[-5000, 1, 999]]])(
+  'of timers in %j ms, none fires early',
+  (delays) => {
+    it('if their wake-up comes at once', async () => {
+      const world = withTimers(delays, true)
+      await world.relay(world.timers)
+      await world.relayRecords(world.sent)
+      expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
+    })
+
+    it('if the sweeper waits for them', async () => {
+      const world = withTimers(delays, false)
+      for (const timer of world.timers) world.store.put(timer)
+      await world.sweep()
+      expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
+    })
+  },
+)
