@@ -10,13 +10,14 @@ export const ROOT = join(import.meta.dirname, '../..')
 const COMMITS = {
   cf28da9: 'cf28da94700fb10a41010f589020a1bc224f824f',
   a141603: 'a1416037ee77b6bedf8b26f9cc3fe993fbe36faf',
+  '1dce0ea': '1dce0ea67a338187965bc3f13a3a32b38f05c8cb',
 }
 export type Release = keyof typeof COMMITS
 export const RELEASES = Object.keys(COMMITS) as Release[]
 
 /** Inside the repository, so that released code finds the installed packages. Git ignores it. */
 const PARENT = join(ROOT, '.vitest/released')
-const FILES = ['src', 'cdk', 'functions', 'cdk.json', 'package.json', 'tsconfig.json', 'tsdown.config.ts']
+const FILES = ['.ci', 'src', 'cdk', 'functions', 'cdk.json', 'package.json', 'tsconfig.json', 'tsdown.config.ts']
 
 /** The folder with the sources of a release. `main` is this checkout. */
 export function folderOf(version: Release | 'main'): string {

@@ -14,6 +14,14 @@ const LINES = [
   'replay --source shop --handler shop/ship',
   'replay --source shop --type other --handler shop/ship --yes',
 ]
+const SINCE_1DCE0EA = [
+  'list --state retrying',
+  'forget shop a',
+  'pause shop/ship',
+  'pause shop/ship --yes',
+  'status',
+  'resume shop/ship',
+]
 
 /** The fields of a JSON value with their types: `.rows[].id: string`. */
 function fieldsOf(value: unknown, path = ''): string[] {
@@ -52,7 +60,7 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
     expect(await runCli([...line.split(' '), '--json', ...flags], io, '0'), err.mock.calls.join('')).toBeLessThan(2)
     return fieldsOf(JSON.parse(out.mock.calls.join('')))
   }
-  for (const line of LINES) {
+  for (const line of [...LINES, ...(release === '1dce0ea' ? SINCE_1DCE0EA : [])]) {
     const [old, now] = [await print(release, line), await print('main', line)]
     expect
       .soft(
@@ -63,14 +71,14 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
   }
 })
 
-it('the console has every route of a141603', async () => {
+it.each(['a141603', '1dce0ea'] as const)('the console has every route of %s', async (release) => {
   const routesOf = async (version: Release | 'main'): Promise<string[]> => {
     const { createConsoleApp } = await load(version, 'src/console/app.ts')
     const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }
     const { routes } = createConsoleApp({ system, dev: {} })
     return routes.map(({ method, path }: Record<string, string>) => `${method} ${path}`)
   }
-  const old = await routesOf('a141603')
+  const old = await routesOf(release)
   expect(old).toContain('POST /api/redrive')
   expect(await routesOf('main')).toEqual(expect.arrayContaining(old))
 })

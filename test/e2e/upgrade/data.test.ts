@@ -7,10 +7,13 @@ import { createWorld, MINUTE, order } from './world.ts'
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)
 
-/** The last pair is a rollback. */
-const STEPS = [...RELEASES.map((release) => [release, 'main'] as const), ['main', 'a141603'] as const]
+const UPGRADES = RELEASES.map((release) => [release, 'main'] as const)
+const ROLLBACKS = [
+  ['main', 'a141603'],
+  ['main', '1dce0ea'],
+] as const
 
-describe.each(STEPS)('data of %s, opened by %s', (from, to) => {
+describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to) => {
   const start = async () => {
     const world = await createWorld(from)
     return { ...world, old: await world.deploy(from), now: await world.deploy(to) }

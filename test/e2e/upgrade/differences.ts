@@ -1,10 +1,11 @@
 import type { Release } from '../../support/released.ts'
 
 /**
- * Where the two released commits differ, so that one type cannot be that of both. docs/upgrading.md says what to do. Add
+ * Where released commits differ, so that one type cannot be that of all. docs/upgrading.md says what to do. Add
  * nothing here: a new difference breaks a program.
  */
 export const DIFFERENCES: Record<Release, string[]> = {
+  '1dce0ea': [],
   a141603: [],
   cf28da9: [
     // One value cannot be both.

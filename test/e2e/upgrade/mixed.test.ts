@@ -1,39 +1,45 @@
 import { describe, expect, it } from 'vitest'
+import type { Release } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
-/** a141603 beside this version, and after a rollback, with everything that only this version stores. */
+/** Releases beside this version, and a141603 after a rollback, with everything that it does not know. */
+
+const BESIDE = ['a141603', '1dce0ea'] as const
 
 const inGroup = (name: string) => order(name, { group: 'ann' })
 
-async function start(mailOptions = {}) {
+async function start(mailOptions = {}, release: Release = 'a141603') {
   const world = await createWorld('main')
-  return { ...world, old: await world.deploy('a141603'), now: await world.deploy('main', mailOptions) }
+  return { ...world, old: await world.deploy(release), now: await world.deploy('main', mailOptions) }
 }
 
-it('writer, sweeper, consumer, operator and the consumer after a redrive can each have either version', async () => {
-  const { old, now, troubles, finished, system } = await start()
-  const names: string[] = []
-  for (let mix = 0; mix < 2 ** 5; mix++) {
-    const part = (n: number) => ((mix >> n) & 1 ? now : old)
-    const [failed, dead] = [`failed ${mix}`, `dead ${mix}`]
-    names.push(failed, dead)
-    troubles.set(failed, 'retry').set(dead, 'dead')
-    await part(0).write(inGroup(dead), inGroup(failed))
-    await part(1).sweep()
-    await part(2).consume()
-    troubles.clear()
-    expect(await part(3).redrive(), dead).toMatchObject({ done: 1 })
-    system.clock.skip(6 * MINUTE)
-    await part(4).consume()
-    expect(finished('mail')).toEqual(names)
-    expect(await now.deadLetters(), dead).toEqual([])
-  }
-  expect(finished('ship').sort()).toEqual(names.sort())
-  expect((await now.api.listRetries(system)).items).toEqual([])
-})
+it.each(BESIDE)(
+  'writer, sweeper, consumer, operator and the consumer after a redrive can each be of %s',
+  async (release) => {
+    const { old, now, troubles, finished, system } = await start({}, release)
+    const names: string[] = []
+    for (let mix = 0; mix < 2 ** 5; mix++) {
+      const part = (n: number) => ((mix >> n) & 1 ? now : old)
+      const [failed, dead] = [`failed ${mix}`, `dead ${mix}`]
+      names.push(failed, dead)
+      troubles.set(failed, 'retry').set(dead, 'dead')
+      await part(0).write(inGroup(dead), inGroup(failed))
+      await part(1).sweep()
+      await part(2).consume()
+      troubles.clear()
+      expect(await part(3).redrive(), dead).toMatchObject({ done: 1 })
+      system.clock.skip(6 * MINUTE)
+      await part(4).consume()
+      expect(finished('mail')).toEqual(names)
+      expect(await now.deadLetters(), dead).toEqual([])
+    }
+    expect(finished('ship').sort()).toEqual(names.sort())
+    expect((await now.api.listRetries(system)).items).toEqual([])
+  },
+)
 
-it('workers of both versions share the events, and keep their order', async () => {
-  const { old, now, finished } = await start()
+it.each(BESIDE)('workers share the events with those of %s, and keep their order', async (release) => {
+  const { old, now, finished } = await start({}, release)
   const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
   for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
   await Promise.all([old.work(), now.work()])

@@ -178,21 +178,24 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
   })
 })
 
-it('a consumer works with a ledger that has only the functions of a141603', async () => {
-  const { deploy, troubles, finished } = await createWorld('a141603')
-  const [old, now] = [await deploy('a141603'), await deploy('main')]
-  const consumer = now.api.createConsumer({
-    ...now.app,
-    queue: old.queue,
-    ledger: old.ledger,
-    handlers: old.app.handlers,
-  })
-  troubles.set('a', 'dead')
-  await now.write(order('a'))
-  await now.sweep()
-  await now.consume(consumer)
-  troubles.clear()
-  expect(await now.redrive()).toMatchObject({ done: 1 })
-  await now.consume(consumer)
-  expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
-})
+it.each(['a141603', '1dce0ea'] as const)(
+  'a consumer works with a ledger that has only the functions of %s',
+  async (release) => {
+    const { deploy, troubles, finished } = await createWorld(release)
+    const [old, now] = [await deploy(release), await deploy('main')]
+    const consumer = now.api.createConsumer({
+      ...now.app,
+      queue: old.queue,
+      ledger: old.ledger,
+      handlers: old.app.handlers,
+    })
+    troubles.set('a', 'dead')
+    await now.write(order('a'))
+    await now.sweep()
+    await now.consume(consumer)
+    troubles.clear()
+    expect(await now.redrive()).toMatchObject({ done: 1 })
+    await now.consume(consumer)
+    expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
+  },
+)

@@ -4,14 +4,20 @@ import { expect, it } from 'vitest'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 import { load, RELEASES, type Release, type Untyped } from '../../support/released.ts'
 
-async function storesOf(version: Release | 'main', context: Record<string, unknown> = {}) {
+async function stackOf(version: Release | 'main', context: Record<string, unknown> = {}) {
   const { TransactionalOutbox, OutboxConsumer } = await load(version, 'cdk/index.ts')
   const stack = new Stack(createApp({ context }), 'Stack')
   const outbox = new TransactionalOutbox(stack, 'Outbox')
   outbox.addConsumer('Orders', { handler: someFunction(stack, 'Orders'), emitsEvents: true })
   outbox.addConsumer('Nested', { handler: someFunction(new NestedStack(stack, 'Inner')) })
   new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack, 'Mail'), fifo: false })
-  return storesIn(stack)
+  return stack
+}
+
+function idsIn(stack: Stack): string[] {
+  return Object.entries<Resource>(Template.fromStack(stack).toJSON()['Resources']).map(
+    ([id, { Type }]) => `${Type} ${id}`,
+  )
 }
 
 /** For each table and queue: the properties that CloudFormation cannot change in place. */
@@ -42,7 +48,7 @@ function storesIn(stack: Stack) {
 
 it.each(RELEASES)('cdk deploy replaces no table, index, stream or queue of %s', async (release) => {
   const context = { 'dynamodb-outbox:indexWithoutId': release === 'cf28da9' }
-  const [old, now] = [await storesOf(release), await storesOf('main', context)]
+  const [old, now] = [storesIn(await stackOf(release)), storesIn(await stackOf('main', context))]
   expect(Object.keys(old).length).toBeGreaterThanOrEqual(7)
   expect(now).toMatchObject(old)
   // CloudFormation adds only one index to a table in each deployment.
@@ -50,12 +56,28 @@ it.each(RELEASES)('cdk deploy replaces no table, index, stream or queue of %s', 
     expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
 })
 
-it('the template for other tools keeps the tables, queues, parameters and outputs of a141603', async () => {
-  const old = new (await load('a141603', 'cdk/template-stack.ts')).TemplateStack(createApp(), 'Outbox')
-  const now = new (await load('main', 'cdk/template/template-stack.ts')).TemplateStack(createApp(), 'Outbox')
-  expect(storesIn(now)).toMatchObject(storesIn(old))
-  for (const part of ['Parameters', 'Outputs']) {
-    const namesIn = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()[part])
-    expect(namesIn(now)).toEqual(expect.arrayContaining(namesIn(old)))
+it('every resource of a stack of 1dce0ea keeps its logical id', async () => {
+  const idsOf = async (version: Release | 'main'): Promise<string[]> => {
+    const stack = await stackOf(version)
+    return [stack, stack.node.findChild('Inner') as Stack].flatMap(idsIn)
   }
+  const [old, now] = [await idsOf('1dce0ea'), await idsOf('main')]
+  expect(old.length).toBeGreaterThan(30)
+  expect(old.filter((id) => !now.includes(id))).toEqual([])
 })
+
+it.each([
+  ['a141603', 'cdk/template-stack.ts'],
+  ['1dce0ea', 'cdk/template/template-stack.ts'],
+] as const)(
+  'the template for other tools keeps the tables, queues, parameters and outputs of %s',
+  async (release, file) => {
+    const old = new (await load(release, file)).TemplateStack(createApp(), 'Outbox')
+    const now = new (await load('main', 'cdk/template/template-stack.ts')).TemplateStack(createApp(), 'Outbox')
+    expect(storesIn(now)).toMatchObject(storesIn(old))
+    for (const part of ['Parameters', 'Outputs']) {
+      const namesIn = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()[part])
+      expect(namesIn(now)).toEqual(expect.arrayContaining(namesIn(old)))
+    }
+  },
+)

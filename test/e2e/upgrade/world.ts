@@ -62,6 +62,8 @@ export async function createWorld(creator: Release | 'main') {
     clock,
   }
   const runs: { handler: string; name: string; idempotencyKey: string; finished: boolean }[] = []
+  /** The event of each run. */
+  const consumed: object[] = []
 
   /** `mailOptions`: the options of the handler `mail`. */
   async function deploy(version: Release | 'main', mailOptions: object = {}) {
@@ -69,7 +71,9 @@ export async function createWorld(creator: Release | 'main') {
     const api = await load(version, ...folders.map((folder) => `src/${folder}index.ts`))
     const handle =
       (handler: string) =>
-      ({ data: { name } }: Untyped, { idempotencyKey }: Untyped) => {
+      (event: Untyped, { idempotencyKey }: Untyped) => {
+        const { name } = event.data
+        consumed.push(event)
         const trouble = handler === 'mail' ? troubles.get(name) : undefined
         runs.push({ handler, name, idempotencyKey, finished: trouble === undefined })
         if (trouble === 'dead') throw api.permanentError('no such address')
@@ -130,6 +134,7 @@ export async function createWorld(creator: Release | 'main') {
       ledger,
       app,
       queue,
+      routes,
       sweep,
       consume,
       work,
@@ -151,6 +156,7 @@ export async function createWorld(creator: Release | 'main') {
     ledgerTable,
     troubles,
     runs,
+    consumed,
     deploy,
     /** The events that a handler has finished, in order. */
     finished: (name: 'ship' | 'mail') =>

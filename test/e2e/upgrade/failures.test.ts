@@ -1,0 +1,187 @@
+import { describe, expect, it } from 'vitest'
+import type { Untyped } from '../../support/released.ts'
+import { createWorld, MINUTE, order } from './world.ts'
+
+/** Letters, holds and pauses, which 1dce0ea was the first to store. */
+
+const inGroup = (name: string) => order(name, { group: 'ann' })
+const HOLD = { onDeadLetter: 'hold' }
+const BY = { by: 'bob', reason: 'a test order' }
+
+describe.each([
+  ['1dce0ea', 'main'],
+  ['main', '1dce0ea'],
+] as const)('stored by %s, opened by %s', (from, to) => {
+  const start = async (mailOptions = {}) => {
+    const world = await createWorld(from)
+    return { ...world, first: await world.deploy(from, mailOptions), next: await world.deploy(to, mailOptions) }
+  }
+  /** `g1` is dead, and two events are parked behind it. */
+  const startHeld = async () => {
+    const world = await start(HOLD)
+    world.troubles.set('g1', 'dead')
+    const { events } = await world.first.write(...['g1', 'g2', 'g3'].map(inGroup))
+    await world.first.deliver()
+    world.troubles.clear()
+    return { ...world, ids: events.map(({ id }: Untyped) => id) }
+  }
+
+  it('a large letter is whole without its copy, with its errors', async () => {
+    const { first, next, troubles, sqs, system, clock, consumed } = await start()
+    const data = { name: 'a', text: Array.from({ length: 5000 }, () => clock.id()).join('ü') }
+    troubles.set('a', first.api.permanentError('no such address', new RangeError('no street')))
+    const [{ id }] = (await first.write(order('a', { key: 'a', data, headers: { tenant: 'blue' } }))).events
+    await first.deliver()
+    sqs.deadLetters.purge()
+    troubles.clear()
+
+    const [before, after] = [await first.api.listDeadLetters(system), await next.api.listDeadLetters(system)]
+    const names = { id, source: 'shop', key: 'a', type: 'order.placed', handler: 'shop/mail', state: 'dead' }
+    expect(after.items).toMatchObject([{ ...names, reason: 'no such address', since: before.items[0].since }])
+    const { handlers } = await next.api.showEvent(system, { id })
+    expect(handlers.find(({ status }: Untyped) => status === 'dead').errors).toMatchObject([
+      { message: 'no such address', causes: [{ name: 'RangeError', message: 'no street' }] },
+    ])
+    expect(await next.redrive()).toMatchObject({ done: 1 })
+    await next.deliver()
+    expect(consumed.slice(2)).toMatchObject([{ id, data, headers: { tenant: 'blue' } }])
+    expect([await first.deadLetters(), await next.deadLetters()]).toEqual([[], []])
+  })
+
+  it.each(['first', 'next'] as const)(
+    'a redriven letter whose message is lost can be redriven again (%s)',
+    async (which) => {
+      const world = await start()
+      const { first, next, troubles, sqs, finished } = world
+      troubles.set('a', 'dead')
+      await first.write(order('a'))
+      await first.deliver()
+      troubles.clear()
+      await first.redrive()
+      sqs.queue.purge()
+      expect(await next.deadLetters()).toHaveLength(1)
+      world.clock.skip(6 * MINUTE)
+      expect(await next.redrive()).toMatchObject({ done: 1 })
+      await world[which].deliver()
+      expect([finished('ship'), finished('mail'), await next.deadLetters()]).toEqual([['a'], ['a'], []])
+    },
+  )
+
+  it.each(['first', 'next'] as const)(
+    'a discarded letter does not run when its copy comes back (%s)',
+    async (which) => {
+      const world = await start()
+      const { first, troubles, sqs, system, finished } = world
+      troubles.set('a', 'dead')
+      await first.write(order('a'))
+      await first.deliver()
+      const copies = sqs.deadLetters.receive(10, 0)
+      expect(await world[which].api.discard(system, { select: { all: true }, ...BY })).toMatchObject({ done: 1 })
+      troubles.clear()
+      expect(copies).toHaveLength(1)
+      for (const { body, groupId, attributes } of copies)
+        sqs.queue.accept({ MessageBody: body, MessageGroupId: groupId, MessageAttributes: attributes })
+      await world.next.deliver()
+      expect([finished('mail'), await world.next.deadLetters()]).toEqual([[], []])
+    },
+  )
+
+  it('a hold is listed, parks more events, and goes on in order after a redrive', async () => {
+    const { next, system, ids, finished } = await startHeld()
+    await next.write(inGroup('g4'))
+    await next.deliver()
+    expect(finished('mail')).toEqual([])
+    expect((await next.api.listDeadLetters(system)).holds).toMatchObject([{ id: ids[0], group: 'ann', parked: 3 }])
+    await next.redrive()
+    await next.write(inGroup('g5'))
+    await next.deliver()
+    for (const names of [finished('ship'), finished('mail')]) expect(names).toEqual(['g1', 'g2', 'g3', 'g4', 'g5'])
+    expect(await next.deadLetters()).toEqual([])
+  })
+
+  it.each(['first', 'next'] as const)('a hold goes on after a discard (%s)', async (which) => {
+    const world = await startHeld()
+    const { next, system, ids, finished } = world
+    expect(await next.api.discard(system, { select: { ids: [ids[0]] }, ...BY })).toMatchObject({ done: 1 })
+    await world[which].deliver()
+    expect([finished('mail'), await next.deadLetters()]).toEqual([['g2', 'g3'], []])
+  })
+
+  it.each(['first', 'next'] as const)(
+    'a parked event is forgotten, and the others keep their order (%s)',
+    async (which) => {
+      const world = await startHeld()
+      const { next, system, ids, finished } = world
+      await world[which].api.forget(system, { id: ids[1] }, { by: 'bob', undelivered: true })
+      await next.redrive()
+      await next.deliver()
+      expect([finished('mail'), await next.deadLetters()]).toEqual([['g1', 'g3'], []])
+    },
+  )
+
+  it.each(['first', 'next'] as const)('a letter reaches a renamed handler (%s)', async (which) => {
+    const world = await start()
+    const { first, next, troubles, system } = world
+    troubles.set('a', 'dead')
+    await first.write(order('a'))
+    await first.deliver()
+    const { api, app, queue, consume } = next
+    const got: string[] = []
+    const handlers = [app.handlers[0], api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name))]
+    const rename = { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
+    expect(await world[which].api.redrive(system, rename)).toMatchObject({ done: 1 })
+    await consume(api.createConsumer({ ...app, queue, handlers }))
+    expect([got, await first.deadLetters(), await next.deadLetters()]).toEqual([['a'], [], []])
+  })
+
+  it('a pause of an operator holds until it is resumed', async () => {
+    const { first, next, system, finished } = await start()
+    await first.api.pause(system, { name: 'shop/mail', ...BY })
+    await first.write(order('a'))
+    await next.deliver()
+    expect([finished('ship'), finished('mail')]).toEqual([['a'], []])
+    expect((await next.api.readStatus(system)).pauses).toMatchObject([{ name: 'shop/mail', operator: BY }])
+    expect((await next.api.resume(system, { name: 'shop/mail' })).ended).toHaveLength(1)
+    await first.deliver()
+    expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
+  })
+
+  it('a wait and the pause of a handler last as long as it has asked, and use up no attempt', async () => {
+    const { first, next, troubles, system, clock, finished } = await start({ maxAttempts: 1 })
+    troubles.set('a', first.api.retryLater({ seconds: 3600, all: true, reason: 'no provider' }))
+    await first.write(order('a'))
+    await first.deliver()
+    troubles.clear()
+    await next.write(order('b'))
+    await next.deliver()
+    expect(finished('mail')).toEqual([])
+    expect((await next.api.listRetries(system)).items).toContainEqual(
+      expect.objectContaining({ key: 'a', state: 'waiting', attempts: 0 }),
+    )
+    clock.skip(60 * MINUTE)
+    await next.deliver()
+    expect(finished('mail').sort()).toEqual(['a', 'b'])
+  })
+})
+
+it('in a held group, each step can be taken by 1dce0ea or by this version', async () => {
+  const { deploy, troubles, finished } = await createWorld('1dce0ea')
+  const [old, now] = [await deploy('1dce0ea', HOLD), await deploy('main', HOLD)]
+  const names: string[] = []
+  for (let mix = 0; mix < 2 ** 4; mix++) {
+    const part = (n: number) => ((mix >> n) & 1 ? now : old)
+    const [dead, parked, later] = [`dead ${mix}`, `parked ${mix}`, `later ${mix}`]
+    troubles.set(dead, 'dead')
+    await part(0).write(inGroup(dead), inGroup(parked))
+    await part(0).deliver()
+    await part(1).write(inGroup(later))
+    await part(1).deliver()
+    expect(finished('mail')).toEqual(names)
+    troubles.clear()
+    await part(2).redrive()
+    await part(3).deliver()
+    names.push(dead, parked, later)
+    expect([finished('ship'), finished('mail')]).toEqual([names, names])
+    expect([await old.deadLetters(), await now.deadLetters()], dead).toEqual([[], []])
+  }
+})

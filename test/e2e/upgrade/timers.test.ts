@@ -1,0 +1,94 @@
+import { ScanCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import type { Untyped } from '../../support/released.ts'
+import { context, createWorld, logger, MINUTE, order } from './world.ts'
+
+/** Named timers and hints, which 1dce0ea was the first to write. */
+
+describe.each([
+  ['1dce0ea', 'main'],
+  ['main', '1dce0ea'],
+] as const)('written by %s, read by %s', (from, to) => {
+  const start = async () => {
+    const world = await createWorld(from)
+    const { clock, system } = world
+    const [first, next] = [await world.deploy(from), await world.deploy(to)]
+    const timer = (name: string, timer: string, ms = 60 * MINUTE) => order(name, { timer, deliverAt: clock.now() + ms })
+    const sent: { body: string }[] = []
+    const keep = async (message: { body: string }) => void sent.push(message)
+    const relay = ({ api, table, routes }: typeof first, Records: object[]) =>
+      api.createRelay({ ...table, routes, logger, hints: { handOver: keep, wakeUp: keep } })({ Records }, context)
+    /** The stream records of all events, oldest first. */
+    const inserts = async () => {
+      const { Items = [] } = await system.dynamo.send(new ScanCommand({ TableName: system.outboxTable }))
+      return Items.filter((item) => item['body'] !== undefined).map((NewImage, n) => ({
+        eventName: 'INSERT',
+        dynamodb: { NewImage, SequenceNumber: String(n + 1) },
+      }))
+    }
+    return { ...world, first, next, timer, sent, relay, inserts }
+  }
+
+  it('named timers fire once, and can be moved and cleared', async () => {
+    const { first, next, timer, clock, system, finished } = await start()
+    await first.write(timer('kept', 'a'), timer('replaced', 'b'), timer('cleared', 'c'), timer('old', 'd'))
+    await first.write(timer('moved before', 'd'))
+    await next.outbox.transact({ events: [timer('moved', 'b')], cancels: [{ source: 'shop', timer: 'c' }] })
+    for (const { api } of [first, next]) expect((await api.listRows(system, { state: 'waiting' })).rows).toHaveLength(3)
+    await next.deliver()
+    expect(finished('mail')).toEqual([])
+    clock.skip(60 * MINUTE)
+    await next.deliver()
+    await first.deliver()
+    expect(finished('mail').sort()).toEqual(['kept', 'moved', 'moved before'])
+  })
+
+  it('a canceled event is shown, and its key stays used', async () => {
+    const { first, next, clock, system, finished } = await start()
+    const later = order('a', { key: 'a', deliverAt: clock.now() + MINUTE })
+    await first.write(later)
+    await first.outbox.transact({ cancels: [{ source: 'shop', key: 'a' }] })
+    expect((await next.api.showEvent(system, { source: 'shop', key: 'a' })).row).toMatchObject({ state: 'canceled' })
+    expect((await next.write(later)).events).toMatchObject([{ inserted: false }])
+    await expect(next.write({ ...later, data: { name: 'other' } })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    await next.deliver()
+    expect(finished('mail')).toEqual([])
+  })
+
+  it('a timer that sets itself goes on while the versions take turns', async () => {
+    const { first, next, timer, sqs } = await start()
+    const ticks: string[] = []
+    await first.write(timer('0', 'tick', MINUTE))
+    for (const { api, app, queue, outbox, sweep, consume } of [next, first, next, first]) {
+      const tick = api.on('order.placed', 'tick', ({ data }: Untyped, { commit }: Untyped) => {
+        ticks.push(data.name)
+        return commit([], { events: [timer(String(ticks.length), 'tick', MINUTE)] })
+      })
+      await sweep()
+      await consume(api.createConsumer({ ...app, queue, outbox, handlers: [tick] }))
+    }
+    expect([ticks, sqs.deadLetters.depth().visible]).toEqual([['0', '1', '2', '3'], 0])
+  })
+
+  it('a wake-up fires its timer without a sweeper', async () => {
+    const { first, next, timer, sent, relay, inserts, clock, finished } = await start()
+    await first.write(timer('near', 'a', 20_000))
+    await relay(first, await inserts())
+    expect(sent).toMatchObject([{ delaySeconds: expect.any(Number) }])
+    clock.skip(21_000)
+    await relay(next, sent.splice(0))
+    await next.consume()
+    expect(finished('mail')).toEqual(['near'])
+  })
+
+  it('a hand-over sends its group in order without a sweeper', async () => {
+    const { first, next, sent, relay, inserts, finished } = await start()
+    for (const name of ['g1', 'g2', 'g3']) await first.write(order(name, { group: 'Zürich 7' }))
+    await relay(first, (await inserts()).slice(-1))
+    await first.consume()
+    expect([sent, finished('mail')]).toMatchObject([[{ groupId: expect.any(String) }], []])
+    await relay(next, sent.splice(0))
+    await next.consume()
+    expect(finished('mail')).toEqual(['g1', 'g2', 'g3'])
+  })
+})
