@@ -33,7 +33,11 @@ export type DeployedOutbox = {
   readonly outboxTable?: string
   readonly relay?: string
   readonly sweeper?: string
-  readonly consumers: readonly (ConsumerNames & { readonly handler?: string })[]
+  readonly consumers: readonly (ConsumerNames & {
+    readonly handler?: string
+    /** Set if it may belong to another outbox of the account instead: its `<stack>/<path of the construct>`. */
+    readonly untied?: string
+  })[]
 }
 
 type Parameter = { readonly name: string; readonly value: string }
@@ -57,29 +61,34 @@ export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly
     return [{ name: 'consumers', consumers: consumers.map(({ content }) => namesOf(content)) }]
   return outboxes.map((outbox) => {
     const { outboxTable, relay, sweeper } = outbox.content
-    const mine = consumers.filter((consumer) => {
-      const owners = ownersOf(consumer, outboxes)
-      return owners.length === 0 || owners.includes(outbox)
+    const mine = consumers.flatMap((consumer) => {
+      const { owners, isTied } = ownersOf(consumer, outboxes)
+      return owners.includes(outbox)
+        ? [{ ...namesOf(consumer.content), ...(!isTied && { untied: consumer.path }) }]
+        : []
     })
-    return { name: outbox.path, outboxTable, relay, sweeper, consumers: mine.map(({ content }) => namesOf(content)) }
+    return { name: outbox.path, outboxTable, relay, sweeper, consumers: mine }
   })
 }
 
 /**
  * The outboxes that send to the queue of a consumer. There may be none, for example if an event bus is between them.
- * Then the outbox in which its handlers write events, or if they write none, the outboxes of its stack.
+ * Then the outbox in which its handlers write events, or if they write none, the outboxes of its stack. Otherwise it can
+ * be any outbox. `isTied` is false if the consumer may belong to only one of `owners`, and nothing says to which.
  */
 function ownersOf(
   { path, content }: Found<ConsumerParameter>,
   outboxes: readonly Found<OutboxParameter>[],
-): readonly Found<OutboxParameter>[] {
+): { readonly owners: readonly Found<OutboxParameter>[]; readonly isTied: boolean } {
   const senders = outboxes.filter((outbox) => outbox.content.queues?.includes(content.queueUrl))
-  if (senders.length > 0) return senders
-  return outboxes.filter((outbox) =>
+  if (senders.length > 0) return { owners: senders, isTied: true }
+  const near = outboxes.filter((outbox) =>
     content.outboxTable === undefined
       ? stackOf(outbox.path) === stackOf(path)
       : outbox.content.outboxTable === content.outboxTable,
   )
+  const owners = near.length > 0 ? near : outboxes
+  return { owners, isTied: owners.length === 1 }
 }
 
 function namesOf({ name, ledgerTable, queueUrl, deadLetterQueueUrl, handler }: ConsumerParameter) {

@@ -13,3 +13,13 @@ export function wholeNumber(flag: string, text: string, min: number, max?: numbe
 export function perSecondOf(text: string | undefined): number | undefined {
   return text === undefined ? undefined : wholeNumber('--per-second', text, PER_SECOND.min, PER_SECOND.max)
 }
+
+/** A line of a file from Windows ends with a carriage return, which a shell passes on. */
+export function withoutLineEnd(text: string): string {
+  return text.replace(/(?<=[^\r\n])\r\n?$/, '')
+}
+
+/** Reads a flag that can be repeated. A comma is part of a value. */
+export function collect(text: string, before: readonly string[] = []): readonly string[] {
+  return [...new Set([...before, withoutLineEnd(text)])]
+}

@@ -45,6 +45,24 @@ describe('readDeployedOutboxes', () => {
     ])
   })
 
+  it('marks a consumer as untied if it fits several outboxes, and none of them sends to its queue', () => {
+    const sender = (table: string) =>
+      JSON.stringify({ ...JSON.parse(outbox(table)), queues: ['https://sqs/1/both.fifo'] })
+    const [first] = readDeployedOutboxes([
+      parameter('Shop/Orders', sender('orders')),
+      parameter('Shop/Bills', sender('bills')),
+      parameter('Shop/Both', consumer('both')),
+      parameter('Shop/Writer', consumer('writer', 'orders')),
+      parameter('Shop/Reader', consumer('reader')),
+      parameter('Mail/Mail', consumer('mail', 'unlisted')),
+      other,
+    ])
+    const untied = [undefined, undefined, 'Shop/Reader', 'Mail/Mail', 'Elsewhere/Other']
+    expect(first?.consumers.map((one) => one.untied)).toEqual(untied)
+    const [only] = readDeployedOutboxes([parameter('Shop/Outbox', outbox('orders')), other])
+    expect(only?.consumers[0]).not.toHaveProperty('untied')
+  })
+
   it('takes the parameters that docs/without-cdk.md shows', async () => {
     const [, ...shown] = await readJson('docs/without-cdk.md')
     const parameters = shown.map((value, n) => parameter(`Shop/${n}`, JSON.stringify(value)))

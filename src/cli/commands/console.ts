@@ -1,9 +1,9 @@
 import type { Command } from 'commander'
-import { shellWord } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { addEventName, type NameFlags, parseEventName } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
+import { asFlags } from '../find-system.ts'
 import { type Io, usageError } from '../io.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
@@ -15,17 +15,17 @@ export function consoleCommand(io: Io): Command {
       examples: ['console', 'console 3fa9c1d2', 'console shop order/17'],
     },
     io,
-    async ({ system, entry, options, args }) => {
+    async ({ system, entry, isListed, options, args }) => {
       const { serveConsole } = await import('../../console/serve.ts')
-      const { outboxTable, consumer, workerSource, ledgerTable, region } = options
-      const isNamed = (outboxTable ?? consumer) !== undefined
+      const { withConsumer, outboxTable, consumer, workerSource, ledgerTable, region } = options
       const shown = {
         system,
         about: {
           mode: 'console',
           title: entry.name,
-          options: asOptions({
-            system: isNamed ? undefined : entry.name,
+          options: asFlags({
+            system: isListed ? entry.name : undefined,
+            'with-consumer': withConsumer,
             'outbox-table': outboxTable,
             consumer,
             'worker-source': workerSource,
@@ -52,13 +52,4 @@ function pathOf(args: readonly string[], flags: NameFlags): string {
   if ('group' in name && !('sequence' in name)) throw usageError('--group needs --sequence.')
   const query = Object.entries({ ...name, ...(flags.scan && { scan: true }) })
   return `/event?${new URLSearchParams(query.map(([field, value]): [string, string] => [field, String(value)]))}`
-}
-
-/** The options as text, for the commands that the page shows. */
-function asOptions(values: Readonly<Record<string, string | readonly string[] | undefined>>): string {
-  return Object.entries(values)
-    .flatMap(([name, value]) =>
-      value === undefined ? [] : [value].flat().map((one) => ` --${name} ${shellWord(one)}`),
-    )
-    .join('')
 }

@@ -10,6 +10,7 @@ import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
 import { wrap } from '../render.ts'
+import { createTally, renderTarget, withTarget } from '../target.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean }
 
@@ -19,9 +20,10 @@ export function doctorCommand(io: Io): Command {
       name: 'doctor',
       summary: 'compare the deployed resources with what this version needs',
       examples: ['doctor', 'doctor --fix', 'doctor --fix --yes'],
+      changes: ({ fix = false }) => fix,
     },
     io,
-    async ({ system, entry, options }) => {
+    async ({ system, entry, target, options }) => {
       if (io.env[DEV_VARIABLE])
         throw usageError('`doctor` checks a deployed outbox, but this shell uses the local one of `dev`.')
       const check = async (): Promise<readonly Finding[]> => checkDeployment(await readDeployment(system, entry))
@@ -31,11 +33,12 @@ export function doctorCommand(io: Io): Command {
       const findings = checkDeployment(deployment)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       io.err(`${wrap(describeScope(entry), io.columns)}\n`)
-      if (options.json)
-        printJson(io, { findings, fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })) })
+      const result = { findings, fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })) }
+      if (options.json) printJson(io, options.fix ? withTarget(result, target, createTally()) : result)
       else
         io.out(
-          renderFindings(findings, io.columns) +
+          (options.fix ? renderTarget(target, createTally(), io.columns) : '') +
+            renderFindings(findings, io.columns) +
             renderFixes(fixes, io.columns) +
             nextStep(findings, options, io.columns),
         )

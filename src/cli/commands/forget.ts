@@ -9,6 +9,7 @@ import { addEventName, type NameFlags, NOT_FOUND, readEventName, searchOptions }
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderFirst, renderLines, renderUnchecked } from '../render.ts'
 import { namesText, renderEvent } from '../render-event.ts'
+import { announce, createTally, renderTarget, withTarget } from '../target.ts'
 
 type Options = NameFlags & ActFlags & { readonly undelivered?: boolean; readonly related?: boolean }
 
@@ -22,25 +23,37 @@ export function forgetCommand(io: Io): Command {
       'forget shop --group customer-9 --related --yes',
     ],
   }
-  const command = systemCommand<Options>(about, io, async ({ system, options, args }) => {
+  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
     const { yes = false, reason, undelivered, related } = options
     const search = searchOptions(io, options)
     const ref = await readEventName(system, args, options, search)
+    if (yes) announce(io, target)
     const progress = showProgress(io, 'events and messages read')
     const request = { ...search, ...given({ reason, undelivered, related }), by: whoActs(options.by, io), dryRun: !yes }
     const report = await forget(system, ref, { ...request, onProgress: progress.seen }).finally(progress.end)
+    const tally = createTally()
     if (yes) {
-      if (options.json) printJson(io, report)
-      else io.out(renderDone(report, io.columns))
-      return isFound(report) && (report.remains ?? report.unchecked) === undefined ? EXIT.ok : EXIT.incomplete
+      if (options.json) printJson(io, withTarget(report, target, tally))
+      else io.out(renderTarget(target, tally, io.columns) + renderDone(report, io.columns))
+      // A consumer that was left alone may still have the data.
+      const isWhole = (report.remains ?? report.unchecked) === undefined && target.leftAlone.length === 0
+      return isFound(report) && isWhole ? EXIT.ok : EXIT.incomplete
     }
     if (report.events?.length === 0) throw usageError(NOT_FOUND)
     const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
     if (options.json)
-      printJson(io, { planned, events: report.events, related: report.related, unchecked: report.unchecked })
+      printJson(
+        io,
+        withTarget(
+          given({ planned, events: report.events, related: report.related, unchecked: report.unchecked }),
+          target,
+          tally,
+        ),
+      )
     else
       io.out(
         (planned === undefined ? '' : `${renderEvent(planned, io.columns)}\n`) +
+          renderTarget(target, tally, io.columns) +
           renderPlan(report, options, io.columns),
       )
     return EXIT.ok

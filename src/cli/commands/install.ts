@@ -30,9 +30,11 @@ export function installCommand(io: Io): Command {
     const client = connect(options, io)
     await createTables({ client, ledgerTable, ...given({ outboxTable }) })
     if (!(await waitForIndex(client, ledgerTable, io))) return EXIT.interrupted
-    if (json) printJson(io, { outboxTable, ledgerTable })
-    else if (outboxTable === undefined) io.out(`The table ${ledgerTable} is ready.\n`)
-    else io.out(`The tables ${outboxTable} and ${ledgerTable} are ready.\n`)
+    const region = await client.config.region()
+    const where = options.yes ? ` in ${region}` : ''
+    if (json) printJson(io, { outboxTable, ledgerTable, ...(options.yes && { region }) })
+    else if (outboxTable === undefined) io.out(`The table ${ledgerTable} is ready${where}.\n`)
+    else io.out(`The tables ${outboxTable} and ${ledgerTable} are ready${where}.\n`)
     return EXIT.ok
   })
     .option('--outbox-table <name>', 'the name of the outbox table', 'outbox')

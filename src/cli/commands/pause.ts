@@ -1,11 +1,16 @@
 import type { Command } from 'commander'
+import { errorName } from '../../errors.ts'
 import { pauseText } from '../../ops/inspect/concerns.ts'
+import { readFailures } from '../../ops/inspect/failures.ts'
 import { pause, resume } from '../../ops/pause.ts'
-import { covers } from '../../ops/system.ts'
+import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
+import { ifAny, type MaybeUnchecked, type Unchecked } from '../../ops/unchecked.ts'
 import { given } from '../../options.ts'
-import { type ActFlags, addActOptions, sameSystem, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { sameSystem } from '../find-system.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { renderLines } from '../render.ts'
+import { renderLines, renderUnchecked } from '../render.ts'
+import { createTally, isLeftAlone, renderTarget, type Tally, type Target, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = ActFlags & { readonly handler?: string; readonly until?: string }
@@ -16,11 +21,16 @@ export function pauseCommand(io: Io): Command {
     summary: 'let the events of a handler or consumer wait (needs --yes)',
     examples: ['pause shop/charge --reason "provider is down" --yes', 'pause shop --until 2h --yes'],
   }
-  const command = systemCommand<Options>(about, io, async ({ system, options, args }) => {
+  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
     const { yes = false, reason } = options
     const name = nameOf(args, options)
     const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
-    const report = await pause(system, { name, by: whoActs(options.by, io), dryRun: !yes, ...given({ reason, until }) })
+    const request = { name, by: whoActs(options.by, io), ...given({ reason, until }) }
+    const isKnown = system.consumers.some((one) => covers(one.name, name))
+    // For a name that no ledger shows, `pause` would write to the ledgers of all other consumers.
+    if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
+      throw usageError(`${name} was not paused, because its consumer is left alone.`)
+    const report = await pause(system, { ...request, dryRun: !yes })
     const { pauses, confirmed, handlers } = report
     const seen = handlers.length === 0 ? '' : ` These have: ${handlers.join(', ')}.`
     const lines = [
@@ -28,13 +38,17 @@ export function pauseCommand(io: Io): Command {
       !confirmed && `! No sign that ${name} has handled an event. If the name is wrong, nothing stops.${seen}`,
       yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
     ]
-    if (options.json) printJson(io, report)
+    const { tally, open } = await countOpen(system, name)
+    if (options.json) printJson(io, withTarget({ ...report, ...open }, target, tally))
     else
       io.out(
-        renderLines(lines, io.columns) + (yes ? `  dynamodb-outbox resume ${name} --yes${sameSystem(options)}\n` : ''),
+        renderTarget(target, tally, io.columns) +
+          renderUnchecked(open, io.columns) +
+          renderLines(lines, io.columns) +
+          (yes ? `  dynamodb-outbox resume ${name} --yes${sameSystem(options)}\n` : ''),
       )
     // Before a consumer's first event, nothing speaks against the name.
-    const isPlausible = confirmed || (handlers.length === 0 && system.consumers.some((one) => covers(one.name, name)))
+    const isPlausible = confirmed || (handlers.length === 0 && isKnown)
     return isPlausible ? EXIT.ok : EXIT.incomplete
   })
   return addActOptions(addName(command).option('--until <time>', 'end it then, such as 2h or 2027-03-01T09:00Z'))
@@ -42,7 +56,7 @@ export function pauseCommand(io: Io): Command {
 
 export function resumeCommand(io: Io): Command {
   const about = { name: 'resume', summary: 'end a pause (needs --yes)', examples: ['resume shop/charge --yes'] }
-  const command = systemCommand<Options>(about, io, async ({ system, options, args }) => {
+  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
     const name = nameOf(args, options)
     const report = await resume(system, { name, dryRun: !options.yes })
     const wasPaused = report.ended.length > 0
@@ -50,12 +64,46 @@ export function resumeCommand(io: Io): Command {
     const ended = options.yes
       ? `The pause of ${name} has ended. Waiting events go on at their next delivery, usually within 5 minutes. One that asked for a longer wait keeps it, and so does its group.`
       : `The pause of ${name} would end. Add --yes to do it.`
-    const lines = [wasPaused ? ended : `There is no pause of ${name}.`, ...others.map((one) => `! ${pauseText(one)}.`)]
-    if (options.json) printJson(io, report)
-    else io.out(renderLines(lines, io.columns))
-    return others.length === 0 ? EXIT.ok : EXIT.incomplete
+    const isElsewhere = !wasPaused && (await isPausedElsewhere(system, target, name))
+    const none = isElsewhere ? `! ${name} is paused in a consumer that is left alone.` : `There is no pause of ${name}.`
+    const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one)}.`)]
+    const { tally, open } = await countOpen(system, name)
+    if (options.json) printJson(io, withTarget({ ...report, ...open }, target, tally))
+    else
+      io.out(
+        renderTarget(target, tally, io.columns) + renderUnchecked(open, io.columns) + renderLines(lines, io.columns),
+      )
+    return others.length === 0 && !isElsewhere ? EXIT.ok : EXIT.incomplete
   })
   return addName(command).option('--yes', 'do it')
+}
+
+/** Counts the open events of a handler or consumer. The change is done by now, so a failure only leaves the counts out. */
+async function countOpen(
+  system: OutboxSystem,
+  name: string,
+): Promise<{ readonly tally: Tally; readonly open: MaybeUnchecked }> {
+  const tally = createTally()
+  const unchecked: Unchecked = new Set()
+  try {
+    const { handlers } = await readFailures(checkSystem('pause', system), unchecked)
+    for (const handler of handlers.filter((one) => covers(name, one.name)))
+      for (const state of ['retrying', 'waiting', 'dead', 'parked'] as const)
+        tally.add(handler.name, state, handler[state])
+  } catch (error) {
+    unchecked.add(`the open events of ${name}: ${errorName(error)}`)
+  }
+  return { tally, open: given({ unchecked: ifAny(unchecked) }) }
+}
+
+/** A role for one stage may not read the ledgers of another one. Then the name decides. */
+async function isPausedElsewhere(system: OutboxSystem, target: Target, name: string): Promise<boolean> {
+  const ledgerTables = target.leftAlone.map(({ ledgerTable }) => ledgerTable)
+  if (ledgerTables.length === 0) return false
+  return resume({ ...system, consumers: [], ledgerTables }, { name, dryRun: true }).then(
+    ({ ended }) => ended.length > 0,
+    () => isLeftAlone(target, name),
+  )
 }
 
 function addName(command: Command): Command {

@@ -5,12 +5,14 @@ import { readPauses } from '../../ops/pause.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { count, groupText, shellWord } from '../../ops/words.ts'
 import { given, HANDLER } from '../../options.ts'
-import { type ActFlags, addActOptions, sameSystem, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
+import { sameSystem } from '../find-system.ts'
 import { perSecondOf } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderEntries, renderFirst, renderLines, renderUnchecked } from '../render.ts'
+import { announce, createTally, isLeftAlone, renderTarget, type Tally, withTarget } from '../target.ts'
 import { addFilter, type FilterFlags, filterOf, queueNotes, SEE_ALL } from './dead-letters.ts'
 
 type Options = FilterFlags &
@@ -44,63 +46,74 @@ const COMMANDS = {
 /** Creates the command `redrive` or `discard`. */
 export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
   const { act, done, ...about } = COMMANDS[name]
-  const command = systemCommand<Options>({ name, ...about }, io, async ({ system, options, args }) => {
-    const { all, as, retrying, reason, yes = false } = options
-    const filter = filterOf(options)
-    const isNarrowed = args.length + Object.keys(filter).length > 0
-    if (!isNarrowed && !all)
-      throw usageError(
-        'Select dead letters by id, --handler, --failure, --group or --all. To see them: `dynamodb-outbox dead-letters`.',
-      )
-    if (name === 'discard' && reason === undefined)
-      throw usageError('discard needs --reason. Say why you give these events up. The reason is recorded.')
-    const perSecond = perSecondOf(options.perSecond)
-    const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
-    const outcomes: RedriveOutcome[] = []
-    const progress = showProgress(io, 'dead letters read')
-    const summary = await act(system, {
-      select: { ...filter, ...given({ ids, all }) },
-      by: whoActs(options.by, io),
-      ...given({ reason, as, retrying, perSecond }),
-      dryRun: !yes,
-      signal: io.signal,
-      onProgress: progress.seen,
-      onOutcome: (outcome) => outcomes.push(outcome),
-    })
-      .finally(progress.end)
-      .catch((error: unknown) => reportPart(io, error, outcomes, done))
-    if (summary === undefined) return EXIT.incomplete
-    const left = name === 'redrive' && !isNarrowed ? 'failed again, and came back' : 'not selected'
-    // Ids are looked up, so the other dead letters were not counted.
-    const counts = ids === undefined ? summary : { ...summary, left: 0 }
-    const hints = [
-      outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
-      name === 'discard' && !retrying && summary.missing && 'For an event that is still being retried, add --retrying.',
-      ...(name === 'redrive'
-        ? await pauseNotes(
-            system,
-            outcomes.map(({ handler }) => as ?? handler),
-          )
-        : []),
-    ]
-    const text = [
-      renderFirst(outcomes, (first) => renderOutcomes(first, io.columns)),
-      name === 'redrive'
-        ? renderWarnings(outcomes, { as, consumers: system.consumers, flags: sameSystem(options) }, io.columns)
-        : '',
-      renderLines([sentence(counts, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
-      renderLines(
-        summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`) ?? [],
-        io.columns,
-      ),
-      renderLines(hints, io.columns),
-      renderUnchecked(summary, io.columns),
-    ]
-    if (options.json) printJson(io, { ...summary, outcomes })
-    else io.out(text.join(''))
-    const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
-    return isWhole && summary.kept === 0 ? EXIT.ok : EXIT.incomplete
-  })
+  const command = systemCommand<Options>(
+    { name, ...about, changes: true },
+    io,
+    async ({ system, target, options, args }) => {
+      const { all, as, retrying, reason, yes = false } = options
+      const filter = filterOf(options)
+      const isNarrowed = args.length + Object.keys(filter).length > 0
+      if (!isNarrowed && !all)
+        throw usageError(
+          'Select dead letters by id, --handler, --failure, --group or --all. To see them: `dynamodb-outbox dead-letters`.',
+        )
+      if (name === 'discard' && reason === undefined)
+        throw usageError('discard needs --reason. Say why you give these events up. The reason is recorded.')
+      const perSecond = perSecondOf(options.perSecond)
+      const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
+      if (yes) announce(io, target)
+      const outcomes: RedriveOutcome[] = []
+      const progress = showProgress(io, 'dead letters read')
+      const summary = await act(system, {
+        select: { ...filter, ...given({ ids, all }) },
+        by: whoActs(options.by, io),
+        ...given({ reason, as, retrying, perSecond }),
+        dryRun: !yes,
+        signal: io.signal,
+        onProgress: progress.seen,
+        onOutcome: (outcome) => outcomes.push(outcome),
+      })
+        .finally(progress.end)
+        .catch((error: unknown) => reportPart(io, error, outcomes, done))
+      if (summary === undefined) return EXIT.incomplete
+      const left = name === 'redrive' && !isNarrowed ? 'failed again, and came back' : 'not selected'
+      // Ids are looked up, so the other dead letters were not counted.
+      const counts = ids === undefined ? summary : { ...summary, left: 0 }
+      const hints = [
+        outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
+        name === 'discard' &&
+          !retrying &&
+          summary.missing &&
+          'For an event that is still being retried, add --retrying.',
+        ...(name === 'redrive'
+          ? await pauseNotes(
+              system,
+              outcomes.map(({ handler }) => as ?? handler),
+            )
+          : []),
+      ]
+      const tally = tallyOf(outcomes)
+      const text = [
+        renderFirst(outcomes, (first) => renderOutcomes(first, io.columns)),
+        name === 'redrive'
+          ? renderWarnings(outcomes, { as, consumers: system.consumers, flags: sameSystem(options) }, io.columns)
+          : '',
+        renderTarget(target, tally, io.columns),
+        renderLines([sentence(counts, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
+        renderLines(
+          summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`) ?? [],
+          io.columns,
+        ),
+        renderLines(hints, io.columns),
+        renderUnchecked(summary, io.columns),
+      ]
+      if (options.json) printJson(io, { ...withTarget(summary, target, tally), outcomes })
+      else io.out(text.join(''))
+      const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
+      const isElsewhere = outcomes.length === 0 && [filter.handler ?? []].flat().some((one) => isLeftAlone(target, one))
+      return isWhole && summary.kept === 0 && !isElsewhere ? EXIT.ok : EXIT.incomplete
+    },
+  )
   addFilter(command.argument('[id...]', 'event ids, or their first characters'))
     .option('--all', 'all dead letters')
     .option('--scan', SCAN_HELP)
@@ -116,6 +129,12 @@ function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[],
   const { length } = outcomes.filter(({ outcome }) => outcome === 'done')
   if (length === 0) throw error
   io.err(`error: ${explainError(error)} Before that: ${count(length, 'dead letter')} ${done}.\n`)
+}
+
+function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
+  const tally = createTally()
+  for (const { handler, state = 'dead', outcome } of outcomes) if (outcome !== 'kept') tally.add(handler, state)
+  return tally
 }
 
 function renderOutcomes(outcomes: readonly RedriveOutcome[], width: number): string {

@@ -1,12 +1,15 @@
 import type { Command } from 'commander'
 import type { ScanEstimate } from '../../ops/inspect/list-rows.ts'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../ops/replay/replay.ts'
+import { checkReplay } from '../../ops/replay/replay-options.ts'
+import { checkSystem } from '../../ops/system.ts'
 import { count, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { addActOptions, systemCommand, whoActs } from '../command.ts'
 import { perSecondOf } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress } from '../io.ts'
 import { consentToScan, scanText, wrap } from '../render.ts'
+import { announce, createTally, renderTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = {
@@ -40,14 +43,15 @@ export function replayCommand(io: Io): Command {
       'replay --source shop --missing --handler a/b --yes',
     ],
   }
-  const command = systemCommand<Options>(about, io, async ({ system, options }) => {
+  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options }) => {
     const { scan = false, yes = false } = options
     const selection = selectionOf(io, options)
     if (yes && exactTimes(selection) !== '') io.err(`If it is interrupted, continue${exactTimes(selection)}.\n`)
     const consent = consentToScan(io)
     let estimate: ScanEstimate | undefined
     const progress = showProgress(io, 'rows read')
-    const summary = await replay(system, {
+    const tally = createTally()
+    const request: ReplayOptions = {
       ...selection,
       by: whoActs(options.by, io),
       ...given({
@@ -63,11 +67,23 @@ export function replayCommand(io: Io): Command {
       },
       signal: io.signal,
       onProgress: progress.seen,
-    }).finally(progress.end)
+    }
+    checkReplay(checkSystem('replay', system), request)
+    if (yes) announce(io, target)
+    const summary = await replay(system, request).finally(progress.end)
     const plan = scan || yes ? undefined : estimate
-    if (options.json) printJson(io, { ...summary, life: summary.life, before: summary.before, estimate: plan })
+    if (options.json)
+      printJson(io, {
+        ...withTarget(summary, target, tally),
+        life: summary.life,
+        before: summary.before,
+        estimate: plan,
+      })
     else
-      io.out(plan === undefined ? summaryText(summary, { ...selection, yes }, io.columns) : planText(plan, io.columns))
+      io.out(
+        (plan === undefined ? summaryText(summary, { ...selection, yes }, io.columns) : planText(plan, io.columns)) +
+          renderTarget(target, tally, io.columns),
+      )
     const isDone = summary.whole && summary.ended === undefined && !summary.tooOld && !summary.leftBecause?.refused
     return isDone || plan !== undefined ? EXIT.ok : EXIT.incomplete
   })

@@ -5,7 +5,8 @@ import { type OutboxStatus, type RowCount, readStatus } from '../../ops/inspect/
 import type { QueueDepth } from '../../ops/sqs-queues.ts'
 import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
-import { sameSystem, systemCommand } from '../command.ts'
+import { systemCommand } from '../command.ts'
+import { sameSystem } from '../find-system.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
 import { renderEntries, renderFields, renderLines, renderTable, renderUnchecked, wrap } from '../render.ts'
 

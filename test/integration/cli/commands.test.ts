@@ -210,7 +210,7 @@ describe('commands that change something', () => {
     expect(counted).toMatchObject({ code: EXIT.ok, err: '' })
     expect(counted.out).toMatch(/^1 event would be replayed; 1 left out: 1 forgotten/)
     const sent = await run(...REPLAY, '--group', group, '--to', '2h', '--with-events', '--per-second', '5', '--yes')
-    expect(sent.out).toBe('1 event replayed; 1 left out: 1 forgotten.\n')
+    expect(sent.out).toMatch(/^1 event replayed; 1 left out: 1 forgotten\.\nSystem: table /)
     expect(sent.err).toMatch(/continue with --to \d{4}-.*Z/)
   })
 

@@ -1,0 +1,178 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
+import { paginateGetParametersByPath, SSMClient } from '@aws-sdk/client-ssm'
+import { type DeployedOutbox, readDeployedOutboxes, SYSTEMS_PATH } from '../deployed-names.ts'
+import { covers, type OutboxSystem } from '../ops/system.ts'
+import { shellWord } from '../ops/words.ts'
+import { given } from '../options.ts'
+import { CONSUMERS_VARIABLE } from '../settings.ts'
+import { withTimeout } from './client-settings.ts'
+import { type Io, usageError } from './io.ts'
+import { askCloudWatch } from './oldest-message.ts'
+import type { Target } from './target.ts'
+
+export type SystemOptions = {
+  readonly system?: string
+  readonly withConsumer?: readonly string[]
+  readonly outboxTable?: string
+  readonly consumer?: readonly string[]
+  readonly relay?: string
+  readonly sweeper?: string
+  readonly region?: string
+  readonly ledgerTable?: readonly string[]
+  readonly pullSource?: readonly string[]
+  readonly workerSource?: readonly string[]
+}
+
+/** The end of a command that is printed to be copied, so that it goes to the same outbox. */
+export function sameSystem({ system, region, withConsumer }: SystemOptions): string {
+  return asFlags({ system, region, 'with-consumer': withConsumer })
+}
+
+/** Options as text that a shell reads back, each with a space in front. */
+export function asFlags(values: Readonly<Record<string, string | readonly string[] | undefined>>): string {
+  return Object.entries(values)
+    .flatMap(([name, value = []]) => [value].flat().map((one) => ` --${name} ${shellWord(one)}`))
+    .join('')
+}
+
+export type FoundSystem = {
+  readonly system: OutboxSystem
+  /** Also has the names of the functions. */
+  readonly entry: DeployedOutbox
+  readonly target: Target
+  /** Whether it was found in SSM, so that `--system` can name it. */
+  readonly isListed: boolean
+}
+
+type DeployedConsumer = DeployedOutbox['consumers'][number]
+
+/**
+ * Finds the system to work on. The first of these decides: flags that name tables or queues, `--system`, variables that
+ * name tables or queues, `DYNAMODB_OUTBOX_SYSTEM`, the only outbox. Systems are listed in the SSM parameters that the
+ * constructs write under `/dynamodb-outbox/` in this account and Region. Throws a usage error if it finds no outbox, or
+ * several.
+ */
+export async function findSystem(options: SystemOptions, io: Io, purpose: 'read' | 'change'): Promise<FoundSystem> {
+  const region = given({ region: options.region })
+  const sqs = new SQSClient({ ...withTimeout(), ...region })
+  const byName = await findByName(options, { env: options.system === undefined ? io.env : {}, sqs })
+  if (byName !== undefined && options.system !== undefined)
+    io.err('--system is ignored, because --outbox-table or --consumer names the resources.\n')
+  const whole =
+    byName?.entry ??
+    choose(
+      await readAll(new SSMClient({ ...withTimeout(), ...region })),
+      options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM'],
+    )
+  const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
+  const entry = {
+    ...whole,
+    ...given({ relay: options.relay, sweeper: options.sweeper }),
+    consumers: whole.consumers.filter((consumer) => !left.includes(consumer)),
+  }
+  const { outboxTable } = entry
+  const consumers = entry.consumers.map(({ handler: _, untied: __, ...one }) => one)
+  // A shell with the environment of a worker knows its ledger.
+  const { OUTBOX_TABLE, LEDGER_TABLE } = io.env
+  const ledgerTables =
+    options.ledgerTable ?? (LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable ? [LEDGER_TABLE] : undefined)
+  const readOldestMessage = askCloudWatch(region, io.env)
+  const optional = given({
+    outboxTable,
+    workerSources: options.workerSource ?? options.pullSource,
+    ledgerTables,
+    readOldestMessage,
+  })
+  const target = {
+    system: byName?.title ?? entry.name,
+    region: await sqs.config.region(),
+    leftAlone: left.map(({ name, ledgerTable, untied }) => ({
+      name,
+      ledgerTable,
+      flag: asFlags({ 'with-consumer': untied }).trim(),
+    })),
+  }
+  const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
+  return { system: { dynamo, sqs, consumers, ...optional }, entry, target, isListed: byName === undefined }
+}
+
+/** The consumers that may belong to another outbox, and that `--with-consumer` does not name. */
+function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []): readonly DeployedConsumer[] {
+  const loose = consumers.filter(({ untied }) => untied !== undefined)
+  const named = wanted.flatMap((text) => {
+    const fitting = loose.filter(({ untied = '' }) => covers(text, untied))
+    // If every consumer is tied by now, a script with this flag goes on working.
+    if (fitting.length > 0 || loose.length === 0) return fitting
+    const known = loose.map(({ untied }) => untied).join(', ')
+    throw usageError(`--with-consumer must be one of: ${known}. For several, repeat the flag.`)
+  })
+  return loose.filter((consumer) => !named.includes(consumer))
+}
+
+/** Undefined if neither the options nor `env` name resources. */
+async function findByName(
+  { system, outboxTable: table, consumer: specs, relay, sweeper }: SystemOptions,
+  { env, sqs }: { readonly env: Io['env']; readonly sqs: SQSClient },
+): Promise<{ readonly entry: DeployedOutbox; readonly title: string } | undefined> {
+  const outboxTable = table ?? (env['OUTBOX_TABLE'] || undefined)
+  const consumer = specs ?? (table === undefined ? consumerIn(env) : [])
+  if (outboxTable === undefined && consumer.length === 0 && system !== undefined) return undefined
+  if (outboxTable === undefined && (relay ?? sweeper) !== undefined)
+    throw usageError('--relay and --sweeper need --outbox-table. Name the outbox table too.')
+  if (outboxTable === undefined && consumer.length === 0) return undefined
+  const consumers = await Promise.all(consumer.map((spec) => findConsumer(sqs, spec)))
+  const parts = [
+    ...(outboxTable === undefined ? [] : [`table ${outboxTable}${table === undefined ? ' (from OUTBOX_TABLE)' : ''}`]),
+    ...consumers.map(({ name }) => `consumer ${name}`),
+  ]
+  return { entry: { name: outboxTable ?? 'consumers', consumers, ...given({ outboxTable }) }, title: parts.join(', ') }
+}
+
+/** A shell that `dev` has started knows its consumers, and a deployed function knows its own. */
+function consumerIn(env: Io['env']): readonly string[] {
+  const several = env[CONSUMERS_VARIABLE]
+  if (several) return several.split(' ')
+  const { OUTBOX_TABLE, LEDGER_TABLE, QUEUE_URL, DEAD_LETTER_QUEUE_URL } = env
+  if (!OUTBOX_TABLE || !LEDGER_TABLE || !QUEUE_URL || !DEAD_LETTER_QUEUE_URL) return []
+  const name = QUEUE_URL.replace(/^.*\/|\.fifo$/g, '')
+  return [`${name}=${LEDGER_TABLE},${QUEUE_URL},${DEAD_LETTER_QUEUE_URL}`]
+}
+
+async function readAll(client: SSMClient): Promise<readonly DeployedOutbox[]> {
+  const parameters: { name: string; value: string }[] = []
+  for await (const page of paginateGetParametersByPath({ client }, { Path: SYSTEMS_PATH, Recursive: true }))
+    for (const { Name = '', Value = '' } of page.Parameters ?? []) parameters.push({ name: Name, value: Value })
+  return readDeployedOutboxes(parameters)
+}
+
+function choose(entries: readonly DeployedOutbox[], wanted: string | undefined): DeployedOutbox {
+  const named = entries.filter(({ name }) => wanted === undefined || name === wanted || name.startsWith(`${wanted}/`))
+  const [only, ...more] = named
+  const names = entries.map(({ name }) => name).join(', ')
+  if (only === undefined)
+    throw usageError(
+      entries.length === 0
+        ? 'No outbox is deployed in this account and Region. Check both (`aws sts get-caller-identity`, --region), or name your tables and queues with --outbox-table and --consumer.'
+        : `There is no outbox ${wanted} in this account and Region. Set --system to one of: ${names}.`,
+    )
+  if (more.length > 0) throw usageError(`There are several outboxes. Set --system to one of: ${names}.`)
+  return only
+}
+
+export const CONSUMER_SPEC = 'name=ledger,queue,deadLetterQueue[,function]'
+
+async function findConsumer(sqs: SQSClient, spec: string): Promise<DeployedConsumer> {
+  const [name = '', rest = ''] = spec.split(/=(.*)/s)
+  const [ledgerTable = '', queue = '', deadLetterQueue = '', handler] = rest.split(',')
+  if ([name, ledgerTable, queue, deadLetterQueue, handler].includes(''))
+    throw usageError(`--consumer must be ${CONSUMER_SPEC}.`)
+  const [queueUrl, deadLetterQueueUrl] = await Promise.all([urlOf(sqs, queue), urlOf(sqs, deadLetterQueue)])
+  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...given({ handler }) }
+}
+
+/** Accepts the name or the URL of a queue. */
+async function urlOf(sqs: SQSClient, queue: string): Promise<string> {
+  if (queue.includes('://')) return queue
+  return (await sqs.send(new GetQueueUrlCommand({ QueueName: queue }))).QueueUrl ?? ''
+}

@@ -1,0 +1,72 @@
+import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
+import { given } from '../options.ts'
+import type { Io } from './io.ts'
+import { renderLines } from './render.ts'
+
+/** What a command that changes data acts on. */
+export type Target = {
+  readonly system: string
+  readonly region: string
+  /** Consumers that may belong to another outbox, each with the flag that includes it. */
+  readonly leftAlone: readonly { readonly name: string; readonly ledgerTable: string; readonly flag: string }[]
+}
+
+/** Counts events by handler and state. */
+export type Tally = {
+  readonly add: (handler: string, state: string, events?: number) => void
+  readonly counts: () => Readonly<Record<string, Readonly<Record<string, number>>>>
+}
+
+export function createTally(): Tally {
+  const handlers = new Map<string, Map<string, number>>()
+  const sorted = <Value>(map: ReadonlyMap<string, Value>): [string, Value][] =>
+    [...map].sort(([a], [b]) => (a < b ? -1 : 1))
+  return {
+    add: (handler, state, events = 1) => {
+      if (events === 0) return
+      const states = handlers.get(handler) ?? new Map<string, number>()
+      handlers.set(handler, states.set(state, (states.get(state) ?? 0) + events))
+    },
+    counts: () =>
+      Object.fromEntries(sorted(handlers).map(([handler, states]) => [handler, Object.fromEntries(sorted(states))])),
+  }
+}
+
+/** Names the system before a change that may take long, so that you can still press Ctrl-C. */
+export function announce(io: Io, { system, region }: Target): void {
+  io.err(renderLines([`Working on ${system} in ${region} …`], io.columns))
+}
+
+export function renderTarget(target: Target, tally: Tally, width: number): string {
+  const handlers = Object.entries(tally.counts()).map(([handler, states]) => {
+    const counts = Object.entries(states).map(([state, events]) => `${events.toLocaleString('en')} ${state}`)
+    return `${handler}: ${counts.join(', ')}`
+  })
+  return (
+    renderLines([`System: ${target.system}. Region: ${target.region}.`], width) +
+    renderLines(handlers, width - 2).replace(/^(?=.)/gm, '  ') +
+    renderLeftAlone(target, width)
+  )
+}
+
+/** The flag is not wrapped, so that you can copy it. */
+export function renderLeftAlone({ leftAlone }: Target, width: number): string {
+  const render = ({ name, flag }: Target['leftAlone'][number]): string =>
+    `${renderLines([`! Consumer ${name} is left alone: it may belong to another outbox. To include it, add:`], width)}  ${flag}\n`
+  return leftAlone.map(render).join('')
+}
+
+/** A result for `--json`. Scripts look at `unchecked`, so that also names the consumers that were left alone. */
+export function withTarget(result: object, target: Target, tally: Tally): object {
+  const left = target.leftAlone.map(
+    ({ name, flag }) => `consumer ${name}: it may belong to another outbox. To include it, add ${flag}`,
+  )
+  const { unchecked: own = [] }: MaybeUnchecked = result
+  const unchecked = ifAny([...own, ...left])
+  return { ...result, ...given({ unchecked }), target: { ...target, counts: tally.counts() } }
+}
+
+/** Whether a handler's name says that it runs in a consumer that was left alone. A construct's id may be capitalized. */
+export function isLeftAlone({ leftAlone }: Target, handler: string): boolean {
+  return leftAlone.some(({ name }) => name.toLowerCase() === handler.split('/', 1)[0]?.toLowerCase())
+}

@@ -1,0 +1,153 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/handler.ts'
+import { permanentError } from '../../../src/errors.ts'
+import { listDeadLetters } from '../../../src/ops/dead-letters/list-dead-letters.ts'
+import { readStatus } from '../../../src/ops/inspect/status.ts'
+import { pause } from '../../../src/ops/pause.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { openCommanded, serveParameters } from '../../support/commanded.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+const fail = on('order.placed', 'run', () => {
+  throw permanentError('refused')
+})
+const BLUE = '--system Blue-Depot/Outbox'
+const WITH_BLUE = '--with-consumer Blue-Audit/Consumer'
+const WITH_GREEN = '--with-consumer Green-Audit/Consumer'
+const type = (line: string, env: Record<string, string> = {}) => runCommand(line.split(' '), env)
+
+/** Blue's outbox sends to `shop`. The consumers `blue` and `green` are behind buses, in stacks of their own. */
+async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
+  const service = { handlers: [fail] }
+  const world = await openCommanded(engine.client, { shop: service, blue: service, green: service })
+  const [shop, blue, green] = world.system.consumers.map((one) => ({ kind: 'consumer', ...one, handler: 'function' }))
+  const outbox = (stage: string) => ({
+    kind: 'outbox',
+    outboxTable: stage === 'Blue' ? world.system.outboxTable : 'green-outbox',
+    relay: 'relay',
+    sweeper: 'sweeper',
+    queues: stage === 'Blue' ? [shop?.queueUrl] : [],
+  })
+  await serveParameters({
+    ...Object.fromEntries(stages.map((stage) => [`${stage}-Depot/Outbox`, outbox(stage)])),
+    'Blue-Shop/Consumer': { ...shop },
+    'Blue-Audit/Consumer': { ...blue },
+    'Green-Audit/Consumer': { ...green },
+  })
+  const id = await world.write({ key: '1', group: 'g' })
+  await world.run()
+  const dead = async () => (await listDeadLetters(world.system)).items.map(({ handler }) => handler).sort()
+  return { ...world, id, dead, region: await engine.client.config.region() }
+}
+
+describe('two stages in one account', () => {
+  it('discard leaves the consumers alone that may belong to the other stage, until a flag names them', async () => {
+    const { dead, region } = await openAccount()
+    const discard = `discard --all --reason test ${BLUE}`
+    for (const yes of ['', ' --yes']) {
+      const { code, out } = await type(discard + yes)
+      expect(code).toBe(EXIT.ok)
+      expect(out).toContain(
+        `System: Blue-Depot/Outbox. Region: ${region}.\n  shop/run: 1 dead\n! Consumer blue is left`,
+      )
+      expect(out).toContain(`\n  ${WITH_BLUE}\n`)
+      expect(out).toContain(`\n  ${WITH_GREEN}\n`)
+    }
+    expect(await dead()).toEqual(['blue/run', 'green/run'])
+
+    const { out, err } = await type(`${discard} ${WITH_BLUE} --yes --json`)
+    expect(err).toBe(`Working on Blue-Depot/Outbox in ${region} …\n`)
+    expect(JSON.parse(out)).toMatchObject({
+      done: 1,
+      unchecked: [expect.stringContaining(WITH_GREEN)],
+      target: {
+        system: 'Blue-Depot/Outbox',
+        region,
+        counts: { 'blue/run': { dead: 1 } },
+        leftAlone: [{ name: 'green', flag: WITH_GREEN }],
+      },
+    })
+    expect(await dead()).toEqual(['green/run'])
+  })
+
+  it('no other command changes such a consumer, or reports success if you asked for it', async () => {
+    const world = await openAccount()
+    const green = world.system.consumers[2] ?? expect.fail()
+    await pause(world.system, { name: 'green', by: 'ann' })
+    const before = await world.scan(green.ledgerTable)
+    for (const [line, code] of [
+      ['redrive --handler green/run', EXIT.incomplete],
+      ['discard --handler green --reason test', EXIT.incomplete],
+      ['replay --source shop --group g --handler green/run', EXIT.refused],
+      ['pause green/run', EXIT.refused],
+      ['resume green', EXIT.incomplete],
+      [`forget ${world.id} --undelivered`, EXIT.incomplete],
+    ] as const) {
+      const ran = await type(`${line} --yes ${BLUE}`)
+      expect([line, ran.code, (ran.out + ran.err).includes(WITH_GREEN)]).toEqual([line, code, true])
+    }
+    expect(await world.scan(green.ledgerTable)).toEqual(before)
+    const { queue, deadLetters } = (await readStatus(world.system)).consumers[2] ?? expect.fail()
+    expect([queue.visible, deadLetters.visible]).toEqual([0, 1])
+    expect(await type(`resume green --yes ${BLUE} ${WITH_GREEN}`)).toMatchObject({ code: EXIT.ok })
+    expect((await type(`pause green --yes ${BLUE} ${WITH_GREEN}`)).out).toContain(`green --yes ${BLUE} ${WITH_GREEN}`)
+  })
+
+  it('refuses a flag that names no such consumer, and takes the name of its stack', async () => {
+    const { dead } = await openAccount()
+    const wrong = await type(`discard --all --reason test --yes ${BLUE} --with-consumer Blue`)
+    expect(wrong).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('one of: Blue-Audit/Consumer, Gr') })
+    await type(`discard --all --reason test --yes ${BLUE} --with-consumer Blue-Audit`)
+    expect(await dead()).toEqual(['green/run'])
+  })
+
+  it('commands that only read show all consumers', async () => {
+    await openAccount()
+    expect((await type(`dead-letters ${BLUE}`)).out).toContain('3 dead letters')
+    expect(JSON.parse((await type(`status --json ${BLUE}`)).out).consumers).toHaveLength(3)
+  })
+})
+
+it('with one outbox, a command changes every consumer of the account', async () => {
+  const { dead } = await openAccount({ stages: ['Blue'] })
+  const { code, out } = await type('discard --all --reason test --yes')
+  expect([code, await dead()]).toEqual([EXIT.ok, []])
+  expect(out).toContain('  blue/run: 1 dead\n  green/run: 1 dead\n  shop/run: 1 dead\n3 dead letters discarded')
+})
+
+describe('variables that are left in the shell', () => {
+  it('lose against --system', async () => {
+    const world = await openAccount()
+    const { ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[2] ?? expect.fail()
+    for (const env of [
+      { OUTBOX_TABLE: 'green-outbox' },
+      { DYNAMODB_OUTBOX_SYSTEM: 'Green-Depot' },
+      { DYNAMODB_OUTBOX_CONSUMERS: `green=${ledgerTable},${queueUrl},${deadLetterQueueUrl}` },
+      { OUTBOX_TABLE: 'x', LEDGER_TABLE: ledgerTable, QUEUE_URL: queueUrl, DEAD_LETTER_QUEUE_URL: deadLetterQueueUrl },
+    ]) {
+      const { outcomes } = JSON.parse((await type(`redrive --all --json ${BLUE}`, env)).out)
+      expect(outcomes).toMatchObject([{ handler: 'shop/run' }])
+    }
+    expect((await type(`dead-letters ${BLUE}`, { OUTBOX_TABLE: 'green-outbox' })).out).toContain('3 dead letters')
+  })
+
+  it('still name the system without that flag, and the command says so', async () => {
+    const { system } = await openAccount()
+    const { out } = await type('redrive --all --json', { OUTBOX_TABLE: system.outboxTable })
+    expect(JSON.parse(out).target.system).toBe(`table ${system.outboxTable} (from OUTBOX_TABLE)`)
+  })
+})
+
+it('pause and resume print the system, the Region and the open events of the handler', async () => {
+  const { region } = await openAccount({ stages: ['Blue'] })
+  for (const line of ['pause shop', 'pause shop --yes', 'resume shop', 'resume shop --yes'])
+    expect((await type(line)).out).toMatch(
+      new RegExp(`^System: Blue-Depot/Outbox. Region: ${region}.\n  shop/run: 1 dead\n\\S`),
+    )
+})
