@@ -1,11 +1,12 @@
-import { type FailedAttempt, openState } from '../ledger/ledger-row.ts'
+import type { HandlerState } from '../ledger/handlings.ts'
+import type { FailedAttempt } from '../ledger/ledger-row.ts'
+import { isClosed, isDone, nextTry, openState, stateOf } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/dead-letters/dead-item.ts'
 import type { Chain, ChainEvent } from '../ops/inspect/chain.ts'
 import { pauseText } from '../ops/inspect/concerns.ts'
 import type { HistoryEntry, RowSummary } from '../ops/inspect/row-summary.ts'
 import type { EventView } from '../ops/inspect/show-event.ts'
 import type { Blocker } from '../ops/inspect/waits-behind.ts'
-import type { HandlerState } from '../ops/ledger/handler-state.ts'
 import { count, shellWord, time } from '../ops/words.ts'
 import { rowNames } from '../table/row.ts'
 import { type Field, renderFields, renderLines, renderUnchecked } from './render.ts'
@@ -81,21 +82,22 @@ function blockerText(blocker: Blocker): string {
   return `${shellWord(id)} (${namesText(blocker)}), ${state} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
 }
 
-/** A row that an operator has closed is stored as done, but its handler has not finished. */
+/** A row that an operator has closed is not shown as done, because its handler has not finished. */
 function handlerState(row: HandlerState): string {
-  return row.status === 'done' ? (row.closed ?? 'done') : openState(row)
+  return isClosed(row) ? stateOf(row) : openState(row)
 }
 
 function handlerFields(row: HandlerState): readonly Field[] {
-  const { name, attempts, runs, changed, since, failure, due, lease, history, errors = [] } = row
+  const { name, attempts, runs, changed, since, failure, history, errors = [] } = row
   const state = handlerState(row)
+  const next = time(nextTry(row) ?? changed)
   const isRetried = state === 'retrying' || state === 'waiting'
   return [
     ['handler', name],
     ['  status', `${state} since ${time(isRetried ? (since ?? changed) : changed)}`],
     ['  runs', `${runs}, and ${attempts} of them used up an attempt`],
-    ['  next try', isRetried ? time(due) : undefined],
-    ['  lease ends', state === 'running' ? time(lease) : undefined],
+    ['  next try', isRetried ? next : undefined],
+    ['  lease ends', state === 'running' ? next : undefined],
     ['  moved to', state === 'moved' ? row.movedTo : undefined],
     ['  reason', failure],
     ...errors.flatMap((error, n) => attemptFields(error, errors[n - 1])),
@@ -144,7 +146,7 @@ function renderChain({ events, page, more, earlier }: Chain, own: string, width:
     const states = handlers.map(
       (row): Field => [
         `${indent}  ${row.name}`,
-        row.status === 'done' || row.failure === undefined ? handlerState(row) : `${handlerState(row)}: ${row.failure}`,
+        isDone(row) || row.failure === undefined ? handlerState(row) : `${handlerState(row)}: ${row.failure}`,
       ],
     )
     const unseen = handlers.length === 0 && state === 'relayed' ? ', no handler has it' : ''

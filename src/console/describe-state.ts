@@ -1,6 +1,7 @@
 import { pathToFileURL } from 'node:url'
 import type { Committed } from '../consumer/local-report.ts'
-import { type LedgerRow, openState } from '../ledger/ledger-row.ts'
+import type { LedgerRow } from '../ledger/ledger-row.ts'
+import { isClosed, openState, stateOf } from '../ledger/state.ts'
 import { given } from '../options.ts'
 import type { Thrown } from '../thrown.ts'
 
@@ -20,12 +21,12 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
 export type Ending = { readonly timedOut: boolean; readonly output: string }
 
 export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
-  const { name, token, attempts, failure, errors, closed } = row
+  const { name, token, attempts, failure, errors } = row
   const thrown = errors?.findLast(({ attempt }) => attempt === attempts)
   const failed = { name, token, ...given({ failure, thrown }) }
   switch (openState(row)) {
     case 'done': {
-      if (closed !== undefined) return { name, token, state: 'closed', text: `${closed}, not handled here` }
+      if (isClosed(row)) return { name, token, state: 'closed', text: `${stateOf(row)}, not handled here` }
       const text = threwAfterCommit(name, ending) ? 'done, but it threw after ctx.commit: this is not retried' : 'done'
       return { name, token, state: 'done', text }
     }

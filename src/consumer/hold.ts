@@ -3,6 +3,7 @@ import type { Hold } from '../ledger/items.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import type { Letter } from '../ledger/letter.ts'
 import type { Letters } from '../ledger/letters.ts'
+import { isDead } from '../ledger/state.ts'
 import { claimRequest, type Job } from './attempt/run-handler.ts'
 import { deadLetterCopy } from './dead-letter.ts'
 import { isReplayed, planJob } from './jobs.ts'
@@ -52,7 +53,7 @@ async function runHead(
 ): Promise<{ readonly due?: number } | undefined> {
   if (letter === undefined) return undefined
   // Without a row, the handler may have finished the event. Only an operator can decide that.
-  if (row === undefined || row.status === 'dead') {
+  if (row === undefined || isDead(row)) {
     const fields = { eventId: delivery.message.id, handler: name, deadLetter: id }
     dependencies.logger.warn('the group is held behind a dead letter; redrive or discard it', fields)
     if (row !== undefined) await keepAlarmOn(dependencies, hold, row, letter)

@@ -80,12 +80,7 @@ export const CONTENDED_MS = 1000
 
 /**
  * Decides from a ledger row whether the handler may run. The decision is then written under the condition that the row
- * still has the same token and status.
- *
- *     (no row) ──▶ running ──handler returns──▶ done
- *                    ├──handler throws, or has to wait──▶ failed ──when due──▶ running
- *                    │                                      └──last attempt──▶ copied to the dead-letter queue ──▶ dead
- *                    └──lease ends──▶ alone ──lease ends: one attempt──▶ alone, or copied to the dead-letter queue
+ * still has the same token and status. docs/ledger.md draws the states.
  *
  * A later round starts a done or dead row again. An expired row counts as missing.
  */

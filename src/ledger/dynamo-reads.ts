@@ -1,4 +1,4 @@
-import { type AttributeValue, QueryCommand, type QueryInput } from '@aws-sdk/client-dynamodb'
+import { type AttributeValue, QueryCommand, type QueryInput, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../aws/batch-read.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { OutboxError } from '../errors.ts'
@@ -16,6 +16,7 @@ import {
 } from './items.ts'
 import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
 import { type Letter, unpackLetter } from './letter.ts'
+import { isDone } from './state.ts'
 
 /* Consistent reads of the ledger table. They reject with the errors of the AWS SDK. Only operators may query. */
 
@@ -84,7 +85,7 @@ export async function firstInHold(table: LedgerTable, hold: string): Promise<Hel
   const { head, tail } = await readHold(table, hold)
   for (let position = head; position < tail; position++) {
     const held = await readPosition(table, hold, position)
-    if (held?.letter !== undefined && held.row?.status !== 'done') return held
+    if (held?.letter !== undefined && !isDone(held.row)) return held
   }
   return undefined
 }
@@ -107,4 +108,35 @@ export async function readPartition(table: LedgerTable, pk: string): Promise<rea
   const items: Item[] = []
   for await (const page of queryPages(table, { ...query, ConsistentRead: true })) items.push(...page)
   return items
+}
+
+/** Yields the rows of each page of a scan, and whether it is the last one. Without `limit`, a page has up to 1 MB. */
+export async function* scanRows(
+  { client, tableName }: Omit<LedgerTable, 'clock'>,
+  limit?: number,
+): AsyncGenerator<{ readonly rows: readonly LedgerRow[]; readonly isLast: boolean }> {
+  let from: Record<string, AttributeValue> | undefined
+  do {
+    const page = await client.send(new ScanCommand({ TableName: tableName, Limit: limit, ExclusiveStartKey: from }))
+    from = page.LastEvaluatedKey
+    yield {
+      rows: (page.Items ?? []).flatMap((item) => parseLedgerRow(plainItem(item)) ?? []),
+      isLast: from === undefined,
+    }
+  } while (from !== undefined)
+}
+
+const SAMPLE = 25
+
+/**
+ * How long the ledger keeps a row after its last claim, in ms: the shortest time in a sample. Undefined if it has no
+ * rows.
+ */
+export async function readMemory(client: LedgerTable['client'], tableName: string): Promise<number | undefined> {
+  // A row with a letter never expires. It has `keep` instead.
+  const timeOf = ({ keep, expires, changed }: LedgerRow): number =>
+    keep === undefined ? expires * 1000 - changed : keep * 1000
+  for await (const { rows } of scanRows({ client, tableName }, SAMPLE))
+    if (rows.length > 0) return Math.min(...rows.map(timeOf))
+  return undefined
 }

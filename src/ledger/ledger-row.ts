@@ -112,17 +112,6 @@ export function isExpired(row: LedgerRow, now: number): boolean {
   return row.expires * 1000 <= now && row.letter === undefined
 }
 
-/** `waiting`: the last run used up no attempt. `parked`: behind a dead letter of its group, and not tried yet. */
-export type OpenState = 'retrying' | 'waiting' | 'running' | 'parked' | 'dead' | 'done'
-
-/** Says what a row means to an operator. */
-export function openState({ status, due, position, waits }: LedgerRow): OpenState {
-  if (status !== 'failed') return status === 'alone' ? 'running' : status
-  if (due === NEVER) return 'dead'
-  if (position !== undefined && due === 0) return 'parked'
-  return waits ? 'waiting' : 'retrying'
-}
-
 /** The `due` of a row after its last attempt. */
 export const NEVER = Number.MAX_SAFE_INTEGER
 

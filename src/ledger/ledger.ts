@@ -17,11 +17,8 @@ import {
   type TakenOver,
 } from './decide-claim.ts'
 import type { Pauses } from './dynamo-pauses.ts'
-import { type Item, rowKey } from './items.ts'
+import { rowKey } from './items.ts'
 import {
-  type Change,
-  FOREVER,
-  isExpired,
   type LedgerRow,
   type LedgerStore,
   type LedgerWrite,
@@ -30,8 +27,8 @@ import {
   type WrittenEvent,
 } from './ledger-row.ts'
 import type { Letters } from './letters.ts'
-import { type Ordered, openKeys, placeOf } from './open-index.ts'
-import { reopened, UNLISTED, withAttempt } from './row-changes.ts'
+import type { Ordered } from './open-index.ts'
+import { byOwner, expiry, toClaimed, toDead, toFailed, toHandled, toWaiting } from './transitions.ts'
 
 /**
  * Decides who may run which handler for which event, and stores the results. Its functions never throw: in an outage,
@@ -88,6 +85,14 @@ export type Failure = {
   readonly thrown?: Thrown
 }
 
+/** A failed attempt. Without `retryAt`, it was the last one. */
+export function failureOf({
+  retryAt,
+  ...rest
+}: Omit<Failure, 'due'> & { readonly retryAt: number | undefined }): Failure {
+  return { ...rest, due: retryAt ?? NEVER }
+}
+
 export type ClaimOutcome =
   | { readonly status: 'claimed'; readonly claim: Claim; readonly takenOver?: TakenOver }
   | Refusal
@@ -122,8 +127,6 @@ const MAX_CLAIM_TRIES = 5
 /** How often one write is sent after throttling, a conflict or no answer. */
 const MAX_TRIES = 5
 
-const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
-
 type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
 type ClaimsOptions = {
@@ -143,6 +146,7 @@ export function createClaims(
   options: ClaimsOptions,
 ): Pick<Ledger, 'look' | 'claim' | 'renew' | 'complete' | 'fail' | 'release' | 'markDead'> {
   const { store, clock, keepSeconds } = options
+  const times = () => ({ now: clock.now(), keepSeconds })
 
   const look = async (requests: readonly ClaimRequest[]): Promise<readonly ClaimDecision[] | Unavailable> => {
     try {
@@ -186,50 +190,20 @@ export function createClaims(
     const beside = idBeside(seen, request, now)
     if (seen !== undefined && beside !== undefined) {
       // The other event's row leads to ours, so it must not expire first.
-      const kept = await write({ id, name, expect: seen, set: { status: seen.status, expires: expiry(seen, now) } })
+      const kept = await write({ id, name, expect: seen, set: { status: seen.status, expires: expiry(seen, times()) } })
       return kept.status === 'written' ? claim({ ...request, id: beside }) : kept
     }
     const decision = decideClaim(seen, request, now)
     if (decision.status === 'exhausted' && seen?.status === 'alone') return fence(seen, decision.exhausted, about)
     if (decision.status !== 'free') return decision
     const { state, takenOver } = decision
-    const details = seen === undefined ? { due: 0 } : claimedAgain(seen, request)
-    const set = {
-      ...details,
-      ...state,
-      ...given({ event: about?.event, takes: request.takes }),
-      token,
-      lease,
-      changed: now,
-      expires: expiry(seen, now),
-    }
-    const row = seen && parseLedgerRow({ ...rowKey(seen), ...seen, ...set })
+    const change = toClaimed(seen, request, { ...state, token }, { now, keepSeconds })
+    const row = seen && parseLedgerRow({ ...rowKey(seen), ...seen, ...change.set })
     const claimed: Claim = { id, name, token, lease, ...state, ...given({ about, row }) }
-    const outcome = await write({ id, name, expect: seen, set })
+    const outcome = await write(change)
     if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...given({ takenOver }) }
     return outcome.status === 'unavailable' ? { ...outcome, claim: claimed } : outcome
   }
-
-  const expiry = (row: LedgerRow | undefined, from: number): number =>
-    row?.letter === undefined ? Math.floor(from / 1000) + keepSeconds : FOREVER
-
-  /** A crash writes nothing, so the claim that takes over puts the row into the index. */
-  const claimedAgain = (row: LedgerRow, { about, life }: ClaimRequest): Item => {
-    const now = clock.now()
-    const changes = reopened(row, now, life)
-    if (row.status === 'done' || isExpired(row, now)) return changes
-    const hasCrashed = row.status === 'running' || row.status === 'alone'
-    return {
-      ...changes,
-      ...listed({ ...row, row, ...given({ about }) }, 0),
-      ...(hasCrashed && { failure: LEASE_ENDED }),
-    }
-  }
-
-  const listed = ({ id, name, about, row }: Pick<Claim, 'id' | 'name' | 'about' | 'row'>, due: number): Item => ({
-    ...openKeys(due === NEVER ? 'dead' : 'retrying', row?.openKey ?? placeOf({ id, name, ...about })),
-    since: row?.since ?? clock.now(),
-  })
 
   /**
    * Ends the claim of a last run that seems to have crashed, before its event becomes a dead letter. Otherwise:
@@ -270,48 +244,15 @@ export function createClaims(
     }
   }
 
-  /**
-   * Writes only if the row still has the same token and status. So a process that was frozen for too long changes
-   * nothing:
-   *
-   *     A: claims (t1) ── frozen ─────────────────────────── set done if t1, running ──▶ refused
-   *     B:                  lease ends ── claims (t2) ── runs …
-   *
-   *     A: reads (t1, failed, last attempt) ── copies ─────────── set dead if t1, failed ──▶ refused
-   *     B:                  the copy is redriven: a later round ── claims (t2) ── runs …
-   */
-  const update = ({ id, name, token, status }: Claim | Exhausted, set: Change): Promise<LedgerWriteOutcome> =>
-    write({ id, name, expect: { token, status }, set: { ...set, changed: clock.now() } })
-
-  const giveBack = (
-    claim: Claim,
-    { due, reason }: Omit<Failure, 'attempts'>,
-    more: Item,
-  ): Promise<LedgerWriteOutcome> => {
-    // A row must not expire while it waits.
-    const isLong = due !== NEVER && due - clock.now() > (keepSeconds * 1000) / 2
-    const kept = isLong ? { expires: expiry(claim.row, due) } : {}
-    return update(claim, { status: 'failed', due, failure: reason, ...listed(claim, due), ...kept, ...more })
-  }
-
-  const fail: Ledger['fail'] = (claim, failure) => {
-    const { attempts, thrown } = failure
-    const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: clock.now(), attempt: attempts })
-    return giveBack(claim, failure, { attempts, ...given({ errors }), ...(claim.row?.waits && { waits: null }) })
-  }
+  const fail: Ledger['fail'] = (claim, failure) => write(toFailed(claim, failure, times()))
 
   return {
     look,
     claim,
-    renew: (claim, lease) => update(claim, { status: claim.status, lease }),
-    complete: (claim) => update(claim, { status: 'done', ...(claim.row && UNLISTED) }),
+    renew: (claim, lease) => write(byOwner(claim, { status: claim.status, lease }, clock.now())),
+    complete: (claim) => write(toHandled(claim, clock.now())),
     fail,
-    release: (claim, wait) => giveBack(claim, wait, { waits: true }),
-    markDead: (dead) =>
-      update(dead, {
-        status: 'dead',
-        attempts: dead.attempts,
-        ...(dead.status !== 'failed' && { failure: dead.failure }),
-      }),
+    release: (claim, wait) => write(toWaiting(claim, wait, times())),
+    markDead: (exhausted) => write(toDead(exhausted, clock.now())),
   }
 }

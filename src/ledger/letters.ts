@@ -3,20 +3,14 @@ import { OutboxError } from '../errors.ts'
 import { coalesce } from './coalesce.ts'
 import { type ClaimRequest, decideClaim, type Exhausted, idBeside } from './decide-claim.ts'
 import { type Held, isForgotten, isTombstone, readHold, readItems, readPosition, readRows } from './dynamo-reads.ts'
-import {
-  changeHold,
-  closeRow,
-  finishLetter,
-  type ItemChange,
-  setPosition,
-  storeLetter,
-  transact,
-} from './dynamo-transactions.ts'
+import { changeHold, type ItemChange, setPosition, transact } from './dynamo-transactions.ts'
 import { type Hold, holdId, holdKey, type Item, type LedgerTable, parseHold, rowKey, tombstoneKey } from './items.ts'
-import { isExpired, type LedgerKey, type LedgerRow, openState, parseLedgerRow } from './ledger-row.ts'
+import { isExpired, type LedgerKey, type LedgerRow, parseLedgerRow } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
+import { storeLetter } from './letter-parts.ts'
 import { placeOf } from './open-index.ts'
-import { PARKED, reopened } from './row-changes.ts'
+import { hasLetter, isClaimed, isDone, isGivenUp } from './state.ts'
+import { finishLetter, toClosed, toParked } from './transitions.ts'
 
 /** What a consumer does with letters and holds. Each call can be repeated, and rejects if DynamoDB does not answer. */
 export type Letters = {
@@ -105,7 +99,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     return [next, [...storing(found, letter, { hold: hold.id, position, ...entering, ...set }), ...changes]]
   }
 
-  const forgetting = (found: Found): readonly ItemChange[] => closeRow(found, { as: 'forgotten', now: clock.now() })
+  const forgetting = (found: Found): readonly ItemChange[] => toClosed(found, { as: 'forgotten', now: clock.now() })
 
   const head: Letters['head'] = async (hold) =>
     hold.head < hold.tail ? readPosition(table, hold.id, hold.head) : undefined
@@ -153,14 +147,14 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     drop: (key) =>
       settle(async () => {
         const [row] = await readRows(table, [key])
-        if (row?.status !== 'done' || row.letter === undefined) return [undefined]
+        if (!isDone(row) || !hasLetter(row)) return [undefined]
         return [undefined, finishLetter({ ...key, row }, clock.now())]
       }),
     closeMoved: (key, round) =>
       settle(async () => {
         const [row] = await readRows(table, [key])
-        if (row === undefined || openState(row) !== 'dead' || row.round >= round) return [undefined]
-        return [undefined, closeRow({ ...key, row }, { as: 'moved', now: clock.now() })]
+        if (row === undefined || !isGivenUp(row) || row.round >= round) return [undefined]
+        return [undefined, toClosed({ ...key, row }, { as: 'moved', now: clock.now() })]
       }),
     park,
     holdOf: async (request, groupId) => (await find(request, groupId)).hold,
@@ -188,13 +182,12 @@ function decideParking(
   now: number,
 ): { readonly set: Item } | { readonly until: number } | undefined {
   const { row } = found
-  const anew = { ...PARKED, runs: row?.runs ?? 0, round: request.round, changed: now }
-  if (row === undefined) return { set: anew }
+  if (row === undefined) return { set: toParked(row, request, now) }
   const decision = decideClaim(row, { ...request, holds: false }, now)
   // A duplicate of a finished event must not be parked: its row could expire before its turn, and it would run twice.
   if (decision.status === 'done' || decision.status === 'dead') return undefined
   const isNew = isExpired(row, now) || request.round > row.round
   if (!isNew && positionOf(found) !== undefined) return undefined
-  if (decision.status === 'deferred' && row.status !== 'failed') return { until: decision.until }
-  return { set: isNew ? { ...reopened(row, now, request.life), ...anew } : {} }
+  if (decision.status === 'deferred' && isClaimed(row)) return { until: decision.until }
+  return { set: isNew ? toParked(row, request, now) : {} }
 }

@@ -4,16 +4,9 @@ import { given, invalidSetting } from '../options.ts'
 import { OPEN_INDEX } from '../table/definition.ts'
 import { queryPages, readRows } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, parsePartKey } from './items.ts'
-import {
-  isExpired,
-  type LedgerKey,
-  type LedgerRow,
-  type OpenState,
-  openState,
-  parseDetails,
-  parseLedgerRow,
-} from './ledger-row.ts'
+import { isExpired, type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
 import { groupAt, groupHash, letterPlace, OPEN_SHARDS, type OpenList, shardName, shardOf } from './open-index.ts'
+import { isDone, type OpenState, openState } from './state.ts'
 
 /** An event that a handler has not finished, or whose letter is still stored. */
 export type OpenEntry = LedgerKey &
@@ -83,7 +76,7 @@ function createFilter(group: string | undefined, now: number): (item: Item) => b
     if (place === listedLetter || (group !== undefined && groupAt(place) !== group)) return false
     const row = parseLedgerRow(item)
     // Older versions finish a row without taking it out of the index.
-    if (row !== undefined && (row.status === 'done' || isExpired(row, now))) return false
+    if (row !== undefined && (isDone(row) || isExpired(row, now))) return false
     if (row?.letter !== undefined) listedLetter = letterPlace(place)
     return true
   }

@@ -1,3 +1,4 @@
+import type { Item } from './items.ts'
 import { type LedgerRow, NEVER } from './ledger-row.ts'
 
 /*
@@ -114,4 +115,22 @@ export function hasLetter(row: LedgerRow | undefined): boolean {
 /** Whether the handler has finished this event, in this round or an earlier one. */
 export function wasHandled(row: LedgerRow | undefined): boolean {
   return row?.finished === true || stateOf(row) === 'handled'
+}
+
+/** For a closed row: when a message of it was due in the queue, in ms since 1970. Undefined if it had none. */
+export function messageDue(row: LedgerRow): number | undefined {
+  return isClosed(row) && row.due > 0 && row.due < NEVER ? row.due : undefined
+}
+
+/**
+ * The round of a redrive comes from the row, because the event may have died again since its letter was stored. If the
+ * row is not given up, its round goes on, and the message is only a second copy of the same work.
+ */
+export function nextRound(row: LedgerRow): number {
+  return isGivenUp(row) ? row.round + 1 : row.round
+}
+
+/** Whether a stored row, as a refused transaction returns it, was finished by the claim with this token. */
+export function isCompletedBy(item: Item | undefined, { token }: Pick<LedgerRow, 'token'>): boolean {
+  return item?.['token'] === token && item['status'] === 'done'
 }

@@ -1,10 +1,11 @@
 import type { Event } from '../event/event.ts'
 import { type Change, guardedUpdate } from '../table/guard.ts'
+import { withEntry } from '../table/history.ts'
 import { identify, storedIdOf } from '../table/read-row.ts'
 import { rowKey } from '../table/row.ts'
 import { type Act, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../table/transitions.ts'
 import { historyValue, sendUpdate } from './dynamo-update.ts'
-import { type HistoryEntry, type RowSummary, withEntry } from './inspect/row-summary.ts'
+import type { HistoryEntry, RowSummary } from './inspect/row-summary.ts'
 import type { CheckedSystem } from './system.ts'
 
 /** `changed`: the row has changed since it was read, so nothing was written. */

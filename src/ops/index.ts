@@ -17,6 +17,7 @@ export {
   type SystemEntry,
   type Watch,
 } from '../deprecated/ops.ts'
+export type { HandlerState } from '../ledger/handlings.ts'
 export type { DeadItem } from './dead-letters/dead-item.ts'
 export {
   type DeadGroup,
@@ -57,7 +58,6 @@ export { type ListOptions, listRows, type RowList, type ScanConsent, type ScanEs
 export type { HistoryEntry, OperatorAction, RowSummary } from './inspect/row-summary.ts'
 export { type EventView, type ShowOptions, showEvent } from './inspect/show-event.ts'
 export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './inspect/status.ts'
-export type { HandlerState } from './ledger/handler-state.ts'
 export {
   type PauseOptions,
   type PauseReport,

@@ -2,6 +2,7 @@ import { readRows } from '../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import type { LedgerKey, LedgerRow } from '../ledger/ledger-row.ts'
 import { listOpen } from '../ledger/list-open.ts'
+import { stateOf } from '../ledger/state.ts'
 
 /** Says which handlers keep events in their queues, with the last error of one event each. */
 export async function describeFailingHandlers(table: LedgerTable): Promise<readonly string[]> {
@@ -11,8 +12,9 @@ export async function describeFailingHandlers(table: LedgerTable): Promise<reado
   return rows.flatMap((row) => (row === undefined ? [] : describeRow(row)))
 }
 
-function describeRow({ id, name, waits, failure, errors }: LedgerRow): string {
-  if (waits) return `The handler ${name} lets event ${id} wait: ${failure}`
+function describeRow(row: LedgerRow): string {
+  const { id, name, failure, errors } = row
+  if (stateOf(row) === 'waiting') return `The handler ${name} lets event ${id} wait: ${failure}`
   const frames = errors?.at(-1)?.frames ?? []
   return [`The handler ${name} has failed for event ${id}: ${failure}`, ...frames].join('\n    at ')
 }

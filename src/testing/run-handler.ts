@@ -11,6 +11,7 @@ import { jsonText } from '../event/json.ts'
 import { validateEvent } from '../event/validate.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import { readRows } from '../ledger/dynamo-reads.ts'
+import { isDone } from '../ledger/state.ts'
 import { given, invalidSetting } from '../options.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
 import { nativeClient } from '../outbox/dynamo-session.ts'
@@ -72,7 +73,7 @@ export async function runOneHandler(aws: LocalAwsConnection, handler: Handler, e
   const [row] = await readRows({ client: dynamo, tableName: ledgerTable, clock }, [
     { id, name: `${name}/${handler.name}` },
   ])
-  if (row?.status === 'done') return committed
+  if (isDone(row)) return committed
   throw new OutboxError(
     'INVALID_USE',
     `The handler ${handler.name} did not finish: ${row?.failure ?? 'it did not run'}`,

@@ -3,8 +3,8 @@ import { failureReason } from '../errors.ts'
 import { readBody } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
-import type { Claim, LedgerWriteOutcome } from '../ledger/ledger.ts'
-import { NEVER, nameEvent } from '../ledger/ledger-row.ts'
+import { type Claim, failureOf, type LedgerWriteOutcome } from '../ledger/ledger.ts'
+import { nameEvent } from '../ledger/ledger-row.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../options.ts'
 import { openLane, relayRows } from '../relay/relay-rows.ts'
 import type { Answer, RelayRun } from '../relay/run.ts'
@@ -151,9 +151,11 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       },
       fail: async (reason) => {
         const attempts = claim.attempts + 1
-        const due = attempts >= maxAttempts ? NEVER : clock.now() + retryBackoff(attempts, backoff) * 1000
-        const hasFailed = await end(() => ledger.fail(claim, { attempts, due, reason: failureReason(reason) }))
-        if (hasFailed && due !== NEVER) await table.postpone(row, due)
+        const retryAt = attempts >= maxAttempts ? undefined : clock.now() + retryBackoff(attempts, backoff) * 1000
+        const hasFailed = await end(() =>
+          ledger.fail(claim, failureOf({ attempts, retryAt, reason: failureReason(reason) })),
+        )
+        if (hasFailed && retryAt !== undefined) await table.postpone(row, retryAt)
         return hasFailed
       },
       release: () => end(() => ledger.release(claim, { due: clock.now(), reason: 'released' })),

@@ -2,10 +2,11 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { rerunAttributes } from '../../src/consumer/dead-letter.ts'
 import { type ConsumerOptions, createLedger } from '../../src/consumer/index.ts'
 import { readRows } from '../../src/ledger/dynamo-reads.ts'
-import { closeRow, transact } from '../../src/ledger/dynamo-transactions.ts'
+import { transact } from '../../src/ledger/dynamo-transactions.ts'
+import { readEvent, readHandling } from '../../src/ledger/handlings.ts'
 import type { LedgerKey } from '../../src/ledger/ledger-row.ts'
 import { listOpen, type OpenEntry } from '../../src/ledger/list-open.ts'
-import { readEvent, readHandling } from '../../src/ops/ledger/read-event.ts'
+import { toClosed } from '../../src/ledger/transitions.ts'
 import { createOutbox } from '../../src/outbox/create-outbox.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { createConsumerKit, type KitOptions, rowNames, type TestEvent } from './consumer-kit.ts'
@@ -84,7 +85,7 @@ export function createFailureKit(options: KitOptions, on?: { client: DynamoDBCli
       return entries
     },
     discard: async (key: LedgerKey) =>
-      transact(table, closeRow({ ...key, row: await rowOf(key) }, { as: 'discarded', now: clock.now() })),
+      transact(table, toClosed({ ...key, row: await rowOf(key) }, { as: 'discarded', now: clock.now() })),
     /** Sends a stored letter to the queue. */
     sendLetter: async (key: LedgerKey, round: number) => {
       const letter = (await readHandling(table, key))?.letter()

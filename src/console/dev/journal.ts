@@ -1,8 +1,9 @@
 import type { Committed, Report } from '../../consumer/local-report.ts'
+import { readEvent } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { stateOf } from '../../ledger/state.ts'
 import { readDeadLetter } from '../../ops/dead-letters/read-copy.ts'
-import { readEvent } from '../../ops/ledger/read-event.ts'
 import { given } from '../../options.ts'
 import type { Run } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda/lambda-events.ts'
@@ -38,9 +39,9 @@ export function createJournal(ledger: LedgerTable, print: (text: string) => void
   const requests = new Map<string, Request>()
   const versions = new Set<string>()
 
-  /** The rows that an invocation has changed. Token and status identify one version of a row. */
+  /** The rows that an invocation has changed. Token and state identify one version of a row. */
   const changedRows = async (id: string): Promise<readonly LedgerRow[]> => {
-    const versionOf = ({ token, status }: LedgerRow): string => `${token} ${status}`
+    const versionOf = (row: LedgerRow): string => `${row.token} ${stateOf(row)}`
     const rows = (await readEvent(ledger, id)).handlings.flatMap(({ row }) => row ?? [])
     const changed = rows.filter((row) => !versions.has(versionOf(row)))
     for (const row of changed) versions.add(versionOf(row))

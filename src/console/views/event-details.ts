@@ -1,3 +1,5 @@
+import type { HandlerState } from '../../ledger/handlings.ts'
+import { nextTry } from '../../ledger/state.ts'
 import { namesOf } from '../../ops/dead-letters/dead-item.ts'
 import type { ChainEvent } from '../../ops/inspect/chain.ts'
 import { pauseText } from '../../ops/inspect/concerns.ts'
@@ -6,7 +8,6 @@ import { resolveIds } from '../../ops/inspect/resolve-ids.ts'
 import type { HistoryEntry } from '../../ops/inspect/row-summary.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/inspect/search.ts'
 import { type EventView, showEvent } from '../../ops/inspect/show-event.ts'
-import type { HandlerState } from '../../ops/ledger/handler-state.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { given } from '../../options.ts'
 import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from '../api.ts'
@@ -119,7 +120,7 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
     (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
-  const nextAt = stored.state === 'failed' || stored.state === 'waits' ? row.due : undefined
+  const nextAt = stored.state === 'failed' || stored.state === 'waits' ? nextTry(row) : undefined
   return { name, state, text, ...given({ nextAt }), steps: inOrder([...attempts, ...row.history.map(actStep)]) }
 }
 

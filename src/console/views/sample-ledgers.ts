@@ -1,6 +1,6 @@
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { scanLedger } from '../../ops/ledger/dynamo-scan-ledger.ts'
+import { scanLedger } from '../../ops/ledger/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 
 type Sample = { readonly rows: (LedgerRow & { readonly ledger: LedgerTable })[]; readonly sampled: boolean }

@@ -5,6 +5,7 @@ import type { Event } from '../../event/event.ts'
 import { checkCancel } from '../../event/validate.ts'
 import type { Claim, Ledger } from '../../ledger/ledger.ts'
 import { parseDetails } from '../../ledger/ledger-row.ts'
+import { isCompletedBy, wasHandled } from '../../ledger/state.ts'
 import { checkOptions, given } from '../../options.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer } from '../../outbox/commit.ts'
 import type { ClientWrite } from '../../outbox/item-forms.ts'
@@ -82,7 +83,7 @@ class Answer extends Promise<CommitResult> {
 /** Creates the `commit` function for one run of a handler, and remembers how its commits ended. */
 export function createCommitContext(context: CommitContextOptions): CommitContext {
   const { claim, ledger, outbox, logger } = context
-  const skipsEvents = claim.row?.finished === true && !context.eventsAgain
+  const skipsEvents = wasHandled(claim.row) && !context.eventsAgain
   const answers: Answer[] = []
   const unanswered: CommitResult[] = []
   let state: CommitState = { status: 'open' }
@@ -224,7 +225,7 @@ function skipped({ logger }: CommitContextOptions, { events = [], cancels = [] }
  */
 function isCommitted(outcome: CommitOutcome, claim: Claim): boolean {
   if (outcome.status !== 'guard-failed') return outcome.status === 'committed'
-  return outcome.item?.['token'] === claim.token && outcome.item['status'] === 'done'
+  return isCompletedBy(outcome.item, claim)
 }
 
 /** Of the commits without an answer, finds the one whose events the ledger row names. A committer of your own has none. */

@@ -1,7 +1,13 @@
 import { retryBackoff, waitSeconds } from '../../backoff.ts'
 import { type ErrorCode, failureReason, isOutboxError, thrownReason } from '../../errors.ts'
-import { type Claim, type Failure, type Ledger, type LedgerWriteOutcome, unavailable } from '../../ledger/ledger.ts'
-import { NEVER } from '../../ledger/ledger-row.ts'
+import {
+  type Claim,
+  type Failure,
+  failureOf,
+  type Ledger,
+  type LedgerWriteOutcome,
+  unavailable,
+} from '../../ledger/ledger.ts'
 import type { MetricKey } from '../../telemetry.ts'
 import { describeThrown, thrownFields } from '../../thrown.ts'
 import type { CommitState } from './commit-context.ts'
@@ -46,15 +52,19 @@ export function decideResult(dependencies: RunDependencies, run: HandlerRun, end
   const reason = thrownReason(failed.error)
   const isLast = isPermanent || attempts >= job.maxAttempts
   const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1
-  const due = isLast ? NEVER : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
+  const retryAt = isLast ? undefined : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
   const texts = { reason, thrown: describeThrown(failed.error) }
   return {
     // After the last attempt, the row is stored as failed before the event is copied to the dead-letter queue. So if the
     // process crashes in between, the next delivery continues there, and does not run the handler again.
-    write: () => unlessForgotten(ledger, claim, texts, (allowed) => ledger.fail(claim, { attempts, due, ...allowed })),
-    outcome: isLast
-      ? { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure: reason } }
-      : { status: 'retry', due },
+    write: () =>
+      unlessForgotten(ledger, claim, texts, (allowed) =>
+        ledger.fail(claim, failureOf({ attempts, retryAt, ...allowed })),
+      ),
+    outcome:
+      retryAt === undefined
+        ? { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure: reason } }
+        : { status: 'retry', due: retryAt },
     counts: job.metric === undefined ? ['failed'] : ['failed', job.metric],
   }
 }

@@ -10,7 +10,8 @@ import {
   type Unavailable,
   unavailable,
 } from '../../ledger/ledger.ts'
-import { type LedgerKey, NEVER, nameEvent } from '../../ledger/ledger-row.ts'
+import { type LedgerKey, nameEvent } from '../../ledger/ledger-row.ts'
+import { hasLetter, isDead, isDone, nextTry } from '../../ledger/state.ts'
 import type { Logger } from '../../telemetry.ts'
 import { refusing } from '../jobs.ts'
 import { createCommitContext } from './commit-context.ts'
@@ -50,8 +51,8 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
   const isEnded = claim.id === run.id ? ended : await wasEnded(dependencies, { ...run, id: claim.id })
   const job = isEnded ? refusing(name, 'the event was to be forgotten: run `forget` again') : run.job
   const outcome = await runClaimed(dependencies, { ...run, job, id: claim.id }, claim, former?.id)
-  const isDone = outcome.status === 'handled' || outcome.status === 'done'
-  return isDone && claim.row?.letter !== undefined ? dropLetter(dependencies, run, claim, outcome) : outcome
+  const hasEnded = outcome.status === 'handled' || outcome.status === 'done'
+  return hasEnded && hasLetter(claim.row) ? dropLetter(dependencies, run, claim, outcome) : outcome
 }
 
 const FRESH_MS = 5000
@@ -229,14 +230,14 @@ export function notWritten(
   const { receiveCount, claim } = unwritten
   const soon = clock.now() + waitSeconds(receiveCount) * 1000
   const { entry } = outcome
-  if (entry?.status === 'done' && entry.token === claim.token) {
+  if (isDone(entry) && entry?.token === claim.token) {
     telemetry.count('handled')
     return { status: 'handled' }
   }
   telemetry.count('claimLost')
-  if (entry?.status === 'done' || entry?.status === 'dead') return { status: entry.status }
-  const held = entry?.status === 'failed' ? entry.due : (entry?.lease ?? 0)
-  return { status: 'retry', due: held === NEVER ? soon : Math.max(soon, held) }
+  if (isDone(entry)) return { status: 'done' }
+  if (isDead(entry)) return { status: 'dead' }
+  return { status: 'retry', due: Math.max(soon, nextTry(entry) ?? 0) }
 }
 
 export function waitForLedger(

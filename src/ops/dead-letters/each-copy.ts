@@ -1,15 +1,15 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { sha256 } from '../../event/event.ts'
+import { type Handling, readHandling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { type ExpectedCopy, noteLeftovers, readLeftovers } from '../../ledger/leftovers.ts'
 import { groupAt, placeOf } from '../../ledger/open-index.ts'
 import { given } from '../../options.ts'
 import { MAX_BODY_BYTES } from '../../table/row.ts'
-import { type Handling, readHandling } from '../ledger/read-event.ts'
-import { type DeadLetterQueue, remove } from '../sqs-queues.ts'
+import { type DeadLetterQueue, queueName, remove } from '../sqs-queues.ts'
 import { type CheckedSystem, deadLetterQueues, ledgers } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type Copy, judgeCopy } from './judge-copy.ts'
-import { type ExpectedCopy, noteLeftovers, readLeftovers } from './leftovers.ts'
 import { groupOf, readDeadLetter } from './read-copy.ts'
 import { copyId, type DeadLetter } from './stored-letters.ts'
 import { walkDeadLetters } from './walk-queue.ts'
@@ -75,7 +75,7 @@ async function readQueue(
 ): Promise<QueueRest> {
   const { deadLetterQueueUrl: queueUrl } = queue
   const ledger = ledgers(system)[0] as LedgerTable
-  const noted = (await ifAllowed(readLeftovers(ledger, queueUrl), 'leftovers', new Set())) ?? []
+  const noted = (await ifAllowed(readLeftovers(ledger, queueName(queueUrl)), 'leftovers', new Set())) ?? []
   const dead = new Map(letters.filter(({ item }) => item.state === 'dead').map((letter) => [copyId(letter), letter]))
   const unseen = new Map([...noted, ...[...dead.values()].map(expectedCopy)].map((copy) => [copy.copyId, copy]))
   const byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
@@ -135,7 +135,7 @@ async function readQueue(
       const left = resolved.map(expectedCopy).filter((copy) => behind.has(copy.copyId))
       await noteLeftovers(
         ledger,
-        queueUrl,
+        queueName(queueUrl),
         left,
         noted.filter((copy) => deleted.has(copy.copyId)),
       )

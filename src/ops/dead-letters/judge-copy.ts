@@ -1,9 +1,11 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { storeLetter, transact } from '../../ledger/dynamo-transactions.ts'
+import { addLetter } from '../../ledger/change-handling.ts'
+import type { Handling } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { hasLetter, isDead, isDone } from '../../ledger/state.ts'
 import { given } from '../../options.ts'
-import { type Handling, readNamed } from '../ledger/read-event.ts'
+import { readNamed } from '../ledger/read-event.ts'
 import { queueName } from '../sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, covers, ledgerNamed } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
@@ -78,9 +80,9 @@ export async function judgeCopy(
 
 /** A copy has the round after the one in which its event died. */
 function isOutdated(round: number, row: LedgerRow): boolean {
-  if (row.status === 'done') return true
+  if (isDone(row)) return true
   // An open row without a letter still needs its message: SQS has moved it here during its round.
-  return round <= row.round && (row.status === 'dead' || row.letter !== undefined)
+  return round <= row.round && (isDead(row) || hasLetter(row))
 }
 
 /**
@@ -89,13 +91,10 @@ function isOutdated(round: number, row: LedgerRow): boolean {
  */
 export async function storeCopy({ kind, message, letter, handlings: [found] }: Copy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)
-  if (kind !== 'only' || attempts === undefined || found?.row?.status !== 'dead') return
+  if (kind !== 'only' || attempts === undefined || found === undefined) return
   const { Body: body = '', MessageId: messageId = '' } = message
   const groupId = groupOf(message) ?? messageId
   const queueArn = queueName(letter.consumer?.queueUrl ?? '')
   const stored = { body, attributes: attributesOf(message), groupId, messageId, queueArn, sentAt: since }
-  const { clock } = found.ledger
-  const place = placeOf({ ...found, event: found.event ?? event, groupId, sentAt: since })
-  const set = { token: clock.id(), since, ...given({ event: found.event ?? event }) }
-  await transact(found.ledger, storeLetter(found, stored, { place, set, now: clock.now() }))
+  await addLetter(found, stored, event)
 }

@@ -1,4 +1,4 @@
-import { openState } from '../../ledger/ledger-row.ts'
+import { isGivenUp } from '../../ledger/state.ts'
 import { HANDLER } from '../../options.ts'
 import { readRow } from '../dynamo-outbox-rows.ts'
 import { eventIdOf, mayHaveOtherId } from '../inspect/find-event.ts'
@@ -27,7 +27,7 @@ export async function nameRow({ system, select, unchecked }: Selecting, row: Row
   if (item.handler !== 'worker' || !HANDLER.test(stated) || !covers(consumer, stated)) return { item, isShared: false }
   if (handler === consumer) return { item: { ...item, handlers: [stated] }, isShared: false }
   const { handlings } = await readEverywhere(system, await readEventId(system, row))
-  const dead = handlings.filter((one) => one.row !== undefined && openState(one.row) === 'dead').map(({ name }) => name)
+  const dead = handlings.filter((one) => isGivenUp(one.row)).map(({ name }) => name)
   if (dead.length === 0 && stated !== handler)
     unchecked.add('which handlers gave up the dead rows of workers: add --ledger-table, or use --handler worker')
   return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared: dead.length !== 1 }

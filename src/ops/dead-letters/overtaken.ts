@@ -1,12 +1,13 @@
 import { formatSequence } from '../../event/event.ts'
-import { openState } from '../../ledger/ledger-row.ts'
+import { readHandling } from '../../ledger/handlings.ts'
 import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { isActive, stateOf } from '../../ledger/state.ts'
 import { mayTake } from '../../ledger/taken-types.ts'
 import { isFifo } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import { groupRows } from '../dynamo-outbox-rows.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'
-import { readEverywhere, readHandling } from '../ledger/read-event.ts'
+import { readEverywhere } from '../ledger/read-event.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import type { DeadItem } from './dead-item.ts'
@@ -48,11 +49,10 @@ export function createOrderCheck(
     const own = handlings.filter(
       ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
     )
-    if (own.some((one) => one.row?.status === 'done' && one.row.closed === undefined)) return true
+    if (own.some((one) => stateOf(one.row) === 'handled')) return true
     // A redriven event goes to the end of its queue. But a hold parks those before it, and SQS may have moved them too.
     if (isHeld || handler === 'sqs') return false
-    if (own.length > 0)
-      return own.some((one) => one.row !== undefined && !['done', 'dead'].includes(openState(one.row)))
+    if (own.length > 0) return own.some((one) => isActive(one.row))
     return takes === undefined ? row.type === type : mayTake(takes, row.type ?? '')
   }
   const readProgress = async (

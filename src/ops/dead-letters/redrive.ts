@@ -1,11 +1,11 @@
-import { openState } from '../../ledger/ledger-row.ts'
+import { close } from '../../ledger/change-handling.ts'
+import { isGivenUp } from '../../ledger/state.ts'
 import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
 import { readRow } from '../dynamo-outbox-rows.ts'
 import { discardDeadRow, type RowChange, redriveDeadRow } from '../dynamo-row-changes.ts'
 import { eventIdOf } from '../inspect/find-event.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../inspect/row-summary.ts'
-import { close } from '../ledger/change-row.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
@@ -199,6 +199,6 @@ async function discardRow(system: CheckedSystem, row: RowSummary, entry: History
   const change = await discardDeadRow(system, row, entry)
   const found = change === 'written' && row.origin !== undefined ? await readRow(system, row) : undefined
   for (const one of found === undefined ? [] : (await readEverywhere(system, eventIdOf(found))).handlings)
-    if (one.row !== undefined && one.parts === 0 && openState(one.row) === 'dead') await close(one, 'discarded', entry)
+    if (one.parts === 0 && isGivenUp(one.row)) await close(one, 'discarded', entry)
   return change
 }

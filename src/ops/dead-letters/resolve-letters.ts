@@ -1,16 +1,14 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isOutboxError } from '../../errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
-import { transact } from '../../ledger/dynamo-transactions.ts'
-import { rowKey } from '../../ledger/items.ts'
-import { type LedgerRow, openState } from '../../ledger/ledger-row.ts'
+import { close, recordAct, reopen, tidy } from '../../ledger/change-handling.ts'
+import { type Handling, readEvent, readHandling } from '../../ledger/handlings.ts'
+import { isDead, isDone, isGivenUp, nextRound, stateOf } from '../../ledger/state.ts'
 import type { HistoryEntry } from '../inspect/row-summary.ts'
-import { close, recordAct, tidy } from '../ledger/change-row.ts'
-import { type Handling, readEvent, readHandling } from '../ledger/read-event.ts'
 import { type CheckedSystem, consumerOf } from '../system.ts'
 import { rememberBody } from './each-copy.ts'
 import type { Copy } from './judge-copy.ts'
-import { copyAgain, createOrderedSend, letterAgain, nextRound } from './send-again.ts'
+import { copyAgain, createOrderedSend, letterAgain } from './send-again.ts'
 import { copyId, type DeadLetter } from './stored-letters.ts'
 
 /** A selected dead letter. `copy`: only if there is no stored letter. */
@@ -27,7 +25,7 @@ export function createDiscard(system: CheckedSystem, act: HistoryEntry): Resolve
     if (copy !== undefined) {
       // A message that SQS moved is for all handlers of its consumer that have not ended.
       const isForIt = (one: Handling): boolean =>
-        one.name === letter.name || (one.row?.status !== 'dead' && consumerOf(system, one) === letter.consumer)
+        one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
       for (const one of copy.handlings) if (one.parts === 0 && isForIt(one)) await close(one, 'discarded', act)
       return { outcome: 'done' }
     }
@@ -52,7 +50,9 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
   /** The handler may know the event under its new name already, from a replay. Then it must not finish it again. */
   const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Pick<Rerun, 'handlers' | 'round'>> => {
     const { row } = (await readHandling(ledger, { id, name })) ?? {}
-    return { handlers: [name], round: row === undefined ? 0 : nextRound(row) + Number(row.closed === 'moved') }
+    if (row === undefined) return { handlers: [name], round: 0 }
+    // The event was moved away from this name before, and now comes back.
+    return { handlers: [name], round: stateOf(row) === 'moved' ? row.round + 1 : nextRound(row) }
   }
 
   const prepareCopy = async (letter: DeadLetter, { message, handlings, items }: Copy): Promise<Prepared> => {
@@ -70,15 +70,15 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const found = handlings.find((one) => one.name === name)
     const row = found?.row
     rememberBody(listed, found)
-    if (found !== undefined && row?.status === 'done') {
+    if (found !== undefined && isDone(row)) {
       await tidy(found)
       // A parked event runs as soon as the one before it is redriven.
-      return { outcome: row.closed === undefined ? 'done' : 'left' }
+      return { outcome: stateOf(row) === 'handled' ? 'done' : 'left' }
     }
     if (forgotten) return { outcome: 'kept', note: 'the event was to be forgotten: run `forget` again' }
     const letter = found?.letter()
-    const isDead = row !== undefined && openState(row) === 'dead'
-    const diedSince = isDead && (listed.item.state !== 'dead' || row.round !== listed.round)
+    const hasEnded = row !== undefined && isGivenUp(row)
+    const diedSince = hasEnded && (listed.item.state !== 'dead' || row.round !== listed.round)
     if (found === undefined || letter === undefined || diedSince) return { outcome: 'left' }
 
     // Without a row, the round must be later than that of any copy, and the same for each redrive.
@@ -97,7 +97,7 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const isMoved = as !== undefined || id.includes(letter.messageId)
     await recordAct(found, act)
     const hasRound = message.MessageAttributes?.[RERUN_ATTRIBUTE] !== undefined
-    if (isDead && !hasRound && !isMoved && !(await reopen(found, row)))
+    if (hasEnded && !hasRound && !isMoved && !(await reopen(ledger, row)))
       return { outcome: 'kept', note: 'somebody else has changed it' }
     return { message, moved: isMoved ? found : undefined }
   }
@@ -130,11 +130,4 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
 function keepDamaged(error: unknown): Resolution {
   if (!isOutboxError(error, 'UNAVAILABLE')) throw error
   return { outcome: 'kept', note: error.message }
-}
-
-/** A message of almost 1 MiB has no room for the attribute that starts the next round. So the row starts it. */
-function reopen({ ledger }: Handling, row: LedgerRow): Promise<boolean> {
-  const now = ledger.clock.now()
-  const set = { status: 'failed', round: row.round + 1, attempts: 0, due: now, changed: now, token: ledger.clock.id() }
-  return transact(ledger, [{ key: rowKey(row), set, expect: { token: row.token, status: row.status } }])
 }

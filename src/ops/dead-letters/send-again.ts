@@ -4,22 +4,14 @@ import { toAttributes } from '../../consumer/sqs-queue.ts'
 import { OutboxError } from '../../errors.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import { firstInHold } from '../../ledger/dynamo-reads.ts'
-import { type LedgerRow, openState } from '../../ledger/ledger-row.ts'
 import type { Letter } from '../../ledger/letter.ts'
+import { isGivenUp } from '../../ledger/state.ts'
 import { isFifo } from '../../options.ts'
 import { type DeadLetterQueue, queueName, send } from '../sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { planRedrive } from './plan-requests.ts'
 import { groupOf } from './read-copy.ts'
 import type { DeadLetter } from './stored-letters.ts'
-
-/**
- * The round of a redrive comes from the row, because the event may have died again since its letter was stored. If the
- * row is not dead, its round goes on, and the message is only a second copy of the same work.
- */
-export function nextRound(row: LedgerRow): number {
-  return openState(row) === 'dead' ? row.round + 1 : row.round
-}
 
 /** A stored letter as it is sent back to its queue. */
 export function letterAgain(letter: Letter, rerun: Rerun, queueUrl: string, deduplicationId: string): Message {
@@ -77,7 +69,7 @@ export function createOrderedSend(): OrderedSend {
 export async function wakeHolds(system: CheckedSystem, left: readonly DeadLetter[]): Promise<void> {
   for (const [hold, { ledger, consumer, name }] of new Map(left.map((letter) => [letter.hold, letter]))) {
     const { row, letter } = (hold === undefined ? undefined : await firstInHold(ledger, hold)) ?? {}
-    if (row === undefined || letter === undefined || openState(row) === 'dead') continue
+    if (row === undefined || letter === undefined || isGivenUp(row)) continue
     const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
     const { queueUrl = row.queue ?? '' } = consumer ?? {}
     const message = letterAgain(letter, rerun, queueUrl, system.clock.id())

@@ -1,10 +1,12 @@
 import { sha256 } from '../../event/event.ts'
+import type { Handling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
-import { type LedgerKey, type LedgerRow, openState } from '../../ledger/ledger-row.ts'
+import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
 import { groupAt } from '../../ledger/open-index.ts'
+import { isActive, isDone, openState, placeInHold } from '../../ledger/state.ts'
 import { given } from '../../options.ts'
 import { openEntries } from '../ledger/open-lists.ts'
-import { type Handling, readEverywhere } from '../ledger/read-event.ts'
+import { readEverywhere } from '../ledger/read-event.ts'
 import { type CheckedSystem, type ConsumerResources, consumerOf, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { type DeadItem, type Names, namesOf } from './dead-item.ts'
@@ -57,7 +59,7 @@ export function storedLetter(system: CheckedSystem, found: Found): DeadLetter {
   const place = {
     groupHash,
     order: openKey.split(' ')[2] ?? '',
-    ...given({ hold: row?.hold, position: row?.position }),
+    ...placeInHold(row),
   }
   return {
     id,
@@ -94,8 +96,7 @@ type Reading = {
 export async function readStored(system: CheckedSystem, reading: Reading): Promise<Stored> {
   const { signal, unchecked, ids = [], retrying = false } = reading
   const all = new Map<string, DeadLetter>()
-  const isListed = ({ parts, row }: Found): boolean =>
-    parts > 0 || (retrying && row !== undefined && !['done', 'dead'].includes(openState(row)))
+  const isListed = ({ parts, row }: Found): boolean => parts > 0 || (retrying && isActive(row))
   const add = (found: Found): void => {
     const letter = storedLetter(system, found)
     if (isListed(found)) all.set(letter.tag, letter)
@@ -105,7 +106,7 @@ export async function readStored(system: CheckedSystem, reading: Reading): Promi
   let isExact = ids.length > 0
   for (const id of ids) {
     const { handlings } = await readEverywhere(system, id)
-    const open = handlings.filter(({ row }) => row?.status !== 'done')
+    const open = handlings.filter(({ row }) => !isDone(row))
     isExact &&= open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
     named.push(...handlings)
   }

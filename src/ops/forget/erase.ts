@@ -1,6 +1,7 @@
 import { OutboxError } from '../../errors.ts'
-import { closeRow, tombstone, transact } from '../../ledger/dynamo-transactions.ts'
-import { openState } from '../../ledger/ledger-row.ts'
+import { forgetHandling, writeTombstone } from '../../ledger/change-handling.ts'
+import type { Handling } from '../../ledger/handlings.ts'
+import { isActive } from '../../ledger/state.ts'
 import type { RowState } from '../../table/row.ts'
 import { rememberBody } from '../dead-letters/each-copy.ts'
 import { type DeadLetter, storedLetter } from '../dead-letters/stored-letters.ts'
@@ -8,9 +9,7 @@ import { readRow } from '../dynamo-outbox-rows.ts'
 import { forgetKey, forgetRow } from '../dynamo-row-changes.ts'
 import type { FoundEvent } from '../inspect/find-event.ts'
 import type { HistoryEntry, RowSummary } from '../inspect/row-summary.ts'
-import { changeHandling } from '../ledger/change-row.ts'
-import type { HandlerState } from '../ledger/handler-state.ts'
-import { type Handling, readEverywhere } from '../ledger/read-event.ts'
+import { readEverywhere } from '../ledger/read-event.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 
 const UNDELIVERED: ReadonlySet<RowState> = new Set(['pending', 'waiting', 'worker'])
@@ -19,7 +18,7 @@ const isUnsent = (row: RowSummary | undefined): boolean =>
   row !== undefined && UNDELIVERED.has(row.state) && row.forgotten === undefined
 
 /** Whether its handler is still going to run. */
-export const isOpen = ({ row }: Handling): boolean => row !== undefined && !['done', 'dead'].includes(openState(row))
+export const isOpen = ({ row }: Handling): boolean => isActive(row)
 
 export function isUndelivered({ row, handlings }: FoundEvent): boolean {
   return isUnsent(row?.summary) || handlings.some(isOpen)
@@ -60,19 +59,12 @@ export async function erase(
     (await Promise.all(ids.map((id) => readEverywhere(system, id))))
       .flatMap(({ handlings }) => handlings)
       .filter((one) => one.event === undefined || one.event.source === (event.names ?? one.event).source)
-  for (const ledger of ledgers(system)) await transact(ledger, tombstone(event.id, act.at, undelivered))
+  for (const ledger of ledgers(system)) await writeTombstone(ledger, event.id, act.at, undelivered)
   const letters: DeadLetter[] = []
   let entries = 0
   for (const handling of await read()) {
     const mayClose = (found: Handling): boolean => undelivered || !isOpen(found)
-    const last = await changeHandling(handling, (found) => {
-      const set = {
-        history: [act],
-        ...(found.row !== undefined && found.row.status !== 'done' && { due: messageDue(found.row, act.at) }),
-      }
-      return mayClose(found) ? closeRow(found, { as: 'forgotten', now: act.at, set }) : []
-    })
-    if (last === undefined || !mayClose(last)) continue
+    if (!(await forgetHandling(handling, act, mayClose))) continue
     entries += 1
     const letter = storedLetter(system, handling)
     rememberBody(letter, handling)
@@ -92,14 +84,6 @@ export async function erase(
 /** An event has two ids if some handlers saw an event of another source with its id first. */
 export function idsOf({ id, handlings }: FoundEvent): readonly string[] {
   return [...new Set([id, ...handlings.map((one) => one.id)])]
-}
-
-/** When the row's message is received next, and then deleted. 0: it has none. A later `forget` reads it from `due`. */
-function messageDue(row: HandlerState, now: number): number {
-  const state = openState(row)
-  const isRedriven = row.history.some(({ action, at }) => action === 'redrive' && at >= row.changed)
-  if (row.status === 'dead' || state === 'parked') return isRedriven ? now : 0
-  return Math.max(now, state === 'running' || state === 'dead' ? row.lease : row.due)
 }
 
 const TRIES = 5

@@ -1,5 +1,5 @@
 import { REFRESH_MS, readPauseEnds } from '../../ledger/dynamo-pauses.ts'
-import { NEVER } from '../../ledger/ledger-row.ts'
+import { messageDue, stateOf } from '../../ledger/state.ts'
 import { given } from '../../options.ts'
 import { READ_AGE_MS } from '../../relay/relay-rows.ts'
 import { LONGEST_CALL_MS } from '../../relay/time-budget.ts'
@@ -29,7 +29,7 @@ export type Remnant = {
 /** Names the data of an event that is under another id, or in a table that the system does not name. */
 export function* outOfSight({ ledgerTables }: CheckedSystem, { row, handlings }: FoundEvent): Generator<string> {
   if (handlings.length > 0) {
-    if (handlings.every((one) => one.row?.closed === 'moved' && one.row.movedTo === undefined))
+    if (handlings.every((one) => stateOf(one.row) === 'moved' && one.row?.movedTo === undefined))
       yield 'the redriven message: it has a new id, so use the one in `dead-letters` or in the consumer’s log too'
     return
   }
@@ -150,13 +150,10 @@ export async function inQueue(
   return events.flatMap(({ id, row, handlings }): Remnant[] => {
     const place = { where: 'queue', name: queueName(queueUrl), id } as const
     const rows = handlings.flatMap((one) => (consumerOf(system, one) === consumer ? (one.row ?? []) : []))
-    const ended = rows.find(
-      ({ closed, due, changed }) =>
-        closed !== undefined &&
-        due > 0 &&
-        due < NEVER &&
-        now < (isFlowing ? due + visibilityMs : changed + retentionMs),
-    )
+    const ended = rows.find((one) => {
+      const due = messageDue(one)
+      return due !== undefined && now < (isFlowing ? due + visibilityMs : one.changed + retentionMs)
+    })
     if (ended !== undefined)
       return [
         {

@@ -1,9 +1,9 @@
+import type { HandlerState, LedgerEvent } from '../../ledger/handlings.ts'
 import type { EventNames, WrittenEvent } from '../../ledger/ledger-row.ts'
 import { given } from '../../options.ts'
 import type { RowState } from '../../table/row.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
-import type { HandlerState } from '../ledger/handler-state.ts'
-import { type LedgerEvent, readEverywhere } from '../ledger/read-event.ts'
+import { readEverywhere } from '../ledger/read-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { type FoundEvent, readKnown } from './find-event.ts'
 

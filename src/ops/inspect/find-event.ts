@@ -1,13 +1,15 @@
 import { readContent } from '../../consumer/message.ts'
 import { OutboxError } from '../../errors.ts'
 import { uniqueId } from '../../event/event.ts'
+import type { LedgerEvent } from '../../ledger/handlings.ts'
 import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
+import { isDead } from '../../ledger/state.ts'
 import { checkOptions, invalidSetting, isText } from '../../options.ts'
 import { type RowKey, type RowNames, rowKey } from '../../table/row.ts'
 import type { Copy } from '../dead-letters/judge-copy.ts'
 import { readDeadLetter } from '../dead-letters/read-copy.ts'
 import { type FoundRow, readKeptId, readRow } from '../dynamo-outbox-rows.ts'
-import { type LedgerEvent, readEverywhere, readNamed } from '../ledger/read-event.ts'
+import { readEverywhere, readNamed } from '../ledger/read-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { shellWord } from '../words.ts'
 import type { RowSummary } from './row-summary.ts'
@@ -192,7 +194,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
   ).filter(fits)
   // Rows of older versions do not name their event, but a copy does.
   const mayHaveCopy =
-    event.handlings.length === 0 || event.handlings.some(({ row, parts }) => row?.status === 'dead' && parts === 0)
+    event.handlings.length === 0 || event.handlings.some(({ row, parts }) => isDead(row) && parts === 0)
   if (rows.length === 0 && event.names === undefined && mayHaveCopy) {
     const copies = await searchQueues(system, (known) => known.id === id, search, event.handlings)
     event = { ...(await readKnown(system, id, namesIn(copies))), copies }

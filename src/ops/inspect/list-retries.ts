@@ -1,5 +1,6 @@
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { OpenEntry } from '../../ledger/list-open.ts'
+import { nextTry } from '../../ledger/state.ts'
 import { checkOptions, given, invalidSetting, isText } from '../../options.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
 import { openEntries } from '../ledger/open-lists.ts'
@@ -61,14 +62,14 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
 export const NO_LEDGER = 'what handlers did: no consumer or ledger table is known (--consumer, --ledger-table)'
 
 export function retryOf({ id, name, state, since, event, row }: OpenEntry): Retry {
-  const { attempts = 0, due = 0, lease = 0, failure: reason = 'its process ended while it ran' } = row ?? {}
+  const { attempts = 0, failure: reason = 'its process ended while it ran' } = row ?? {}
   return {
     id,
     handler: name,
     state,
     since,
     attempts,
-    nextAt: state === 'running' ? lease : due,
+    nextAt: nextTry(row) ?? 0,
     reason,
     ...namesOf(event),
   }

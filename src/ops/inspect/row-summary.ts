@@ -1,6 +1,7 @@
 import { type PulledRow, readPulledRow } from '../../deprecated/pulled-row.ts'
 import { failureReason } from '../../errors.ts'
 import { given, invalidSetting } from '../../options.ts'
+import { type HistoryEntry, type OperatorAction, readHistory } from '../../table/history.ts'
 import { identify, keyOf, numberOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, type RowNames, type RowState, rowNames, rowState } from '../../table/row.ts'
 
@@ -104,22 +105,8 @@ function namesOf(key: RowKey): Pick<RowSummary, 'source' | 'key' | 'group'> {
     : names
 }
 
-/** What an operator can do to an event. */
-export type OperatorAction = 'redrive' | 'discard' | 'forget' | 'replay'
+export type { HistoryEntry, OperatorAction }
 
-/** One act of an operator. It is recorded in the row, or in the ledger. */
-export type HistoryEntry = {
-  /** In ms since 1970. */
-  readonly at: number
-  readonly action: OperatorAction
-  /** Who did it: 1–64 printable ASCII characters. */
-  readonly by: string
-  /** Why: 1–128 UTF-8 bytes, without control characters. */
-  readonly reason?: string
-}
-
-/** How many acts a row keeps. With the longest texts they take 1.2 KB. A row has room for 2 KiB. */
-const KEPT = 5
 const MAX_REASON_BYTES = 128
 
 /** Creates an entry. Throws `INVALID_SETTING` if `by` or `reason` is invalid. */
@@ -146,19 +133,4 @@ export function signature({
 
 function isReason(reason: unknown): boolean {
   return typeof reason === 'string' && reason.trim() !== '' && Buffer.byteLength(reason) <= MAX_REASON_BYTES
-}
-
-/** Adds an entry and drops the oldest ones. */
-export function withEntry(history: readonly HistoryEntry[], entry: HistoryEntry): readonly HistoryEntry[] {
-  return [...history, entry].slice(-KEPT)
-}
-
-/** Reads a stored history. Leaves out invalid entries. Never throws. */
-export function readHistory(stored: unknown): readonly HistoryEntry[] {
-  return Array.isArray(stored) ? stored.filter(isEntry) : []
-}
-
-function isEntry(value: unknown): value is HistoryEntry {
-  const { at, action, by } = (value ?? {}) as Record<string, unknown>
-  return typeof at === 'number' && typeof action === 'string' && typeof by === 'string'
 }

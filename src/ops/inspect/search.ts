@@ -1,3 +1,4 @@
+import type { Handling } from '../../ledger/handlings.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import { eachAtOnce } from '../../pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
@@ -13,9 +14,7 @@ import {
   readTableSize,
   scanItems,
 } from '../dynamo-outbox-rows.ts'
-import { scanLedger } from '../ledger/dynamo-scan-ledger.ts'
-import { openEntries } from '../ledger/open-lists.ts'
-import type { Handling } from '../ledger/read-event.ts'
+import { openEntries, scanLedger } from '../ledger/open-lists.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { type CheckedSystem, knownWorkerShards, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'

@@ -1,9 +1,10 @@
+import type { HandlerState } from '../../ledger/handlings.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
+import { isDone } from '../../ledger/state.ts'
 import { checkOptions, given, inRange } from '../../options.ts'
 import type { DeadItem } from '../dead-letters/dead-item.ts'
 import type { Copy } from '../dead-letters/judge-copy.ts'
 import { storedLetter } from '../dead-letters/stored-letters.ts'
-import type { HandlerState } from '../ledger/handler-state.ts'
 import { type PauseState, readPauses } from '../pause.ts'
 import { countMessages } from '../sqs-queues.ts'
 import { type CheckedSystem, checkSystem, covers, deadLetterQueues, ledgers, type OutboxSystem } from '../system.ts'
@@ -92,7 +93,7 @@ export async function showEvent(
   const letters = handlings.filter(({ parts }) => parts > 0)
   const isWaitedFor = ({ name }: PauseState): boolean => {
     const paused = handlings.filter((one) => covers(name, one.name))
-    return paused.length === 0 || paused.some((one) => one.row?.status !== 'done')
+    return paused.length === 0 || paused.some((one) => !isDone(one.row))
   }
   return {
     id,
@@ -119,7 +120,7 @@ async function findCopies(
   { id, row, handlings }: FoundEvent,
   search: Search,
 ): Promise<readonly Copy[]> {
-  const open = handlings.flatMap((one) => (one.parts === 0 && one.row?.status !== 'done' ? (one.row ?? []) : []))
+  const open = handlings.flatMap((one) => (one.parts === 0 && !isDone(one.row) ? (one.row ?? []) : []))
   if (!open.some(({ status }) => status === 'dead')) {
     const isUnseen = handlings.length === 0 && (row?.summary.state ?? 'relayed') === 'relayed'
     const isLate = open.some(({ status, due, lease }) => (status === 'failed' ? due : lease) < system.clock.now())

@@ -1,5 +1,5 @@
 import { firstInHold } from '../../ledger/dynamo-reads.ts'
-import { openState } from '../../ledger/ledger-row.ts'
+import { isDone, openState } from '../../ledger/state.ts'
 import { given, isFifo } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
@@ -32,7 +32,7 @@ export async function findBlockers(
 async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Promise<readonly Blocker[]> {
   const found: Blocker[] = []
   for (const { ledger, name: handler, row: own } of handlings) {
-    if (own?.hold === undefined || own.status === 'done') continue
+    if (own?.hold === undefined || isDone(own)) continue
     const first = await ifAllowed(
       firstInHold(ledger, own.hold),
       'held groups: that needs dynamodb:BatchGetItem on the ledger',

@@ -1,4 +1,6 @@
+import { scanRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { isIndexMissing, listOpen, type OpenEntry } from '../../ledger/list-open.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 
@@ -20,5 +22,26 @@ export async function* openEntries(
       ? 'that needs dynamodb:Query on its index `open`, and dynamodb:BatchGetItem'
       : 'it has no index `open` yet. `dynamodb-outbox doctor` says how to add it'
     unchecked.add(`retries and stored dead letters in table ${ledger.tableName}: ${why}`)
+  }
+}
+
+/**
+ * Reads the rows of a ledger: all of them with `all`, otherwise its first 1 MB. Returns whether that was the whole
+ * table. A role that may not scan it sees no rows.
+ */
+export async function scanLedger(
+  ledger: LedgerTable,
+  visit: (row: LedgerRow) => void,
+  { all = false, signal }: { readonly all?: boolean | undefined; readonly signal?: AbortSignal | undefined } = {},
+): Promise<boolean> {
+  try {
+    for await (const { rows, isLast } of scanRows(ledger)) {
+      for (const row of rows) visit(row)
+      if (!all || signal?.aborted) return isLast
+    }
+    return true
+  } catch (error) {
+    if (isDenied(error)) return false
+    throw error
   }
 }

@@ -1,11 +1,11 @@
 import { OutboxError } from '../../errors.ts'
-import { readRows } from '../../ledger/dynamo-reads.ts'
-import { type LedgerRow, openState } from '../../ledger/ledger-row.ts'
+import { readMemory, readRows } from '../../ledger/dynamo-reads.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { isDone, isGivenUp, placeInHold, stateOf } from '../../ledger/state.ts'
 import { mayTake } from '../../ledger/taken-types.ts'
 import { eachAtOnce } from '../../pool.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import type { CheckedSystem } from '../system.ts'
-import { readMemory } from './dynamo-ledger-memory.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { firstDelivery, identityOf } from './select-row.ts'
 import { walkTable } from './walk-table.ts'
@@ -57,9 +57,9 @@ function decideMissing(handlers: readonly string[], rows: readonly LedgerRow[], 
     const own = rowOf(name)
     // An event that had no handler is a dead letter of all of them.
     const row = own ?? rowOf(unhandled(name))
-    if (row?.closed === 'discarded') return 'discarded'
-    if (own?.status === 'done') return 'done'
-    if (row !== undefined && (openState(row) === 'dead' || row.position !== undefined)) return 'dead'
+    if (stateOf(row) === 'discarded') return 'discarded'
+    if (isDone(own)) return 'done'
+    if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
     return own === undefined && isOld ? 'too-old' : 'missing'
   })
   const missing = handlers.filter((_, n) => states[n] === 'missing')

@@ -1,9 +1,9 @@
 import { type AttributeItem, plainItem } from '../../aws/marshal.ts'
 import { readContent } from '../../consumer/message.ts'
 import { type Event, uniqueId } from '../../event/event.ts'
+import { readHistory } from '../../table/history.ts'
 import { bodyOf, keyOf, numberOf, type PendingRow, type RowImage, readRow, textOf } from '../../table/read-row.ts'
 import { GRACE_MS, pendingShard, rowNames, rowState } from '../../table/row.ts'
-import { readHistory } from '../inspect/row-summary.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**

@@ -1,8 +1,7 @@
-import { readPartition } from '../../ledger/dynamo-reads.ts'
-import { transact } from '../../ledger/dynamo-transactions.ts'
-import type { ItemKey, LedgerTable } from '../../ledger/items.ts'
-import { pagesOf } from '../../pages.ts'
-import { LONGEST_RETENTION_MS, queueName } from '../sqs-queues.ts'
+import { pagesOf } from '../pages.ts'
+import { readPartition } from './dynamo-reads.ts'
+import { transact } from './dynamo-transactions.ts'
+import type { ItemKey, LedgerTable } from './items.ts'
 
 /*
  * SQS shows ten messages of a group. So a dead letter can be resolved while its copy is out of reach. The ledger notes
@@ -20,29 +19,32 @@ export type ExpectedCopy = {
   readonly bodyHash?: string | undefined
 }
 
-const keyOf = (queueUrl: string, copyId = ''): ItemKey => ({
-  pk: `leftovers ${queueName(queueUrl)}`,
+const keyOf = (queue: string, copyId = ''): ItemKey => ({
+  pk: `leftovers ${queue}`,
   sk: `! ${copyId}`,
 })
 
 const PER_TRANSACTION = 25
+/** No queue keeps a message for longer. */
+const KEEP_MS = 14 * 86_400_000
 
-export async function readLeftovers(ledger: LedgerTable, queueUrl: string): Promise<readonly ExpectedCopy[]> {
-  const items = await readPartition(ledger, keyOf(queueUrl).pk)
+/** `queue`: the name of the dead-letter queue. */
+export async function readLeftovers(ledger: LedgerTable, queue: string): Promise<readonly ExpectedCopy[]> {
+  const items = await readPartition(ledger, keyOf(queue).pk)
   return items.flatMap(({ copy }) => (copy === undefined ? [] : [copy as ExpectedCopy]))
 }
 
 /** Notes copies that were left in a queue, and deletes the notes of those that are gone. */
 export async function noteLeftovers(
   ledger: LedgerTable,
-  queueUrl: string,
+  queue: string,
   left: readonly ExpectedCopy[],
   gone: readonly ExpectedCopy[],
 ): Promise<void> {
-  const expires = Math.floor((ledger.clock.now() + LONGEST_RETENTION_MS) / 1000)
+  const expires = Math.floor((ledger.clock.now() + KEEP_MS) / 1000)
   const changes = [
-    ...left.map((copy) => ({ key: keyOf(queueUrl, copy.copyId), set: { copy, expires } })),
-    ...gone.map(({ copyId }) => ({ key: keyOf(queueUrl, copyId), set: { copy: undefined, expires } })),
+    ...left.map((copy) => ({ key: keyOf(queue, copy.copyId), set: { copy, expires } })),
+    ...gone.map(({ copyId }) => ({ key: keyOf(queue, copyId), set: { copy: undefined, expires } })),
   ]
   for (const page of pagesOf(changes, PER_TRANSACTION)) await transact(ledger, page)
 }

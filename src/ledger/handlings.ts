@@ -1,0 +1,78 @@
+import { OutboxError } from '../errors.ts'
+import { type HistoryEntry, readHistory } from '../table/history.ts'
+import { isTombstone, readPartition } from './dynamo-reads.ts'
+import { type Item, type LedgerTable, parsePartKey } from './items.ts'
+import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
+import { type Letter, unpackLetter } from './letter.ts'
+
+/** What a handler has done with an event, and what operators have done. */
+export type HandlerState = LedgerRow & {
+  readonly history: readonly HistoryEntry[]
+  /** @deprecated Use `round`. */
+  readonly life?: number
+}
+
+/** What a ledger has about one event and handler: a row, a letter, or both. */
+export type Handling = LedgerKey &
+  Pick<LedgerRow, 'event' | 'queue' | 'since' | 'openKey'> & {
+    readonly ledger: LedgerTable
+    readonly row: HandlerState | undefined
+    /** The row's history as it is stored, for a condition. */
+    readonly storedHistory?: unknown
+    /** The parts of its letter. 0: it has none. */
+    readonly parts: number
+    /** Unpacks the letter. Throws `UNAVAILABLE` if its parts do not fit together. */
+    readonly letter: () => Letter | undefined
+  }
+
+export type LedgerEvent = { readonly handlings: readonly Handling[]; readonly forgotten: boolean }
+
+/** DynamoDB refuses a longer partition key. */
+const MAX_ID_BYTES = 2048
+
+/** Reads everything about an event with one consistent query, which every operator's role allows. */
+export async function readEvent(ledger: LedgerTable, id: string): Promise<LedgerEvent> {
+  const items = Buffer.byteLength(id) > MAX_ID_BYTES ? [] : await readPartition(ledger, id)
+  const rows = new Map(items.flatMap(handlerState).map((row) => [row.name, row]))
+  const filled = items.filter((item) => item['data'] !== undefined && parsePartKey(item) !== undefined)
+  const letters = Map.groupBy(filled, (item) => parsePartKey(item)?.name ?? '')
+  const handlings = [...new Set([...rows.keys(), ...letters.keys()])].map((name): Handling => {
+    const row = rows.get(name)
+    const parts = letters.get(name) ?? []
+    const letter = (): Letter | undefined => (parts.length === 0 ? undefined : unpack(ledger, parts))
+    const storedHistory = items.find(({ sk }) => sk === name)?.['history']
+    return {
+      ...parseDetails({ ...parts[0], ...row }),
+      id,
+      name,
+      ledger,
+      row,
+      storedHistory,
+      parts: parts.length,
+      letter,
+    }
+  })
+  // The `forget` of older versions leaves no tombstone. A later round may be another event with the same hashed id.
+  const wasCleared = [...rows.values()].some(({ history, round }) =>
+    history.some(({ action, at }) => action === 'forget' && at >= round),
+  )
+  return { handlings, forgotten: wasCleared || items.some(isTombstone) }
+}
+
+export async function readHandling(ledger: LedgerTable, { id, name }: LedgerKey): Promise<Handling | undefined> {
+  return (await readEvent(ledger, id)).handlings.find((one) => one.name === name)
+}
+
+function handlerState(item: Item): HandlerState[] {
+  const row = parseLedgerRow(item)
+  return row === undefined ? [] : [{ ...row, life: row.round, history: readHistory(item['history']) }]
+}
+
+function unpack({ tableName }: LedgerTable, parts: readonly Item[]): Letter {
+  try {
+    return unpackLetter(parts.map(({ data }) => data as Uint8Array))
+  } catch (cause) {
+    const message = `Its stored message in table ${tableName} is damaged, or was just replaced. Try again, or discard it.`
+    throw new OutboxError('UNAVAILABLE', message, { cause })
+  }
+}

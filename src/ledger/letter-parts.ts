@@ -1,0 +1,69 @@
+import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts'
+import { type Item, partKey, rowKey, tombstoneKey } from './items.ts'
+import { FOREVER, type LedgerKey, type LedgerRow } from './ledger-row.ts'
+import { type Letter, packLetter } from './letter.ts'
+import { letterPlace, OPEN_KEYS, openKeys } from './open-index.ts'
+
+/* A letter is stored and emptied in one transaction with a change of its row. */
+
+/** A row as it was read, which is the condition of its change. `parts`: of its letter, if the row does not say. */
+export type Found = LedgerKey & { readonly row?: LedgerRow | undefined; readonly parts?: number | undefined }
+
+export const removed = (...names: readonly string[]): Item => Object.fromEntries(names.map((name) => [name, undefined]))
+
+/** How long the consumer that wrote this row keeps its rows, in seconds. */
+function keepOf(row: LedgerRow | undefined): number {
+  if (row?.keep !== undefined) return row.keep
+  return row === undefined || row.expires === FOREVER
+    ? KEEP_SECONDS
+    : Math.max(KEEP_SECONDS, row.expires - seconds(row.changed))
+}
+
+/** Changes a row if it is as it was read. A letter is stored without a new token, so the condition names it too. */
+export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
+  return { key: rowKey(key), set, expect: { token: row?.token, status: row?.status, letter: row?.letter } }
+}
+
+function emptyParts(found: Found, now: number): readonly ItemChange[] {
+  const set = { ...removed('data', 'letter', 'event', 'queue', 'since', ...OPEN_KEYS), expires: seconds(now) }
+  const length = Math.max(found.parts ?? 0, found.row?.letter ?? 0)
+  return Array.from({ length }, (_, n) => ({ key: partKey(found, n), set }))
+}
+
+type Storing = {
+  /** Its place in the index, unless the row has one. */
+  readonly place: string
+  /** More changes of the row. If there is no row, all its attributes. */
+  readonly set?: Item
+  readonly now: number
+}
+
+/** Stores a letter, and keeps its row from expiring. The transaction fails if the event is forgotten. */
+export function storeLetter(
+  found: Found,
+  letter: Letter,
+  { place: newPlace, set = {}, now }: Storing,
+): readonly ItemChange[] {
+  const { row } = found
+  const parts = packLetter(letter)
+  const place = row?.openKey ?? newPlace
+  const listed = {
+    letter: parts.length,
+    event: set['event'] ?? row?.event,
+    since: set['since'] ?? row?.since ?? now,
+    queue: letter.queueArn.split(':').at(-1),
+  }
+  const first = { ...listed, ...openKeys('dead', letterPlace(place)) }
+  return [
+    changeRow(found, { keep: keepOf(row), ...set, ...listed, ...openKeys('dead', place), expires: FOREVER }),
+    ...parts.map((data, n) => ({ key: partKey(found, n), set: { data, expires: FOREVER, ...(n === 0 && first) } })),
+    ...emptyParts(found, now).slice(parts.length),
+    { key: tombstoneKey(found.id), set: { expires: seconds(now) }, expect: { forgotten: undefined } },
+  ]
+}
+
+/** Empties the letter of a row that is done. The row leaves its hold, and expires again. */
+export function dropLetter(found: Found, now: number, set: Item = {}): readonly ItemChange[] {
+  const gone = removed('letter', 'queue', 'keep', 'hold', 'position', 'again', ...OPEN_KEYS)
+  return [changeRow(found, { ...gone, expires: seconds(now) + keepOf(found.row), ...set }), ...emptyParts(found, now)]
+}

@@ -1,0 +1,219 @@
+import { sha256 } from '../event/event.ts'
+import { given } from '../options.ts'
+import type { HistoryEntry } from '../table/history.ts'
+import type { ClaimedState, ClaimRequest, Exhausted } from './decide-claim.ts'
+import { type ItemChange, seconds } from './dynamo-transactions.ts'
+import type { HandlerState, Handling } from './handlings.ts'
+import type { Item } from './items.ts'
+import type { Claim, Failure } from './ledger.ts'
+import {
+  type Change,
+  type FailedAttempt,
+  FOREVER,
+  isExpired,
+  type LedgerRow,
+  type LedgerWrite,
+  NEVER,
+} from './ledger-row.ts'
+import { changeRow, dropLetter, type Found, removed } from './letter-parts.ts'
+import { openKeys, placeOf } from './open-index.ts'
+import { isClaimed, isDead, isDone, nextTry, stateOf } from './state.ts'
+
+/*
+ * Every change of a row's state, as data. `state.ts` names the states, and docs/ledger.md draws the edges.
+ *
+ * Each has the condition that the row still has the token and status that were read. A process that was frozen for too
+ * long, or an operator who saw an older state, changes nothing.
+ *
+ * Engines differ in how one PartiQL statement removes several attributes. So a `LedgerWrite` only removes `openShard`,
+ * and a detail that no longer holds becomes null.
+ */
+
+/** `now` is in ms since 1970. `keepSeconds`: how long a row is kept after its last claim. */
+type Times = { readonly now: number; readonly keepSeconds: number }
+
+const UNLISTED: Item = { openShard: undefined }
+const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
+
+// By a consumer or worker, in one statement
+
+/** To `running` or `alone`, if `decideClaim` has allowed it for the row `seen`. */
+export function toClaimed(
+  seen: LedgerRow | undefined,
+  request: ClaimRequest,
+  state: ClaimedState & { readonly token: string },
+  times: Times,
+): LedgerWrite {
+  const { id, name, lease, about, takes } = request
+  const set = {
+    ...(seen === undefined ? { due: 0 } : claimedAgain(seen, request, times.now)),
+    ...state,
+    ...given({ event: about?.event, takes }),
+    lease,
+    changed: times.now,
+    expires: expiry(seen, times),
+  }
+  return { id, name, expect: seen, set }
+}
+
+/** A crash writes nothing, so the claim that takes over puts the row into the index. */
+function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
+  const changes = reopened(row, now, life)
+  if (isDone(row) || isExpired(row, now)) return changes
+  return {
+    ...changes,
+    ...listed({ ...row, row, ...given({ about }) }, 0, now),
+    ...(isClaimed(row) && { failure: LEASE_ENDED }),
+  }
+}
+
+/** From `running` or `alone`. `ctx.commit` does the same in its transaction: see `completionAction`. */
+export function toHandled(claim: Claim, now: number): LedgerWrite {
+  return byOwner(claim, { status: 'done', ...(claim.row && UNLISTED) }, now)
+}
+
+/** From `running` or `alone` to `retrying`, or after the last attempt to `exhausted`. */
+export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWrite {
+  const { attempts, thrown } = failure
+  const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: times.now, attempt: attempts })
+  return givenBack(claim, failure, { attempts, ...given({ errors }), ...(claim.row?.waits && { waits: null }) }, times)
+}
+
+/** From `running` or `alone`, without using up an attempt. */
+export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
+  return givenBack(claim, wait, { waits: true }, times)
+}
+
+/** From `exhausted`, once the dead-letter queue has the copy. */
+export function toDead(exhausted: Exhausted, now: number): LedgerWrite {
+  const { status, attempts, failure } = exhausted
+  return byOwner(exhausted, { status: 'dead', attempts, ...(status !== 'failed' && { failure }) }, now)
+}
+
+/**
+ * Writes only if the row still has the same token and status. So a process that was frozen for too long changes
+ * nothing:
+ *
+ *     A: claims (t1) ── frozen ─────────────────────────── set done if t1, running ──▶ refused
+ *     B:                  lease ends ── claims (t2) ── runs …
+ *
+ *     A: reads (t1, failed, last attempt) ── copies ─────────── set dead if t1, failed ──▶ refused
+ *     B:                  the copy is redriven: a later round ── claims (t2) ── runs …
+ */
+export function byOwner({ id, name, token, status }: Claim | Exhausted, set: Change, now: number): LedgerWrite {
+  return { id, name, expect: { token, status }, set: { ...set, changed: now } }
+}
+
+function givenBack(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, more: Item, times: Times): LedgerWrite {
+  const { now, keepSeconds } = times
+  // A row must not expire while it waits.
+  const isLong = due !== NEVER && due - now > (keepSeconds * 1000) / 2
+  const kept = isLong ? { expires: expiry(claim.row, { now: due, keepSeconds }) } : {}
+  return byOwner(claim, { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more }, now)
+}
+
+export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
+  return row?.letter === undefined ? seconds(now) + keepSeconds : FOREVER
+}
+
+function listed(
+  { id, name, about, row }: Pick<Claim, 'id' | 'name' | 'about' | 'row'>,
+  due: number,
+  now: number,
+): Item {
+  return {
+    ...openKeys(due === NEVER ? 'dead' : 'retrying', row?.openKey ?? placeOf({ id, name, ...about })),
+    since: row?.since ?? now,
+  }
+}
+
+/** What changes when an event starts in a row that is there already. */
+function reopened(row: LedgerRow, now: number, life = 0): Item {
+  const ended = { closed: null, since: null, waits: null, ...UNLISTED }
+  if (isExpired(row, now) || row.round < life) return { ...ended, errors: null, wrote: null, finished: null }
+  if (!isDone(row)) return {}
+  return { ...ended, ...(stateOf(row) === 'handled' && { finished: true }) }
+}
+
+/** Each write of a row costs one unit for each KB. */
+const MAX_ERRORS_BYTES = 4096
+
+/** Adds an attempt, and drops the oldest ones that do not fit. */
+function withAttempt(errors: readonly FailedAttempt[], attempt: FailedAttempt): readonly FailedAttempt[] {
+  const kept = [...errors, attempt]
+  while (kept.length > 1 && Buffer.byteLength(JSON.stringify(kept)) > MAX_ERRORS_BYTES) kept.shift()
+  return kept
+}
+
+// In a transaction with the row's letter
+
+const PARKED: Item = { status: 'failed', due: 0, lease: 0, attempts: 0 }
+
+const nextToken = (row: LedgerRow | undefined, now: number): string => sha256(`${row?.token} ${now}`).slice(0, 32)
+
+/** From no row, or in a later round. `storeLetter` writes it, together with a position in the hold. */
+export function toParked(row: LedgerRow | undefined, { round, life }: ClaimRequest, now: number): Item {
+  return { ...(row && reopened(row, now, life)), ...PARKED, runs: row?.runs ?? 0, round, changed: now }
+}
+
+/** For a row that is done: empties its letter, or parks it again if a replay has given it a later position. */
+export function finishLetter(found: Found, now: number): readonly ItemChange[] {
+  const { row } = found
+  if (row?.again === undefined || row.position === undefined || row.again.position <= row.position)
+    return dropLetter(found, now)
+  const { position, openKey } = row.again
+  const state = { ...reopened(row, now), ...PARKED, token: nextToken(row, now), changed: now, expires: FOREVER }
+  return [changeRow(found, { ...state, position, again: undefined, since: now, ...openKeys('dead', openKey) })]
+}
+
+/** From `dead` to `retrying` in the next round, for a message that has no room for the attribute that starts one. */
+export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
+  const set = {
+    status: 'failed',
+    round: row.round + 1,
+    attempts: 0,
+    due: now,
+    changed: now,
+    token: nextToken(row, now),
+  }
+  return [changeRow({ ...row, row }, set)]
+}
+
+export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: number; readonly set?: Item }
+
+/**
+ * From any state to `discarded`, `forgotten` or `moved`. It empties the letter. A row that is done keeps its state.
+ *
+ * The new token stops a process that is running the handler. The next round stops the copy in the dead-letter queue.
+ * Only `discarded` keeps the texts of errors: the new id of a `moved` event would not lead `forget` to them.
+ */
+export function toClosed(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
+  const { row } = found
+  return dropLetter(found, now, {
+    ...(row === undefined && { lease: 0, attempts: 0, runs: 0, due: 0 }),
+    // Without a row, the round of the copy is not known. It is earlier than now.
+    ...(!isDone(row) && {
+      status: 'done',
+      closed: as,
+      token: nextToken(row, now),
+      round: row ? row.round + 1 : now,
+      changed: now,
+    }),
+    ...(as !== 'discarded' && removed('failure', 'errors')),
+    ...set,
+  })
+}
+
+/** What `forget` does to a row. It notes when the row's message comes next: see `messageDue` in `state.ts`. */
+export function toForgotten(found: Handling, act: HistoryEntry): readonly ItemChange[] {
+  const { row } = found
+  const due = row !== undefined && !isDone(row) && { due: nextMessage(row, act.at) }
+  return toClosed(found, { as: 'forgotten', now: act.at, set: { history: [act], ...due } })
+}
+
+/** When the row's message is received next, and then deleted. 0: it has none. */
+function nextMessage(row: HandlerState, now: number): number {
+  const wasSent = row.history.some(({ action, at }) => action === 'redrive' && at >= row.changed)
+  if (isDead(row) || stateOf(row) === 'parked') return wasSent ? now : 0
+  return Math.max(now, nextTry(row) ?? row.lease)
+}

@@ -1,0 +1,65 @@
+import { glob, readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { drawnEdges } from '../../support/state-diagram.ts'
+
+const ROOT = join(import.meta.dirname, '../../..')
+
+const FIELDS = 'status|due|closed|waits|position|again|finished'
+/** Files that can get hold of a ledger row. */
+const HAS_ROWS =
+  /ledger\/(ledger-row|handlings|state|list-open|open-lists|read-event|dynamo-|letter-parts|transitions|items)/
+/** What the source calls a ledger row. A row of the outbox has `due` too, but also `state`. */
+const ROW = String.raw`\b(?:row|own|entry|parked|ledgerRow)`
+
+const STORAGE: readonly (readonly [RegExp, string])[] = [
+  [/\b(NEVER|FOREVER|parseLedgerRow|partKey|tombstoneKey|holdKey|positionKey|storeLetter)\b/, 'uses the stored format'],
+  [/ledger\/(dynamo-transactions|letter-parts|transitions)\.ts/, 'composes a write: add a function to src/ledger'],
+  [new RegExp(String.raw`${ROW}\??\.(${FIELDS})\b`), 'reads a stored field: ask state.ts'],
+  [
+    new RegExp(
+      String.raw`\{(?! state\b)[^{}]*\b(${FIELDS})\b[^{}]*\}(: (LedgerRow|HandlerState)\b| = (\w+\??\.)?${ROW}\b(?![.?]))`,
+    ),
+    'reads a stored field: ask state.ts',
+  ],
+  [/\.(closed|waits|finished) (===|!==|\?\?)/, 'reads a stored field: ask state.ts'],
+]
+
+function faultsIn(text: string): readonly string[] {
+  return STORAGE.flatMap(([pattern, fault]) => pattern.exec(text)?.[0].concat(` ${fault}`) ?? [])
+}
+
+it.for([
+  "row?.status === 'done'",
+  'one.row.closed',
+  'const { id, due } = row ?? {}',
+  'function f({ name, waits }: LedgerRow) {}',
+  'last.closed !== undefined',
+  'at < NEVER',
+  "import { transact } from '../ledger/dynamo-transactions.ts'",
+])('the check finds %s', (line) => {
+  expect(faultsIn(line)).not.toEqual([])
+})
+
+it('only src/ledger reads and writes the stored fields of a ledger row', async () => {
+  const faults: string[] = []
+  let checked = 0
+  for await (const file of glob('src/**/*.{ts,tsx}', { cwd: ROOT })) {
+    const text = await readFile(join(ROOT, file), 'utf8')
+    if (/^src.ledger\W/.test(file) || !HAS_ROWS.test(text)) continue
+    checked += 1
+    faults.push(...faultsIn(text).map((fault) => `${file}: ${fault}`))
+  }
+  expect(checked).toBeGreaterThan(30)
+  expect(faults).toEqual([])
+})
+
+it('docs/ledger.md draws each state that stateOf names, and says what the commands do in it', async () => {
+  const source = await readFile(join(ROOT, 'src/ledger/state.ts'), 'utf8')
+  const page = await readFile(join(ROOT, 'docs/ledger.md'), 'utf8')
+  const named = [...source.matchAll(/^ {2}\| '(\w+)'$/gm)].map(([, state]) => state)
+  expect(new Set([...drawnEdges()].flatMap((edge) => edge.split(' -> ')))).toEqual(new Set(named))
+  const table = page.slice(page.indexOf('| state | `redrive`')).split('\n\n', 1)[0] ?? ''
+  const firstColumn = table.replace(/^\|(.*?)\|.*$/gm, '$1')
+  expect(named.filter((state) => !firstColumn.includes(`\`${state}\``))).toEqual([])
+})
