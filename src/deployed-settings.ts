@@ -23,5 +23,13 @@ export const HINT_QUEUES = {
 
 export type HintSetting = keyof typeof HINT_QUEUES
 
+/**
+ * The batch size of a queue's mapping. With a `maxConcurrency`, groups wait for each other anyway. Then a few invocations
+ * with one group each would need minutes to catch up after an outage.
+ */
+export function hintBatchSize(setting: HintSetting, maxConcurrency: number | undefined): number {
+  return maxConcurrency === undefined ? HINT_QUEUES[setting].batchSize : 10
+}
+
 /** A hint comes again only after a crash, and holds up its group until then. So this is little more than the relay's time. */
 export const HINT_VISIBILITY_SECONDS = RELAY.timeoutSeconds + 60

@@ -3,7 +3,7 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import { EventSourceMapping, type IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting } from '../../src/deployed-settings.ts'
+import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, hintBatchSize } from '../../src/deployed-settings.ts'
 import { given } from '../../src/options.ts'
 import { VARIABLES } from '../../src/settings.ts'
 import { commonProps } from '../consumer/consumer-queue.ts'
@@ -28,7 +28,7 @@ export function createHintQueues(scope: Construct, props: HintQueuesProps): read
 
 function createHintQueue(scope: Construct, id: string, setting: HintSetting, props: HintQueuesProps): HintQueue {
   const { relay, encryptionKey, reservedConcurrency } = props
-  const { fifo, batchSize } = HINT_QUEUES[setting]
+  const { fifo } = HINT_QUEUES[setting]
   // A consumer of the outbox may have any id, so these begin like the relay's other parts.
   const queue = new Queue(scope, `Relay${id}`, {
     ...commonProps({ fifo, encryptionKey, removalPolicy: RemovalPolicy.DESTROY }),
@@ -47,7 +47,7 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
   const mapping = new EventSourceMapping(scope, `Relay${id}Mapping`, {
     target: relay,
     eventSourceArn: queue.queueArn,
-    batchSize,
+    batchSize: hintBatchSize(setting, maxConcurrency),
     ...given({ maxConcurrency }),
   })
   grantOnQueue(queue, relay, { actions: ACTIONS.hints, key: ACTIONS.sendKey }).applyBefore(mapping)

@@ -158,6 +158,7 @@ function mappingOf(mapping: EventSourceMappingConfiguration): MappingFacts {
     reportsFailures: mapping.FunctionResponseTypes?.includes('ReportBatchItemFailures') ?? false,
     bisects: mapping.BisectBatchOnFunctionError ?? false,
     batchSize: mapping.BatchSize,
+    maxConcurrency: mapping.ScalingConfig?.MaximumConcurrency,
     retries: mapping.MaximumRetryAttempts,
     maxAgeSeconds: mapping.MaximumRecordAgeInSeconds,
     filters: (mapping.FilterCriteria?.Filters ?? []).flatMap(({ Pattern }) => (Pattern === undefined ? [] : [Pattern])),

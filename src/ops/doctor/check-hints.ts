@@ -1,4 +1,4 @@
-import { HINT_QUEUES, type HintSetting } from '../../deployed-settings.ts'
+import { HINT_QUEUES, type HintSetting, hintBatchSize } from '../../deployed-settings.ts'
 import { VARIABLES } from '../../settings.ts'
 import { checkHintMapping } from './check-mappings.ts'
 import { type Deployment, type Finding, missing } from './deployment.ts'
@@ -29,7 +29,7 @@ function checkQueue(
   { relay, sweeper, hintQueues, relayMappings }: Deployment,
   setting: HintSetting,
 ): readonly Finding[] {
-  const { name, fifo, batchSize } = HINT_QUEUES[setting]
+  const { name, fifo } = HINT_QUEUES[setting]
   const { without, unread } = EFFECTS[setting]
   const variable = VARIABLES[setting]
   const resource = `queue for ${name}`
@@ -47,7 +47,7 @@ function checkQueue(
   const isShared =
     sweeper === undefined || sweeper.environmentError !== undefined || sweeper.environment[variable] === url
   return [
-    ...checkHintMapping(`mapping for ${name}`, mapping, batchSize, unread),
+    ...checkHintMapping(`mapping for ${name}`, mapping, hintBatchSize(setting, mapping.maxConcurrency), unread),
     ...(isShared
       ? []
       : found('warning', 'is not the same for relay and sweeper', 'The sweeper repeats work of the relay.')),

@@ -78,6 +78,7 @@ export type MappingFacts = {
   readonly reportsFailures: boolean
   readonly bisects: boolean
   readonly batchSize?: number | undefined
+  readonly maxConcurrency?: number | undefined
   /** -1: no limit. */
   readonly retries: number | undefined
   readonly maxAgeSeconds: number | undefined

@@ -5,7 +5,10 @@ import type { HintQueues } from './hint.ts'
 export type SqsHintsOptions = {
   /** An SQS client. */
   readonly client: SQSClient
-  /** A FIFO queue that invokes the relay, with a batch size of 1. Default: a busy group delays other events. */
+  /**
+   * A FIFO queue that invokes the relay, with a batch size of 1, or of 10 if the mapping has a maximum concurrency.
+   * Default: a busy group delays other events.
+   */
   readonly handOverQueueUrl?: string | undefined
   /** A standard queue that invokes the relay. Default: the sweeper waits for timers, and near ones are up to a minute late. */
   readonly wakeUpQueueUrl?: string | undefined

@@ -22,7 +22,8 @@ export function startHints(stage: Stage, plan: HintPlan, optionsOf: (process: Pr
     consume(stage, {
       role: 'relay',
       queue: stage.sqs.create(name, { VisibilityTimeout: '180' }),
-      batch: () => (name.endsWith('.fifo') ? 1 : 10),
+      // Hand-overs come ten at a time if their mapping has a maximum concurrency.
+      batch: () => (name.endsWith('.fifo') && stage.luck('hand-overs') < 0.5 ? 1 : 10),
       consumerOf: (process) => async (event, context) => {
         const fate = { working: 0.5, lost: 0, lossy: stage.luck('hint', process.name) }[plan]
         if (fate > 1 / 3) await createRelay(optionsOf(process))(event, context)

@@ -250,6 +250,11 @@ describe('with hints and replicas, doctor', () => {
 
   it('finds nothing wrong in a whole deployment', () => expect(checkDeployment(whole)).toEqual([]))
 
+  it.each([1, 10])('accepts %i hand-overs in a batch if the mapping has a maximum concurrency', (batchSize) => {
+    const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
+    expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
+  })
+
   it.each<[string, Partial<Deployment>, object?]>([
     ['queue for wake-ups is not set', { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
     ['is not the same', { sweeper: fn('sweeper', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],

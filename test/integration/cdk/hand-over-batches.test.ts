@@ -1,0 +1,14 @@
+import { expect, it } from 'vitest'
+import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
+
+it('with a reserved concurrency, the few invocations for hand-overs take ten at a time', () => {
+  const template = synthesise((stack) => {
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { reservedConcurrency: 10 })
+    outbox.addConsumer('Orders', { handler: someFunction(stack) })
+  })
+  expect(resourceOf(template, 'AWS::Lambda::EventSourceMapping', 'HandOversMapping').Properties).toMatchObject({
+    BatchSize: 10,
+    ScalingConfig: { MaximumConcurrency: 2 },
+  })
+})
