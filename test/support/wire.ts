@@ -2,8 +2,8 @@ import { expect, onTestFinished } from 'vitest'
 import { commandName } from './fast-client.ts'
 import { awsError, networkError } from './faults.ts'
 
-/** `text`: its input as JSON. `n` counts the requests of a wire from 0. */
-export type Request = { readonly action: string; readonly input: object; readonly text: string; readonly n: number }
+/** `text`: its input as JSON. */
+export type Request = { readonly action: string; readonly input: object; readonly text: string }
 export type Match = (request: Request) => boolean
 export type Trouble = (send: () => Promise<unknown>, request: Request) => Promise<unknown>
 
@@ -65,17 +65,12 @@ export function createWire() {
     once: (match: Match, trouble: Trouble): void => void add(match, trouble, 1),
     /** Returns a function that ends the trouble. */
     always: (match: Match, trouble: Trouble): (() => void) => add(match, trouble, Number.POSITIVE_INFINITY),
-    /** Matches the request that comes after so many more. */
-    nth: (count: number): Match => {
-      const wanted = requests.length + count
-      return ({ n }) => n === wanted
-    },
     /** A client whose requests go through this wire. Once `isAlive` returns false, it neither sends nor answers. */
     tap: <Client extends { readonly config: object }>(client: Client, isAlive = (): boolean => true): Client => {
       const ifAlive = async <T>(next: () => T): Promise<T> => (isAlive() ? next() : new Promise(() => {}))
       const send = async (command: { readonly input: object }, options?: object): Promise<unknown> => {
         const { input } = command
-        const request = { action: commandName(command), input, text: JSON.stringify(input), n: requests.length }
+        const request = { action: commandName(command), input, text: JSON.stringify(input) }
         requests.push(request)
         const pass = (): Promise<unknown> =>
           ifAlive(() => Reflect.apply(Reflect.get(client, 'send') as () => unknown, client, [command, options]))
@@ -92,20 +87,24 @@ export function createWire() {
   }
 }
 
-/** Plays a story once without trouble, and then once for each request that `act` has sent through the wire. */
+/** Plays a story once without trouble, and then once for each request that `act` has sent, unless it is `skipped`. */
 export async function atEachRequest<World>(
   open: () => Promise<World>,
   wireOf: (world: World) => Wire,
   act: (world: World) => Promise<unknown>,
   play: (world: World, match: Match, where: string) => Promise<void>,
+  skipped: Match = () => false,
 ): Promise<void> {
   const calm = await open()
   const first = wireOf(calm).requests.length
   await act(calm)
-  const requests = wireOf(calm).requests.slice(first)
+  const requests = wireOf(calm).requests.filter((request, n) => n >= first && !skipped(request))
   expect(requests.length).toBeGreaterThan(0)
   for (const [n, { action }] of requests.entries()) {
-    const world = await open()
-    await play(world, wireOf(world).nth(n), `request ${n}, ${action}`)
+    let seen = 0
+    await play(await open(), (request) => !skipped(request) && seen++ === n, `request ${n}, ${action}`)
   }
 }
+
+/** Most requests of a worker or a command read a shard of an index. */
+export const readsIndex: Match = asks('Query', '"IndexName"')

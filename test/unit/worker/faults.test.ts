@@ -1,7 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/errors.ts'
-import { forget, redrive } from '../../../src/ops/index.ts'
-import { asks, refused } from '../../support/wire.ts'
+import { forget, listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import {
+  asks,
+  atEachRequest,
+  followedBy,
+  precededBy,
+  readsIndex,
+  refused,
+  type Trouble,
+  unanswered,
+} from '../../support/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
 
 const MINUTE = 60_000
@@ -54,4 +63,158 @@ it('a row does not become dead before it names the handlers that have finished, 
   await kit.drain()
   await worker.stop()
   expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
+})
+
+it('a row that waits names the handlers that have finished, so they do not run after the ledger has expired', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(event('a'))
+  const worker = kit.start([
+    kit.handler('good'),
+    kit.handler('flaky', () => kit.runs.length > 2 || Promise.reject(new Error('no'))),
+  ])
+  await kit.pass(1000)
+  expireLedger(kit)
+  await kit.drain()
+  await worker.stop()
+  expect(kit.runs).toEqual(['good a', 'flaky a', 'flaky a'])
+})
+
+describe('a row that has changed since a worker read it starts no further handler:', () => {
+  it.each([
+    ['it was relayed', ({ shard: _, ...row }: Record<string, unknown>) => row],
+    ['it was deleted', () => undefined],
+  ])('%s', async (_, change) => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
+    await kit.until(() => kit.runs.length === 1)
+    const changed = change(kit.row('a') ?? {})
+    if (changed === undefined) kit.rows.delete('K#shop/a', '-')
+    else kit.rows.put(changed as never)
+    await kit.pass(10_000)
+    await worker.stop()
+    expect(kit.runs).toEqual(['slow a'])
+  })
+
+  it('it was redriven, and the handler runs in the new round', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const seen: boolean[] = []
+    const next = kit.handler('next', (_, { redriven }) => seen.push(redriven))
+    const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), next])
+    await kit.until(() => kit.runs.length === 1)
+    kit.rows.put({ ...kit.row('a'), redrives: { N: '1' } })
+    await kit.drain()
+    await worker.stop()
+    expect(seen).toEqual([true])
+  })
+})
+
+it('a row is not marked if it cannot be read again before its last handler', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(event('a'))
+  const doomed = kit.handler('doomed', () => kit.clock.sleep(2000).then(() => Promise.reject(permanentError('no'))))
+  const worker = kit.start([doomed, kit.handler('next')])
+  await kit.until(() => kit.runs.length === 1)
+  kit.wire.once(asks('BatchGetItem', 'K#shop/a'), refused())
+  await kit.until(() => kit.isDead('a'))
+  await worker.stop()
+  expect(kit.runs).toEqual(['doomed a', 'next a'])
+})
+
+it('a row becomes dead only after the ledger knows it', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(event('a'))
+  const end = kit.wire.always(asks('BatchExecuteStatement', '{"S":"dead"}'), refused())
+  const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('no')))])
+  await kit.pass(20_000)
+  expect([kit.isDead('a'), kit.counts.get('deadLettered')]).toEqual([false, undefined])
+  end()
+  await kit.until(() => kit.isDead('a'), MINUTE)
+  await worker.stop()
+  expect([kit.runs, kit.counts.get('deadLettered')]).toEqual([['h a'], 1])
+})
+
+it('the error of an event that is forgotten just before its row becomes dead is not stored', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(event('a'))
+  const erase = () => forget(kit.system, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
+  kit.wire.once(asks('UpdateItem', '"d#'), precededBy(erase))
+  const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('secret')))])
+  await kit.drain()
+  await worker.stop()
+  expect(JSON.stringify([kit.rows.items(), kit.entries.items(), kit.logs])).not.toContain('secret')
+})
+
+describe('a group keeps its order, each commit is written once, and only the bad event dies', () => {
+  async function open() {
+    const kit = openWiredWorkers()
+    await kit.write(...['flaky', 'bad', 'last'].map((data) => ({ group: 'g', data })))
+    const commits: string[] = []
+    kit.rows.onChange(() => {
+      for (const { pk } of kit.rows.items()) if (pk?.S?.startsWith('R ') && !commits.includes(pk.S)) commits.push(pk.S)
+    })
+    const commit = (name: string) =>
+      kit.handler(name, ({ data }, ctx) => {
+        if (name === 'b' && data === 'bad') throw permanentError('no')
+        if (name === 'b' && data === 'flaky' && ctx.attempt === 1) throw new Error('not yet')
+        const Item = { pk: { S: `R ${name} ${data} ${kit.runs.length}` }, sk: { S: '-' } }
+        return ctx.commit([{ Put: { TableName: 'outbox', Item } }])
+      })
+    return { ...kit, commits, begin: () => kit.start([commit('a'), commit('b')], { leaseSeconds: 5 }) }
+  }
+
+  it.each<[string, (restart: () => void) => Trouble]>([
+    ['fails', () => refused()],
+    ['loses its answer', () => unanswered],
+    ['is the last of its process', followedBy],
+  ])('if any one request %s', async (_, trouble) => {
+    await atEachRequest(
+      open,
+      (world) => world.wire,
+      async (world) => {
+        const worker = world.begin()
+        await world.drain()
+        await worker.stop()
+      },
+      async (world, match, where) => {
+        const restart = (): void => {
+          worker.kill()
+          worker = world.begin()
+        }
+        world.wire.once(match, trouble(restart))
+        let worker = world.begin()
+        await world.drain(5 * MINUTE)
+        await worker.stop()
+        const commits = world.commits.map((text) => text.split(' ').slice(1, 3))
+        expect(
+          commits.map(([, data]) => data),
+          where,
+        ).toEqual(['flaky', 'flaky', 'bad', 'last', 'last'])
+        expect(new Set(commits.map(String)).size, where).toBe(5)
+        expect((await listDeadLetters(world.system)).items, where).toHaveLength(1)
+        expect(world.isDead('bad'), where).toBe(true)
+      },
+      readsIndex,
+    )
+  })
+})
+
+it.each([
+  ['the index', readsIndex],
+  ['a group', asks('Query', 'G#shop/g')],
+  ['a row', asks('BatchGetItem', 'K#shop/a')],
+  ['the ledger', asks('BatchGetItem', '"ledger"')],
+])('a worker goes on after %s could not be read for a while', async (_, match) => {
+  const kit = openWiredWorkers()
+  await kit.write(event('a'), { group: 'g', data: 'b' })
+  const end = kit.wire.always(match, refused())
+  const worker = kit.start([kit.handler('h')])
+  await kit.pass(10_000)
+  expect(kit.runs.length).toBeLessThan(2)
+  expect(kit.logs).not.toEqual([])
+  end()
+  await kit.drain(MINUTE)
+  await worker.stop()
+  expect(kit.runs.sort()).toEqual(['h a', 'h b'])
 })

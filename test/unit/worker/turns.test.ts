@@ -1,0 +1,290 @@
+import { describe, expect, it } from 'vitest'
+import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { discard, listDeadLetters, pause, redrive, resume, showEvent } from '../../../src/ops/index.ts'
+import { asks, readsIndex, refused } from '../../support/wire.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+
+const MINUTE = 60_000
+const ALL = { by: 'ann', select: { all: true } } as const
+const event = (key: string) => ({ key, data: key })
+const inGroup = (count: number) => Array.from({ length: count }, (_, n) => ({ group: 'g', data: `g${n + 1}` }))
+const ledgerRequests = ({ wire }: WiredWorkers) => wire.requests.filter(asks('', 'shop/h')).length
+
+describe('a group with a backlog gives its place to an event that waits', () => {
+  it.each([
+    ['after 25 events', 0, 25],
+    ['after one second', 300, 4],
+  ])('%s', async (_, ms, share) => {
+    const kit = openWiredWorkers()
+    await kit.write(...inGroup(40))
+    const handler = kit.handler('h', async ({ data }) => {
+      if (data === 'g1') await kit.write(event('other'))
+      // The worker finds the other event while the first one runs.
+      await kit.clock.sleep(data === 'g1' ? 300 : ms)
+    })
+    const worker = kit.start([handler], { concurrency: 1 })
+    await kit.drain()
+    await worker.stop()
+    expect(kit.runs.indexOf('h other')).toBe(share)
+    expect(kit.runs.filter((run) => run !== 'h other')).toEqual(inGroup(40).map(({ data }) => `h ${data}`))
+  })
+})
+
+describe('redriven rows of a group run in order, although the index shows only the last', () => {
+  it.each([
+    [1, true],
+    [8, true],
+    [8, false],
+  ])('with %i handled rows between them (one command: %s)', async (between, isOneCommand) => {
+    const kit = openWiredWorkers()
+    const all = inGroup(2 * between + 3)
+    const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
+    const { events } = await kit.write(...all)
+    const handler = kit.handler('h', ({ data }, { redriven }) => {
+      if (!redriven && bad.includes(String(data))) throw permanentError('no')
+    })
+    const first = kit.start([handler])
+    await kit.drain()
+    await first.stop()
+    for (const select of isOneCommand ? [ALL.select] : events.map(({ id = '' }) => ({ ids: [id] }))) {
+      await redrive(kit.system, { ...ALL, select })
+      await kit.clock.advance(1)
+    }
+    const last = kit.row(bad[2] ?? '')?.['sk']?.S
+    kit.wire.always(readsIndex, async (send) => {
+      const page = (await send()) as { Items: { sk: { S: string } }[] }
+      return { ...page, Items: page.Items.filter(({ sk }) => sk.S === last) }
+    })
+    kit.runs.length = 0
+    const second = kit.start([handler])
+    await kit.drain(MINUTE)
+    await second.stop()
+    expect(kit.runs).toEqual(bad.map((name) => `h ${name}`))
+  })
+})
+
+describe('an event whose process has crashed', () => {
+  async function withSuspect() {
+    const kit = openWiredWorkers()
+    await kit.write(event('suspect'))
+    const first = kit.start([kit.handler('h', () => new Promise(() => {}))], { leaseSeconds: 5 })
+    await kit.until(() => kit.runs.length === 1)
+    first.kill()
+    await kit.write(event('before'))
+    const story: string[] = []
+    const handler = kit.handler('h', async ({ data }) => {
+      story.push(`+${data}`)
+      await kit.clock.sleep(20_000)
+      story.push(`-${data}`)
+    })
+    const worker = kit.start([handler])
+    await kit.pass(15_000)
+    await kit.write(event('after'))
+    return { kit, worker, story }
+  }
+
+  it('waits for running handlers, and new events wait for it', async () => {
+    const { kit, worker, story } = await withSuspect()
+    await kit.drain()
+    await worker.stop()
+    expect(story).toEqual(['+before', '-before', '+suspect', '-suspect', '+after', '-after'])
+  })
+
+  it('does not start after the worker was stopped, and neither do those behind it', async () => {
+    const { kit, worker, story } = await withSuspect()
+    await kit.pass(4900)
+    await worker.stop()
+    expect([story, kit.waiting()]).toEqual([['+before', '-before'], 2])
+  })
+})
+
+describe('an event that waits', () => {
+  const waiting = async (kit: WiredWorkers, seconds: number) => {
+    await kit.write(event('a'))
+    return kit.start([kit.handler('h', () => kit.runs.length > 1 || Promise.reject(retryLater({ seconds })))])
+  }
+
+  it('is looked up every five minutes, and runs at its time', async () => {
+    const kit = openWiredWorkers()
+    const worker = await waiting(kit, 900)
+    await kit.pass(1000)
+    const before = ledgerRequests(kit)
+    await kit.pass(14 * MINUTE)
+    expect([kit.runs.length, ledgerRequests(kit) - before]).toEqual([1, 2])
+    await kit.drain(2 * MINUTE)
+    await worker.stop()
+  })
+
+  it('still waits if its row cannot be postponed', async () => {
+    const kit = openWiredWorkers()
+    kit.wire.always(asks('UpdateItem', 'K#shop/a'), refused())
+    const worker = await waiting(kit, 60)
+    await kit.pass(MINUTE)
+    expect(kit.runs).toHaveLength(1)
+    expect(ledgerRequests(kit)).toBeLessThan(25)
+    await kit.drain(20_000)
+    await worker.stop()
+  })
+
+  it('is retried when the first of its handlers is due', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const failing = (name: string, firstSeconds: number) =>
+      kit.handler(name, () => Promise.reject(new Error('no')), { backoff: { firstSeconds } })
+    const worker = kit.start([failing('late', 200), failing('soon', 10)])
+    await kit.pass(20_000)
+    await worker.stop()
+    expect(kit.runs).toEqual(['late a', 'soon a', 'soon a'])
+  })
+
+  it('for a paused handler is read less and less often', async () => {
+    const kit = openWiredWorkers()
+    await pause(kit.system, { by: 'ann', name: 'shop/h' })
+    await kit.write(event('a'))
+    const worker = kit.start([kit.handler('h')])
+    await kit.pass(10 * MINUTE)
+    await worker.stop()
+    expect(ledgerRequests(kit)).toBeLessThan(30)
+  })
+
+  it('for a paused handler holds its group, and runs after the pause', async () => {
+    const kit = openWiredWorkers()
+    await pause(kit.system, { by: 'ann', name: 'shop/h' })
+    await kit.write(...inGroup(2))
+    const worker = kit.start([kit.handler('h'), kit.handler('free')])
+    await kit.pass(MINUTE)
+    expect(kit.runs).toEqual(['free g1'])
+    await resume(kit.system, { name: 'shop/h' })
+    await kit.drain(6 * MINUTE)
+    await worker.stop()
+    expect(kit.runs).toEqual(['free g1', 'h g1', 'h g2', 'free g2'])
+  })
+})
+
+describe('a worker', () => {
+  it('takes only rows for workers, of its source and its Region', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('own'), { ...event('foreign'), source: 'crm' }, event('far'), event('relay'))
+    kit.rows.put({ ...kit.row('far'), region: { S: 'eu-west-1' } })
+    kit.rows.put({ ...kit.row('relay'), shard: { S: 'p#00' } })
+    const here = kit.start([kit.handler('here')])
+    await kit.pass(10_000)
+    await here.stop()
+    const there = kit.start([kit.handler('there')], { region: 'eu-west-1' })
+    await kit.pass(10_000)
+    await there.stop()
+    expect(kit.runs).toEqual(['here own', 'there far'])
+  })
+
+  it('keeps a handled row for 7 days, so its key stays taken', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'), { ...event('b'), type: 'order.seen' })
+    const worker = kit.start([kit.handler('h')], { ignore: ['order.seen'] })
+    await kit.drain(1000)
+    await worker.stop()
+    for (const { expires } of kit.rows.items())
+      expect(Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400)).toBe(7)
+  })
+
+  it('does not start an event again that it is running', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const worker = kit.start([kit.handler('h', () => kit.clock.sleep(30_000))])
+    await kit.pass(1000)
+    const before = ledgerRequests(kit)
+    await kit.pass(20_000)
+    expect(ledgerRequests(kit)).toBe(before)
+    await worker.stop()
+    expect(kit.waiting()).toBe(0)
+  })
+
+  it('makes a row dead whose body cannot be read, and its group goes on', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(...inGroup(2))
+    kit.rows.put({ ...kit.row('g1'), body: { S: 'not an event: "g1"' } })
+    const worker = kit.start([kit.handler('h')])
+    await kit.drain(MINUTE)
+    await worker.stop()
+    expect([kit.isDead('g1'), kit.runs]).toEqual([true, ['h g2']])
+  })
+
+  it.each([false, true])('logs the message of an error only on request: %s', async (logErrorMessages) => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const handler = kit.handler('h', () => Promise.reject(permanentError('secret')))
+    const worker = kit.start([handler], logErrorMessages ? { logErrorMessages } : {})
+    await kit.drain()
+    await worker.stop()
+    expect(JSON.stringify(kit.logs).includes('secret')).toBe(logErrorMessages)
+  })
+
+  it('refuses the commit of a handler that has run out of time', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const Item = { pk: { S: 'late' }, sk: { S: '-' } }
+    const late = kit.handler(
+      'h',
+      (_, ctx) => kit.clock.sleep(8000).then(() => ctx.commit([{ Put: { TableName: 'outbox', Item } }])),
+      { maxAttempts: 1 },
+    )
+    const worker = kit.start([late], { leaseSeconds: 5 })
+    await kit.pass(20_000)
+    await worker.stop()
+    expect([kit.isDead('a'), kit.rows.get('late', '-')]).toEqual([true, undefined])
+  })
+})
+
+describe('a dead row', () => {
+  const doomed = (kit: WiredWorkers) => kit.handler('doomed', () => Promise.reject(permanentError('no')))
+  const runAll = async (kit: WiredWorkers, ...handlers: Parameters<WiredWorkers['start']>[0]) => {
+    const worker = kit.start(handlers)
+    await kit.drain()
+    await worker.stop()
+  }
+
+  it('runs its failed and its new handlers in each redrive, and is dead again if one fails again', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    await runAll(kit, kit.handler('good'), doomed(kit))
+    for (const _ of [1, 2]) {
+      await redrive(kit.system, ALL)
+      await runAll(kit, kit.handler('good'), doomed(kit), kit.handler('new'))
+    }
+    expect([kit.runs, kit.isDead('a')]).toEqual([['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'], true])
+  })
+
+  it('of an older version, which names no finished handler, does not repeat one that the ledger knows', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    await runAll(kit, kit.handler('good'), doomed(kit))
+    const { accepted: _, ...row } = kit.row('a') ?? {}
+    kit.rows.put(row)
+    await redrive(kit.system, ALL)
+    await runAll(kit, kit.handler('good'), kit.handler('doomed'))
+    expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
+  })
+
+  it('that had no handler leaves no open failure after its redrive', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    await kit.clock.advance(11 * MINUTE)
+    await runAll(
+      kit,
+      on('other', 'h', () => {}),
+    )
+    await redrive(kit.system, ALL)
+    await runAll(kit, kit.handler('h'))
+    const { handlers = [] } = (await showEvent(kit.system, { source: 'shop', key: 'a' })) ?? {}
+    expect(handlers.map(({ status }) => status)).toEqual(['done', 'done'])
+  })
+
+  it('that is discarded closes the rows of its dead handlers', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    await runAll(kit, doomed(kit), kit.handler('good'))
+    await discard(kit.system, { ...ALL, reason: 'a test' })
+    const { handlers = [] } = (await showEvent(kit.system, { source: 'shop', key: 'a' })) ?? {}
+    expect(handlers.map(({ closed }) => closed)).toEqual(['discarded', undefined])
+    expect((await listDeadLetters(kit.system)).items).toEqual([])
+  })
+})
