@@ -87,12 +87,7 @@ export const OUTBOX_RULES: readonly Rule<OutboxFacts>[] = [
 /** What the rules need to know about the routes of an outbox. */
 export type RoutesFacts = {
   readonly routes: readonly RouteSetting[]
-  /** The size of the functions' environment. Values that are known only at deployment are estimated. */
-  readonly environmentBytes: number
 }
-
-/** Lambda's limit for the names and values in the environment of a function. */
-export const MAX_ENVIRONMENT_BYTES = 4096
 
 export const ROUTES_RULES: readonly Rule<RoutesFacts>[] = [
   {
@@ -114,12 +109,6 @@ export const ROUTES_RULES: readonly Rule<RoutesFacts>[] = [
       return settings.size > new Set(allDestinations(routes).map(({ name }) => name)).size
     },
     message: () => 'Two destinations have the same name. Set a different `name` on each.',
-  },
-  {
-    broken: ({ environmentBytes }) => environmentBytes > MAX_ENVIRONMENT_BYTES,
-    message: ({ environmentBytes }) =>
-      `The routes need about ${environmentBytes} bytes in the environment, but Lambda allows ${MAX_ENVIRONMENT_BYTES}. ` +
-      'Use fewer sources and types, or send all events to one event bus and filter them with its rules.',
   },
 ]
 

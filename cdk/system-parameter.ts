@@ -2,6 +2,7 @@ import { ScopedAws, Stack } from 'aws-cdk-lib'
 import { type IStringParameter, StringParameter } from 'aws-cdk-lib/aws-ssm'
 import type { Construct } from 'constructs'
 import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployed-names.ts'
+import { describeLargeParameter } from '../src/deployed-sizes.ts'
 import { deployedStack } from './stacks.ts'
 
 /**
@@ -15,6 +16,7 @@ export function writeSystemParameter(scope: Construct, content: OutboxParameter 
     .slice(root.node.scopes.length)
     .map(({ node }) => node.id.replace(/[^\w-]/g, '-'))
     .join('.')
+  scope.node.addValidation({ validate: () => checkSize(scope, content) })
   return new StringParameter(scope, 'Parameter', {
     // Uses the stack's name at deployment, because a template can be deployed twice.
     parameterName: `${SYSTEMS_PATH}${new ScopedAws(root).stackName}/${path}`,
@@ -22,4 +24,10 @@ export function writeSystemParameter(scope: Construct, content: OutboxParameter 
     description: 'Names of resources, for the command dynamodb-outbox',
     stringValue: Stack.of(scope).toJsonString(content),
   })
+}
+
+function checkSize(scope: Construct, content: OutboxParameter | ConsumerParameter): string[] {
+  const stack = Stack.of(scope)
+  const tooLarge = describeLargeParameter(content.kind, stack.resolve(stack.toJsonString(content)))
+  return tooLarge === undefined ? [] : [tooLarge]
 }

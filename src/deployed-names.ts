@@ -1,3 +1,5 @@
+import { isHandlerList } from './declaration.ts'
+
 /** The constructs write the names of what they have created to parameters under this path, one for each construct. */
 export const SYSTEMS_PATH = '/dynamodb-outbox/'
 
@@ -24,6 +26,8 @@ type ConsumerNames = {
   readonly ledgerTable: string
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
+  /** All its handlers, such as `shipping/ship`. Only if the construct has `consumer`. */
+  readonly handlers?: readonly string[]
 }
 
 /** One outbox with its consumers. If the account has no outbox, only the consumers. */
@@ -91,8 +95,9 @@ function ownersOf(
   return { owners, isTied: owners.length === 1 }
 }
 
-function namesOf({ name, ledgerTable, queueUrl, deadLetterQueueUrl, handler }: ConsumerParameter) {
-  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, handler }
+function namesOf({ name, ledgerTable, queueUrl, deadLetterQueueUrl, handler, handlers }: ConsumerParameter) {
+  // A list that cannot be read must not hide the consumer.
+  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, handler, ...(isHandlerList(handlers) && { handlers }) }
 }
 
 function stackOf(path: string): string {

@@ -1,10 +1,11 @@
 import { checkOptions, given, invalidSetting, isText } from './options.ts'
+import { joinRoutes, type ReadFile } from './routes-file.ts'
 
 /** Environment variables of the functions. The deployment sets them, and the functions read them. */
 export const VARIABLES = {
   /** Name of the outbox table. */
   outboxTable: 'OUTBOX_TABLE',
-  /** JSON list of {@link RouteSetting}. */
+  /** JSON list of {@link RouteSetting}. For large routes, it names a file in a layer instead. */
   routes: 'OUTBOX_ROUTES',
   /** JSON list of Regions that have failed. This Region sends their events. Optional. */
   takeOverRegions: 'OUTBOX_TAKE_OVER_REGIONS',
@@ -80,12 +81,13 @@ export type Environment = Readonly<Record<string, string | undefined>>
 
 /**
  * Reads the settings of relay and sweeper. Throws `INVALID_SETTING` with the name of the variable, but not its text.
+ * Without `readFile`, it also throws if the routes are in a layer.
  */
-export function readRelaySettings(env: Environment): RelaySettings {
+export function readRelaySettings(env: Environment, readFile?: ReadFile): RelaySettings {
   const takeOverRegions = readJson(env, VARIABLES.takeOverRegions)
   return {
     tableName: required(env, VARIABLES.outboxTable),
-    routes: checkRoutes(readJson(env, VARIABLES.routes)),
+    routes: checkRoutes(joinRoutes(VARIABLES.routes, readJson(env, VARIABLES.routes), readFile)),
     ...(takeOverRegions === undefined ? {} : { takeOverRegions: textList(VARIABLES.takeOverRegions, takeOverRegions) }),
     ...given({ keepRelayedSeconds: optionalNumber(env, VARIABLES.keepRelayedSeconds) }),
   }

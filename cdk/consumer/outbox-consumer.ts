@@ -6,7 +6,8 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import { EventSourceMapping, type IFunction, MetricType } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { Construct } from 'constructs'
-import { checkOptions, given } from '../../src/options.ts'
+import { type ConsumerDeclaration, type ConsumerOutline, handledTypes, handlerNames } from '../../src/declaration.ts'
+import { checkOptions, given, invalidSetting } from '../../src/options.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
@@ -23,6 +24,7 @@ import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable } from '../tables.ts'
 import { registerConsumer, setEnvironment, sharedProcess, timeoutOf, visibilityFor } from './consumer-function.ts'
 import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
+import { readDeclaration } from './declared-consumer.ts'
 
 export type OutboxConsumerProps = {
   /**
@@ -31,6 +33,12 @@ export type OutboxConsumerProps = {
    * function, a version or an alias, set them yourself.
    */
   readonly handler: IFunction
+  /**
+   * The options that this function passes to `createConsumer`. They give the consumer its name, and in `addConsumer` its
+   * types. Synthesis refuses settings that do not fit the handlers.
+   * @default - nothing is known about the handlers, so nothing is checked
+   */
+  readonly consumer?: ConsumerDeclaration
   /**
    * The outbox to which the handlers can write follow-up events, in this account and Region.
    * @default - they write none
@@ -91,7 +99,7 @@ export type OutboxConsumerProps = {
   readonly removalPolicy?: RemovalPolicy
   /**
    * The `name` in `createConsumer`. With it, the dashboard also shows the metrics of your handlers.
-   * @default - only metrics of AWS are shown
+   * @default - the name in `consumer`. Without both, only metrics of AWS are shown
    */
   readonly consumerName?: string
   /**
@@ -103,6 +111,7 @@ export type OutboxConsumerProps = {
 
 const OPTIONS = {
   handler: true,
+  consumer: true,
   outbox: true,
   fifo: true,
   queueName: true,
@@ -133,13 +142,16 @@ export class OutboxConsumer extends Construct {
   /** The variables that the function needs. */
   readonly environment: Readonly<Record<string, string>>
   readonly consumerName: string | undefined
+  /** The handlers of `consumer`, as plain data. */
+  readonly outline: ConsumerOutline | undefined
 
   constructor(scope: Construct, id: string, props: OutboxConsumerProps) {
     super(scope, id)
     const { handler, outbox, removalPolicy = RemovalPolicy.RETAIN, encryptionKey } = props
     check(this, props)
     this.handler = handler
-    this.consumerName = props.consumerName
+    this.outline = readDeclaration(this, props)
+    this.consumerName = this.outline?.name ?? props.consumerName
     const { queue, deadLetterQueue } = this.queues(props, removalPolicy)
     this.queue = queue
     this.deadLetterQueue = deadLetterQueue
@@ -160,12 +172,12 @@ export class OutboxConsumer extends Construct {
     outbox?.grantEnqueue(handler)
     writeSystemParameter(this, {
       kind: 'consumer',
-      name: props.consumerName ?? id,
+      name: this.consumerName ?? id,
       handler: handler.functionName,
       ledgerTable: this.ledgerTable.tableName,
       queueUrl: queue.queueUrl,
       deadLetterQueueUrl: deadLetterQueue.queueUrl,
-      ...given({ outboxTable: outbox?.table.tableName }),
+      ...given({ outboxTable: outbox?.table.tableName, handlers: this.outline && handlerNames(this.outline) }),
     })
     this.node.addValidation({ validate: () => [...sharedProcess(handler)] })
     const { alarms = {} } = props
@@ -174,6 +186,16 @@ export class OutboxConsumer extends Construct {
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
     const topic = alarms.topic ?? (inherits ? outbox.alarmTopic : undefined)
     createAlarms(this, consumerAlarms(this, alarms), { ...alarms, ...given({ topic }) })
+  }
+
+  /**
+   * The types that `consumer` handles, for a route or a rule of your own. Throws `INVALID_SETTING` without `consumer`, or
+   * with its `decodeFirst`.
+   */
+  handledTypes(): string[] {
+    const types = this.outline && handledTypes(this.outline)
+    if (types !== undefined) return types
+    throw invalidSetting(`${this.node.path}: handledTypes`, 'needs `consumer`, without `decodeFirst`')
   }
 
   /** Allows `sqs:SendMessage` on the queue. Also works for a grantee in another account. */
@@ -196,7 +218,7 @@ export class OutboxConsumer extends Construct {
     return withFunctions(grant, grantee, [this.handler], [this.mapping])
   }
 
-  /** Returns a metric of `createConsumer`. Undefined without `consumerName`. */
+  /** Returns a metric of `createConsumer`. Undefined without `consumer` and `consumerName`. */
   metric(key: MetricKey, options?: MetricOptions): Metric | undefined {
     if (this.consumerName === undefined) return undefined
     return ownMetric({ service: this.consumerName, tableName: this.ledgerTable.tableName }, key, options)

@@ -95,24 +95,3 @@ export function isElsewhere({ env }: IResource, stack: Stack): boolean {
     [known(env.region), known(stack.region)],
   ].some(([its, here]) => its !== undefined && here !== undefined && its !== here)
 }
-
-/** The bytes of a long address: the URL of a queue with an 80-character name. */
-const ADDRESS_BYTES = 140
-/** The most bytes that these parts of an address can have. */
-const PART_BYTES: Readonly<Record<string, number>> = {
-  'AWS::AccountId': 12,
-  'AWS::Partition': 16,
-  'AWS::Region': 16,
-  'AWS::URLSuffix': 24,
-}
-
-/** The size of a variable's value. Parts that are known only at deployment are estimated. */
-export function estimatedBytes(resolved: unknown): number {
-  if (typeof resolved === 'string') return Buffer.byteLength(resolved)
-  const { Ref: name = '', 'Fn::Join': join } = (resolved ?? {}) as {
-    readonly Ref?: string
-    readonly 'Fn::Join'?: readonly [string, readonly unknown[]]
-  }
-  if (join === undefined) return PART_BYTES[name] ?? ADDRESS_BYTES
-  return join[1].reduce((sum: number, part) => sum + estimatedBytes(part), 0)
-}

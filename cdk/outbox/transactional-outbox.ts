@@ -5,14 +5,17 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { EventSourceMapping, Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
+import { deriveRoutes } from '../../src/declaration.ts'
 import { RELAY, SWEEPER } from '../../src/deployed-settings.ts'
 import { checkOptions, given } from '../../src/options.ts'
+import { patternsInRoutes } from '../../src/patterns.ts'
 import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
+import { checkTypes, findSameNames, routesTo, warnOfPatterns, warnOfUnrouted } from '../consumer/declared-consumer.ts'
 import { OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
 import { placeConsumer } from '../consumer/place-consumer.ts'
 import { withDestinations } from '../deprecated.ts'
-import { bindRoute, estimatedBytes, isElsewhere, known, type OutboxRoute } from '../destinations/routes.ts'
+import { bindRoute, isElsewhere, known, type OutboxRoute } from '../destinations/routes.ts'
 import { SqsDestination } from '../destinations/sqs-destination.ts'
 import { ACTIONS, allow, grantOnTable } from '../grants.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
@@ -20,12 +23,14 @@ import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
 import { type OutboxAlarmOptions, outboxAlarms } from '../monitoring/outbox-alarms.ts'
 import { OutboxDashboard } from '../monitoring/outbox-dashboard.ts'
 import { withFunctions } from '../operator-grants.ts'
-import { brokenRules, checkRules, MAX_ENVIRONMENT_BYTES, OUTBOX_RULES, ROUTES_RULES } from '../rules.ts'
+import { brokenRules, checkRules, OUTBOX_RULES, ROUTES_RULES } from '../rules.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable, outboxDefinition } from '../tables.ts'
 import { createBundledFunction, FUNCTION_OPTIONS, type FunctionOptions } from './bundled-function.ts'
+import { deployAfterRoutes } from './deploy-order.ts'
 import { createHintQueues, type HintQueue } from './hint-queues.ts'
 import { ImportedOutbox, OutboxBase } from './outbox-base.ts'
+import { RoutesVariable } from './routes-variable.ts'
 import { createStreamMapping } from './stream-mapping.ts'
 import { createSweepSchedule } from './sweep-schedule.ts'
 
@@ -112,7 +117,10 @@ const OPTIONS = {
 export type AddConsumerProps = Omit<OutboxConsumerProps, 'outbox'> & {
   /** Only events of these sources. @default - all sources */
   readonly source?: string | readonly string[]
-  /** Only events of these types. @default - all types */
+  /**
+   * Only events of these types. With `consumer`, it must include all handled types.
+   * @default - the types that `consumer` handles. Without `consumer`, or with its `decodeFirst`: all types
+   */
   readonly type?: string | readonly string[]
   /**
    * Whether its handlers write follow-up events.
@@ -123,8 +131,6 @@ export type AddConsumerProps = Omit<OutboxConsumerProps, 'outbox'> & {
 
 /** With less reserved concurrency, the stream and the relay's two queues would throttle each other. */
 const CONCURRENCY_FOR_HINTS = 10
-/** The names and URLs of both queues take at most this much of a function's environment. */
-const HINT_VARIABLES_BYTES = 360
 
 /**
  * Creates the outbox table and two functions. The relay sends the events, and the sweeper sends those that the relay
@@ -142,6 +148,7 @@ export class TransactionalOutbox extends OutboxBase {
   private readonly scheduleArn: string
   private readonly props: TransactionalOutboxProps
   private readonly routes: RouteSetting[] = []
+  private readonly routesVariable = new RoutesVariable(this, this.routes, () => [this.relay, this.sweeper])
 
   /**
    * Imports an outbox that is already deployed, to write events to it or to read it. `table` can be imported by its
@@ -193,10 +200,11 @@ export class TransactionalOutbox extends OutboxBase {
     const current = withDestinations(route)
     this.routes.push(bindRoute(current, this.relay))
     bindRoute(current, this.sweeper)
+    warnOfPatterns(this, patternsInRoutes([route]))
   }
 
   /**
-   * Creates a consumer and a route to it. Never change the `id`, because it is stored in rows. The consumer uses the
+   * Creates a consumer and a route to it. With `consumer`, the route has the types of its handlers. Never change the `id`, because it is stored in rows. The consumer uses the
    * outbox's encryption key, removal policy and alarm settings, unless you set others. If `handler` is in another
    * stack that is not nested in this one, the consumer is created there.
    */
@@ -207,12 +215,23 @@ export class TransactionalOutbox extends OutboxBase {
       handler,
       ...given({ encryptionKey, removalPolicy, queueName }),
       ...given(props),
+      ...('consumer' in props && { consumer: props.consumer }),
       alarms: this.consumerAlarms(props.alarms),
       ...(emitsEvents ? { outbox: this } : {}),
     })
-    this.addRoute({ ...given({ source, type }), to: new SqsDestination(consumer.queue, { name: id }) })
+    const { outline } = consumer
+    const [selection, to] = [given({ source, type }), new SqsDestination(consumer.queue, { name: id })]
+    if (outline !== undefined) checkTypes(consumer, outline, type)
+    for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
     this.dashboard?.addConsumer(consumer)
     return consumer
+  }
+
+  /** Lets the grantee write events. If a consumer has `consumer`, a function is deployed after the routes. */
+  override grantEnqueue(grantee: IGrantable): Grant {
+    const hasDeclared = (): boolean => this.consumers().some(({ outline }) => outline !== undefined)
+    deployAfterRoutes(this, grantee, () => (hasDeclared() ? [this.relay, this.sweeper] : []))
+    return super.grantEnqueue(grantee)
   }
 
   /**
@@ -250,7 +269,7 @@ export class TransactionalOutbox extends OutboxBase {
       memoryMb,
       environment: {
         ...this.environment(),
-        [VARIABLES.routes]: Lazy.string({ produce: () => JSON.stringify(this.routes) }),
+        [VARIABLES.routes]: Lazy.uncachedString({ produce: () => this.routesVariable.value() }),
       },
       reservedConcurrentExecutions: isRelay ? props.reservedConcurrency : props.reservedConcurrency && 1,
       removalPolicy: props.removalPolicy ?? RemovalPolicy.RETAIN,
@@ -265,12 +284,8 @@ export class TransactionalOutbox extends OutboxBase {
     const { relay, sweeper } = this
     const { encryptionKey, reservedConcurrency } = this.props
     const queues = createHintQueues(this, { relay, sweeper, encryptionKey, reservedConcurrency })
-    // If the routes fill the environment, the functions work without hints, and `doctor` says so.
-    const hasRoom = (): boolean => this.environmentBytes() + HINT_VARIABLES_BYTES <= MAX_ENVIRONMENT_BYTES
-    for (const { variable, queue } of queues) {
-      const url = Lazy.string({ produce: () => (hasRoom() ? queue.queueUrl : undefined) })
-      for (const handler of [relay, sweeper]) handler.addEnvironment(variable, url)
-    }
+    for (const { variable, queue } of queues)
+      for (const handler of [relay, sweeper]) handler.addEnvironment(variable, queue.queueUrl)
     return queues
   }
 
@@ -289,14 +304,17 @@ export class TransactionalOutbox extends OutboxBase {
     return [...new Set(destinations.flatMap(({ queueUrl }) => queueUrl ?? []))]
   }
 
-  private environmentBytes(): number {
-    const stack = Stack.of(this)
-    const values = Object.entries(this.environment()).flat()
-    return values.reduce((sum, text) => sum + estimatedBytes(stack.resolve(text)), 0)
+  /** The consumers in this app that a route sends to. */
+  private consumers(): readonly OutboxConsumer[] {
+    const all = this.node.root.node.findAll().filter((one) => one instanceof OutboxConsumer)
+    return all.filter((consumer) => routesTo(consumer, this.routes).length > 0)
   }
 
   private brokenRules(): string[] {
-    return [...brokenRules({ routes: this.routes, environmentBytes: this.environmentBytes() }, ROUTES_RULES)]
+    const { routes } = this
+    const consumers = this.consumers()
+    for (const consumer of consumers) warnOfUnrouted(consumer, routesTo(consumer, routes))
+    return [...brokenRules({ routes }, ROUTES_RULES), ...findSameNames(consumers), ...this.routesVariable.validate()]
   }
 }
 

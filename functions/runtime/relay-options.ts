@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import middy from '@middy/core'
 import type { Context } from 'aws-lambda'
 import { createDynamoClient } from '../../src/aws/dynamo-client.ts'
@@ -18,7 +19,7 @@ export function relayFromEnvironment(own?: Destinations): {
   readonly options: RelayOptions
   readonly onMiddy: <Event, Result>(handler: LambdaHandler<Event, Result>) => LambdaHandler<Event, Result>
 } {
-  const { routes, ...settings } = readRelaySettings(process.env)
+  const { routes, ...settings } = readRelaySettings(process.env, (path) => readFileSync(path, 'utf8'))
   const { logger, telemetry, middleware } = createPowertools(OUTBOX_SERVICE, settings.tableName)
   return {
     options: {

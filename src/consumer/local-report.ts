@@ -1,3 +1,4 @@
+import { type ConsumerOutline, outlineOf } from '../declaration.ts'
 import type { CommitRequest } from '../outbox/commit.ts'
 import type { Registry } from './handler.ts'
 import type { ReadingOptions } from './message.ts'
@@ -7,13 +8,6 @@ import type { ReadingOptions } from './message.ts'
  * reports to it. So it also works for a consumer inside middleware. The context on AWS never has it.
  */
 export const REPORT = 'dynamodb-outbox.report'
-
-/** Which types a consumer takes. */
-export type ConsumerOutline = {
-  readonly name: string
-  readonly handlers: readonly { readonly name: string; readonly types: readonly string[] }[]
-  readonly ignore: readonly string[]
-}
 
 /** What a handler has written with `ctx.commit`. */
 export type Committed = {
@@ -35,8 +29,6 @@ export type Reporter = (report: Report) => void
 export function beginReports(registry: Registry & ReadingOptions, context: object): Reporter | undefined {
   const report: Reporter | undefined = Reflect.get(context, Symbol.for(REPORT))
   if (report === undefined) return undefined
-  const handlers = registry.handlers.map(({ name, types }) => ({ name, types }))
-  // `decode` may give an event any type.
-  if (!registry.decodeFirst) report({ outline: { name: registry.name, handlers, ignore: registry.ignore ?? [] } })
+  report({ outline: outlineOf(registry) })
   return report
 }

@@ -1,6 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../clock.ts'
+import { isHandlerList } from '../declaration.ts'
 import { checkName } from '../event/validate.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText } from '../options.ts'
@@ -14,6 +15,8 @@ export type ConsumerResources = {
   readonly ledgerTable: string
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
+  /** All its handlers, if the deployment declares them: `['shipping/ship']`. Default: they are not known. */
+  readonly handlers?: readonly string[]
 }
 
 const CONSUMER = {
@@ -21,6 +24,7 @@ const CONSUMER = {
   ledgerTable: true,
   queueUrl: true,
   deadLetterQueueUrl: true,
+  handlers: true,
 } satisfies Record<keyof ConsumerResources, true>
 
 /** The outbox and the consumers to work on. */
@@ -89,6 +93,8 @@ function checkConsumer(path: string, consumer: ConsumerResources): void {
     if (!isText(consumer[field])) throw invalidSetting(`${path}.${field}`, 'must be a name')
   }
   checkQueuePair(consumer)
+  if (consumer.handlers !== undefined && !isHandlerList(consumer.handlers))
+    throw invalidSetting(`${path}.handlers`, 'must be a list of names such as "shipping/ship"')
 }
 
 /** The dead-letter queues of all consumers, without duplicates. */

@@ -1,6 +1,13 @@
-import type { ConsumerOutline } from '../consumer/local-report.ts'
+import { type ConsumerOutline, deriveRoutes, handledTypes } from '../declaration.ts'
 import { createPool } from '../pool.ts'
-import type { OutgoingMessage, Publisher, PublishOutcome, Route } from '../relay/destinations.ts'
+import {
+  compileRoutes,
+  type OutgoingMessage,
+  type Publisher,
+  type PublishOutcome,
+  type Route,
+  type Routing,
+} from '../relay/destinations.ts'
 
 /** What a consumer takes. `everything`: it has a batch loop of its own, so its types are unknown. */
 export type Takes = ConsumerOutline | 'everything'
@@ -18,18 +25,24 @@ export type TypeRouter = {
 }
 
 /**
- * Sends each event to the queues whose consumers handle its type. Keeps an event if no consumer takes it, and for each
+ * Sends each event by the routes that a deployment would derive. Keeps an event if no consumer takes it, and for each
  * consumer whose types are not known yet. So it still arrives after the code was fixed.
  */
 export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRouter {
   const queues: Publisher[] = []
-  const known = new Map<Publisher, Takes>()
+  const known = new Map<Publisher, { readonly takes: Takes; readonly routing: Routing }>()
   /** By deduplication id, with the queues that may still get it. */
   const kept = new Map<string, { readonly message: OutgoingMessage; readonly open: Set<Publisher> }>()
-  const isFor = (queue: Publisher, { type }: OutgoingMessage): boolean => takesType(known.get(queue), type)
+  /** Undefined if the consumer has no route for the message. Empty if it ignores the type. */
+  const destinationsOf = (queue: Publisher, message: OutgoingMessage): readonly string[] | undefined => {
+    const routing = known.get(queue)?.routing
+    // The row of another program may have no type. Then each consumer decides.
+    return routing && message.type === undefined ? [queue.name] : routing?.destinationsOf(message)
+  }
+  const isFor = (queue: Publisher, message: OutgoingMessage): boolean => Boolean(destinationsOf(queue, message)?.length)
 
   const keep = (message: OutgoingMessage): void => {
-    const isTaken = queues.some((queue) => isFor(queue, message))
+    const isTaken = queues.some((queue) => destinationsOf(queue, message) !== undefined)
     const open = new Set(isTaken ? queues.filter((queue) => !known.has(queue)) : queues)
     if (open.size === 0 || kept.has(message.deduplicationId)) return
     kept.set(message.deduplicationId, { message, open })
@@ -44,7 +57,12 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
   const report = (): void => {
     for (const message of unhandled().filter((one) => !reported.has(one))) {
       reported.add(message)
-      onUnhandled(describeUnhandled(message, [...known.values()]))
+      onUnhandled(
+        describeUnhandled(
+          message,
+          Array.from(known.values(), ({ takes }) => takes),
+        ),
+      )
     }
   }
 
@@ -64,11 +82,11 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
   }
 
   const update = async (queue: Publisher, takes: Takes): Promise<void> => {
-    known.set(queue, takes)
+    const routes = takes === 'everything' ? [{ to: queue }] : deriveRoutes(takes, queue)
+    known.set(queue, { takes, routing: compileRoutes(routes) })
     for (const [id, { message, open }] of kept) {
-      if (!open.has(queue) || !isFor(queue, message)) continue
-      const [answer] = await queue.publish([message])
-      if (answer?.status !== 'accepted') return
+      if (!open.has(queue) || destinationsOf(queue, message) === undefined) continue
+      if (isFor(queue, message) && (await queue.publish([message]))[0]?.status !== 'accepted') return
       open.delete(queue)
       if (open.size === 0) kept.delete(id)
     }
@@ -93,14 +111,8 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
   }
 }
 
-/** The row of another program may have no type. Then each consumer decides. */
-function takesType(takes: Takes | undefined, type: string | undefined): boolean {
-  if (takes === undefined) return false
-  return takes === 'everything' || type === undefined || takes.ignore.includes(type) || typesOf(takes).includes(type)
-}
-
 function typesOf(takes: Takes): readonly string[] {
-  return takes === 'everything' ? [] : takes.handlers.flatMap(({ types }) => types)
+  return takes === 'everything' ? [] : (handledTypes(takes) ?? [])
 }
 
 function describeUnhandled({ type }: OutgoingMessage, consumers: readonly Takes[]): string {

@@ -48,9 +48,9 @@ it.each([
   })
 })
 
-it('routes that leave no room for the URLs still synthesize', () => {
+it('routes that would fill the environment leave room for the URLs', () => {
   const types = Array.from({ length: 35 }, (_, n) => String(n).padEnd(100, 'x'))
-  expect(outboxWith(undefined, types).urls).toEqual([])
+  expect(outboxWith(undefined, types).urls).toEqual(['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL'])
 })
 
 it('a global table gets a filter and an alarm for replaced rows', () => {

@@ -39,7 +39,6 @@ const OUTBOX: OutboxFacts = {
 const QUEUE = { kind: 'sqs', name: 'orders', queueUrl: 'Queue' }
 const ROUTES: RoutesFacts = {
   routes: [{ to: [QUEUE] }],
-  environmentBytes: 4096,
 }
 const to = (...destinations: readonly (typeof QUEUE)[]): Partial<RoutesFacts> => ({ routes: [{ to: destinations }] })
 
@@ -95,7 +94,6 @@ describe('settings that cannot work are refused', () => {
     ['a destination without a name', to({ ...QUEUE, name: '' }), /1 to 64 characters/],
     ['a name of 65 characters', to({ ...QUEUE, name: 'n'.repeat(65) }), /1 to 64 characters/],
     ['one name for two queues', to(QUEUE, { ...QUEUE, queueUrl: 'Other' }), /a different `name`/],
-    ['more environment than Lambda has', { environmentBytes: 4097 }, /about 4097 bytes .* allows 4096/],
   ])('routes: %s', (_, facts, message) => {
     expect(brokenRules({ ...ROUTES, ...facts }, ROUTES_RULES)).toEqual([expect.stringMatching(message)])
   })
@@ -238,21 +236,12 @@ describe('TransactionalOutbox refuses', () => {
     )
   })
 
-  it('routes that need more than the 4 KB of environment that Lambda allows', () => {
-    const withType = (characters: number) => {
-      const stack = newStack()
-      return problemsOf(stack, { type: 't'.repeat(characters), to: new SqsDestination(newQueue(stack, 'Queue')) })
-    }
-    // The names of the table and the queue are known only at deployment. They are estimated at 140 bytes each.
-    expect(withType(3_700)).toEqual([])
-    const tooLong = /need about 41\d\d bytes in the environment, but Lambda allows 4096/
-    expect(withType(3_800)).toEqual([expect.stringMatching(tooLong)])
-
+  it('twelve imported queues fit', () => {
     const stack = newStack()
     const to = Array.from({ length: 12 }, (_, n) => {
       const queueArn = Arn.format({ service: 'sqs', resource: `team-${n}.fifo` }, stack)
       return new SqsDestination(Queue.fromQueueArn(stack, `Team${n}`, queueArn))
     })
-    expect(problemsOf(stack, { to }), 'twelve imported queues').toEqual([])
+    expect(problemsOf(stack, { to })).toEqual([])
   })
 })

@@ -1,0 +1,87 @@
+import { Annotations, attachCustomSynthesis, CfnResource, Resource, Stack } from 'aws-cdk-lib'
+import type { IGrantable } from 'aws-cdk-lib/aws-iam'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import { Construct } from 'constructs'
+
+/**
+ * Lets CloudFormation deploy a function that writes events after the functions that have the routes. Otherwise new code
+ * could write a new type while the old routes still send it only to other destinations.
+ *
+ * `senders` is called at the end of synthesis. Only then all references are known, and with them the cycles.
+ */
+export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders: () => readonly IFunction[]): void {
+  // A version or an alias has its function in `lambda`.
+  const { lambda = writer } = writer as { readonly lambda?: IFunction }
+  if (!Construct.isConstruct(lambda) || !Resource.isOwnedResource(lambda)) return
+  const resource = lambda.node.defaultChild
+  if (!CfnResource.isCfnResource(resource) || resource.cfnResourceType !== 'AWS::Lambda::Function') return
+  const id = `AfterRoutes${outbox.node.addr}`
+  if (lambda.node.tryFindChild(id) !== undefined) return
+  // It runs before the stack of the writer is written, in any order of the stacks.
+  attachCustomSynthesis(new Construct(lambda, id), {
+    onSynthesize: () => {
+      const first = senders().map(({ node }) => node.defaultChild as CfnResource)
+      if (first.includes(resource)) return
+      if (first.some((sender) => waitsFor(sender, resource))) warn(lambda, outbox)
+      else for (const sender of first) addDependency(resource, sender)
+    },
+  })
+}
+
+function warn(writer: Construct, outbox: Construct): void {
+  Annotations.of(writer).addWarningV2(
+    'dynamodb-outbox:deploy-order',
+    `This function cannot be deployed after the routes of ${outbox.node.path}, because the relay depends on it or on its stack. ` +
+      'So events of a new type could miss a handler. Deploy the handler first, and the code that writes the type in a second deployment.',
+  )
+}
+
+/** The CDK has renamed this method. */
+function addDependency(resource: CfnResource, target: CfnResource): void {
+  if (typeof resource.addResourceDependency === 'function') resource.addResourceDependency(target)
+  else resource.addDependency(target)
+}
+
+/** Whether CloudFormation deploys `resource` after `other`. */
+function waitsFor(resource: CfnResource, other: CfnResource): boolean {
+  const [own, others] = [withNestedStacks(resource), withNestedStacks(other)]
+  for (const one of own) {
+    const beside = others.find(({ stack }) => stack === one.stack)
+    if (beside !== undefined) return reaches(one, beside, usedResources(one.stack))
+  }
+  const rootOf = (chain: readonly CfnResource[]): Stack => (chain.at(-1) as CfnResource).stack
+  return reaches(rootOf(own), rootOf(others), ({ dependencies }) => dependencies)
+}
+
+/** The resource, then the resources of the nested stacks around it. */
+function withNestedStacks(resource: CfnResource): readonly CfnResource[] {
+  const { nestedStackResource } = resource.stack
+  return nestedStackResource === undefined ? [resource] : [resource, ...withNestedStacks(nestedStackResource)]
+}
+
+function reaches<Node>(start: Node, end: Node, next: (node: Node) => readonly Node[]): boolean {
+  const found = new Set([start])
+  for (const node of found) for (const other of next(node)) found.add(other)
+  return found.has(end)
+}
+
+/** Returns a function that finds the resources which a resource of this stack refers to or depends on. */
+function usedResources(stack: Stack): (resource: CfnResource) => readonly CfnResource[] {
+  const resources = stack.node.findAll().filter((one) => CfnResource.isCfnResource(one) && Stack.of(one) === stack)
+  const byId = new Map((resources as CfnResource[]).map((one) => [stack.resolve(one.logicalId) as string, one]))
+  // No public member has the properties together with their overrides.
+  const render = (resource: CfnResource): unknown => Reflect.get(resource, '_toCloudFormation').call(resource)
+  return (resource) => idsIn(stack.resolve(render(resource))).flatMap((id) => byId.get(id) ?? [])
+}
+
+/** The logical ids that a part of a template names. */
+function idsIn(part: unknown): string[] {
+  if (typeof part !== 'object' || part === null) return []
+  return Object.entries(part).flatMap(([key, value]) => {
+    const texts: string[] = [value].flat().filter((one) => typeof one === 'string')
+    if (key === 'Ref' || key === 'DependsOn') return texts
+    if (key === 'Fn::GetAtt') return texts[0]?.split('.', 1) ?? []
+    if (key === 'Fn::Sub') return [...(texts[0]?.match(/(?<=\$\{)\w+/g) ?? []), ...idsIn(value)]
+    return idsIn(value)
+  })
+}

@@ -1,0 +1,100 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Annotations, Aspects, Reference, Stack, Stage, Token, Tokenization } from 'aws-cdk-lib'
+import { type CfnFunction, Code, type Function as LambdaFunction, LayerVersion } from 'aws-cdk-lib/aws-lambda'
+import type { CfnQueue } from 'aws-cdk-lib/aws-sqs'
+import type { Construct } from 'constructs'
+import { environmentBytes, estimatedBytes, MAX_ENVIRONMENT_BYTES } from '../../src/deployed-sizes.ts'
+import { type RoutesFile, splitRoutes } from '../../src/routes-file.ts'
+import { type RouteSetting, VARIABLES } from '../../src/settings.ts'
+
+/** How the CDK writes a value of the deployment into a text. */
+const TOKEN = /(\$\{Token\[[^\]]+\]\})/
+
+/**
+ * The value of `OUTBOX_ROUTES` for relay and sweeper. It contains the routes while they fit beside all other variables.
+ * Otherwise their fixed part moves into a layer.
+ */
+export class RoutesVariable {
+  private readonly outbox: Construct
+  private readonly routes: readonly RouteSetting[]
+  private readonly functions: () => readonly LambdaFunction[]
+  private file: RoutesFile | undefined
+
+  /** `routes` may grow until synthesis. */
+  constructor(outbox: Construct, routes: readonly RouteSetting[], functions: () => readonly LambdaFunction[]) {
+    this.outbox = outbox
+    this.routes = routes
+    this.functions = functions
+    Aspects.of(outbox).add({ visit: (node) => void (node === outbox && this.makeRoom()) })
+  }
+
+  value(): string {
+    return this.file?.variable ?? JSON.stringify(this.routes)
+  }
+
+  /** Returns what would fail the deployment. */
+  validate(): string[] {
+    this.makeRoom()
+    if (this.file !== undefined && this.file.text !== this.split().text)
+      return ['A route was added during synthesis, after the routes were written to a layer. Add it earlier.']
+    const bytes = this.bytes()
+    if (bytes <= MAX_ENVIRONMENT_BYTES) return []
+    const message =
+      `Relay and sweeper need about ${bytes} bytes of environment variables, but Lambda allows ${MAX_ENVIRONMENT_BYTES}. ` +
+      'Only values that are known at deployment count, such as the generated name of a queue. Use fewer destinations or ' +
+      'variables, send the events to one event bus and filter them with its rules, or create a second outbox.'
+    if (estimatedBytes(Stack.of(this.outbox).resolve(JSON.stringify(this.routes))) > MAX_ENVIRONMENT_BYTES)
+      return [message]
+    // The routes alone would fit. The other variables may be much shorter than their estimate.
+    Annotations.of(this.outbox).addWarningV2('dynamodb-outbox:environment-size', message)
+    return []
+  }
+
+  private makeRoom(): void {
+    if (this.file !== undefined || this.bytes() <= MAX_ENVIRONMENT_BYTES) return
+    this.file = this.split()
+    const folder = join(Stage.of(this.outbox)?.outdir ?? 'cdk.out', this.file.name.replace('.json', ''))
+    mkdirSync(folder, { recursive: true })
+    writeFileSync(join(folder, this.file.name), this.file.text)
+    // A consumer of the outbox may have any id, so this one begins like the relay's other parts.
+    const layer = new LayerVersion(this.outbox, 'RelayRoutesLayer', {
+      code: Code.fromAsset(folder),
+      description: 'The routes of an outbox',
+    })
+    for (const sender of this.functions()) sender.addLayers(layer)
+  }
+
+  private split(): RoutesFile {
+    const stack = Stack.of(this.outbox)
+    const routes = this.routes.map((route) => ({
+      ...route,
+      to: route.to.map((to) =>
+        to['queueUrl'] === undefined ? to : { ...to, queueUrl: byName(stack, to['queueUrl']) },
+      ),
+    }))
+    return splitRoutes(routes, TOKEN)
+  }
+
+  /** The larger environment of the two functions, with the variables that the user has added. */
+  private bytes(): number {
+    const stack = Stack.of(this.outbox)
+    const sizes = this.functions().map(({ node }) => {
+      const { variables } = stack.resolve((node.defaultChild as CfnFunction).environment) ?? {}
+      return environmentBytes({ ...variables, [VARIABLES.routes]: stack.resolve(this.value()) })
+    })
+    return Math.max(...sizes)
+  }
+}
+
+/**
+ * Builds the URL of a queue from its name, which is shorter. Not for a queue of another stack: its export would change
+ * while it is in use.
+ */
+function byName(stack: Stack, queueUrl: string): string {
+  const { firstToken: token, length } = Tokenization.reverseString(queueUrl)
+  if (!Token.isUnresolved(queueUrl) || length !== 1 || !Reference.isReference(token)) return queueUrl
+  const queue = token.target as CfnQueue
+  if (queue.cfnResourceType !== 'AWS::SQS::Queue' || Stack.of(queue) !== stack) return queueUrl
+  return `https://sqs.${stack.region}.${stack.urlSuffix}/${stack.account}/${queue.attrQueueName}`
+}

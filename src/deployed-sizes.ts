@@ -1,0 +1,62 @@
+/* Sizes of texts in a CloudFormation template. Parts that are known only at deployment are estimated at their longest. */
+
+/** Lambda's limit for the environment of a function, as JSON. */
+export const MAX_ENVIRONMENT_BYTES = 4096
+/** The limit of SSM for a parameter of the standard tier. */
+const MAX_PARAMETER_BYTES = 4096
+
+/** The bytes of a long address: the URL of a queue with an 80-character name. */
+const ADDRESS_BYTES = 140
+/** The most bytes that these parts of an address can have. */
+const PART_BYTES: Readonly<Record<string, number>> = {
+  'AWS::AccountId': 12,
+  'AWS::Partition': 16,
+  'AWS::Region': 16,
+  'AWS::URLSuffix': 24,
+  QueueName: 80,
+}
+
+type Intrinsic = {
+  readonly Ref?: string
+  readonly 'Fn::GetAtt'?: readonly [string, string]
+  readonly 'Fn::Join'?: readonly [string, readonly unknown[]]
+}
+
+/** The size of a value of a template. `measure` gets its fixed parts. */
+export function estimatedBytes(resolved: unknown, measure: (text: string) => number = Buffer.byteLength): number {
+  if (typeof resolved === 'string') return measure(resolved)
+  const { Ref, 'Fn::GetAtt': attribute, 'Fn::Join': join } = (resolved ?? {}) as Intrinsic
+  if (!Array.isArray(join?.[1])) return PART_BYTES[Ref ?? attribute?.[1] ?? ''] ?? ADDRESS_BYTES
+  const [separator, parts] = join
+  const between = measure(separator) * Math.max(0, parts.length - 1)
+  return parts.reduce((sum: number, part) => sum + estimatedBytes(part, measure), between)
+}
+
+/** The name of a function has at most 64 characters, but `estimatedBytes` cannot tell it from an address. */
+const SAVED_BY_FUNCTION = ADDRESS_BYTES - 64
+const PARAMETERS = {
+  outbox: {
+    functions: 2,
+    advice:
+      'It lists the queues of the outbox. Give several handlers one consumer, send the events to one event bus and filter them with its rules, or create a second outbox.',
+  },
+  consumer: { functions: 1, advice: 'It lists the handlers of the consumer. Move some of them to a second consumer.' },
+}
+
+/** Says what to do if the value of an SSM parameter would be too large. Otherwise undefined. */
+export function describeLargeParameter(kind: keyof typeof PARAMETERS, resolved: unknown): string | undefined {
+  const { functions, advice } = PARAMETERS[kind]
+  const bytes = estimatedBytes(resolved) - functions * SAVED_BY_FUNCTION
+  if (bytes <= MAX_PARAMETER_BYTES) return undefined
+  return `The SSM parameter of the ${kind} needs about ${bytes} bytes, but SSM allows ${MAX_PARAMETER_BYTES}. ${advice}`
+}
+
+const escapedBytes = (text: string): number => Buffer.byteLength(JSON.stringify(text)) - '""'.length
+
+/** The size of an environment as Lambda measures it: as JSON, in which each quote of a value takes two bytes. */
+export function environmentBytes(variables: Readonly<Record<string, unknown>>): number {
+  const sizes = Object.entries(variables).map(
+    ([name, value]) => `"${name}":"",`.length + estimatedBytes(value, escapedBytes),
+  )
+  return sizes.reduce((sum, size) => sum + size, '{'.length)
+}

@@ -1,0 +1,29 @@
+import type { ConsumerDeclaration, Selection } from './declaration.ts'
+import type { Logger } from './telemetry.ts'
+
+/** A star; the wildcards of RabbitMQ, MQTT, NATS and SQL as a whole part; the start of a regular expression; alternatives. */
+const WILDCARD = /\*|(^|\.)[#>+%?]($|\.)|\/[#+]$|^\^|\{.*,.*\}|\(.*\|.*\)/
+
+/** The sources and types of these routes that look like patterns. An object such as `{ prefix }` counts too. */
+export function patternsInRoutes(routes: readonly Selection[]): string[] {
+  return patternsAmong(routes.flatMap(({ source = [], type = [] }) => [source, type].flat()))
+}
+
+/** The handled and ignored types of a consumer or worker that look like patterns. */
+export function patternsInHandlers({ handlers, ignore = [] }: ConsumerDeclaration): string[] {
+  return patternsAmong([...handlers.flatMap(({ types }) => types), ...ignore])
+}
+
+function patternsAmong(names: readonly unknown[]): string[] {
+  const patterns = names.filter((name) => typeof name !== 'string' || WILDCARD.test(name))
+  return [...new Set(patterns.map((name) => (name instanceof RegExp ? String(name) : JSON.stringify(name))))]
+}
+
+export function describePattern(pattern: string): string {
+  return `${pattern} looks like a pattern, but sources and types are compared literally. List each name instead.`
+}
+
+export function logPatterns(logger: Logger, patterns: readonly string[]): void {
+  for (const pattern of patterns)
+    logger.warn('a name looks like a pattern, but it is compared literally; list each name instead', { pattern })
+}

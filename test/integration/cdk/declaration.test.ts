@@ -1,0 +1,240 @@
+import middy from '@middy/core'
+import { NestedStack, Stack } from 'aws-cdk-lib'
+import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { AttributeType, type ITable, StreamViewType, Table } from 'aws-cdk-lib/aws-dynamodb'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { describe, expect, it } from 'vitest'
+import { type AddConsumerProps, OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { createApp, someFunction } from '../../support/cdk.ts'
+import { deployedRoutes, parameterOf, type Resources, resourceNamed } from '../../support/routed-functions.ts'
+
+const handle = (): void => {}
+const shipping = {
+  name: 'shipping',
+  handlers: [on('order.paid', 'ship', handle), on(['parcel.lost', 'order.paid'], 'track', handle)],
+}
+const holding = { name: 'prices', handlers: [on('price.changed', 'save', handle, { onDeadLetter: 'hold' })] }
+
+function openStack() {
+  const app = createApp()
+  const stack = new Stack(app, 'Stack')
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
+  const add = (id: string, props: Omit<AddConsumerProps, 'handler'>, scope: Stack = stack) =>
+    outbox.addConsumer(id, { handler: someFunction(scope, `${id}Function`), ...props })
+  return { app, stack, outbox, add }
+}
+
+const resourcesIn = (stack: Stack): Resources => Template.fromStack(stack).toJSON()['Resources']
+const warningsOf = (stack: Stack): string[] =>
+  Annotations.fromStack(stack)
+    .findWarning('*', Match.stringLikeRegexp('dynamodb-outbox:'))
+    .map(({ entry }) => String(entry.data))
+
+describe('addConsumer with `consumer`', () => {
+  it('routes each handled type, also one that another route takes, and sends ignored types nowhere', () => {
+    const { stack, outbox, add } = openStack()
+    outbox.addRoute({ to: new SqsDestination(new Queue(stack, 'Archive')) })
+    add('Shipping', { consumer: { ...shipping, ignore: ['order.viewed', 'order.paid'] }, source: 'shop' })
+    expect(deployedRoutes(resourcesIn(stack))).toEqual([
+      { to: ['Archive'] },
+      { source: 'shop', type: ['order.paid', 'parcel.lost'], to: ['Shipping'] },
+      { source: 'shop', type: ['order.viewed'], to: [] },
+    ])
+    expect(warningsOf(stack)).toEqual([])
+  })
+
+  it('derives no types with decodeFirst', () => {
+    const { stack, add } = openStack()
+    const consumer = { ...shipping, decodeFirst: true, ignore: ['order.viewed'] }
+    expect(() => add('All', { consumer }).handledTypes()).toThrow('without `decodeFirst`')
+    add('Some', { consumer: { ...consumer, name: 'some' }, type: 'legacy' })
+    expect(deployedRoutes(resourcesIn(stack))).toEqual([{ to: ['All'] }, { type: 'legacy', to: ['Some'] }])
+  })
+
+  it('gives the consumer one name, stores its handlers, and keeps all logical ids', () => {
+    const [declared, plain] = [openStack(), openStack()]
+    const consumer = declared.add('Billing', { consumer: shipping })
+    plain.add('Billing', {})
+    expect(consumer.metric('handled')?.dimensions).toMatchObject({ service: 'shipping' })
+    const [now, before] = [resourcesIn(declared.stack), resourcesIn(plain.stack)]
+    const handlers = ['shipping/ship', 'shipping/track']
+    expect(parameterOf(now, 'OutboxBilling')).toMatchObject({ name: 'shipping', handlers })
+    expect(parameterOf(before, 'OutboxBilling')).not.toHaveProperty('handlers')
+    expect(Object.keys(now)).toEqual(Object.keys(before))
+  })
+
+  it.each<[string, object, string]>([
+    ['a type that leaves out a handled one', { consumer: shipping, type: 'order.paid' }, 'leaves out parcel.lost'],
+    [
+      'a pattern for a handled type',
+      { consumer: shipping, type: ['order.paid', 'parcel.*'] },
+      'leaves out parcel.lost',
+    ],
+    ['a hold on a standard queue', { consumer: holding, fifo: false }, "prices/save has onDeadLetter: 'hold'"],
+    ['a second name', { consumer: shipping, consumerName: 'billing' }, 'but the consumer is "shipping"'],
+    ['a function', { consumer: async () => {} }, 'options of createConsumer, not a function'],
+    ['a function on middy', { consumer: middy(async () => {}) }, 'options of createConsumer, not a function'],
+    ['null', { consumer: null }, 'must be the options of createConsumer'],
+    ['a module', { consumer: { shipping } }, 'must be the options of createConsumer'],
+    ['no handler', { consumer: { name: 'a', handlers: [] } }, 'at least one handler'],
+    ['a plain function as handler', { consumer: { name: 'a', handlers: [handle] } }, 'handlers[0] must be made by on'],
+    ['a wrong name', { consumer: { ...shipping, name: 'a/b' } }, 'consumer.name must be 1–64 letters'],
+    ['one type to ignore', { consumer: { ...shipping, ignore: 'a' } }, 'ignore must be an array'],
+  ])('refuses %s', (_, props, message) => {
+    const refusal = expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) })
+    expect(() => openStack().add('Shipping', props)).toThrow(refusal)
+  })
+
+  it('refuses a hold on an existing standard queue, and allows it on a FIFO queue', () => {
+    const { stack, add } = openStack()
+    const queues = (id: string, fifo: boolean) => ({
+      queue: new Queue(stack, id, { fifo }),
+      deadLetterQueue: new Queue(stack, `${id}Dead`, { fifo }),
+    })
+    expect(add('Fifo', { consumer: holding, ...queues('A', true) }).consumerName).toBe('prices')
+    const props = { handler: someFunction(stack), consumer: holding, ...queues('B', false) }
+    expect(() => new OutboxConsumer(stack, 'Alone', props)).toThrow('needs a FIFO queue')
+  })
+
+  it.each<[string, object]>([
+    ['both declared', { consumer: shipping }],
+    ['one by consumerName', { consumerName: 'shipping' }],
+  ])('refuses two consumers with one name, also in two stacks: %s', (_, props) => {
+    const { app, add } = openStack()
+    add('First', props)
+    add('Second', { consumer: shipping }, new Stack(app, 'Other'))
+    expect(() => app.synth()).toThrow(/First and .*Second have the same name, "shipping"/)
+  })
+
+  it('allows one name in two outboxes', () => {
+    const { app, stack, add } = openStack()
+    add('Shipping', { consumer: shipping })
+    new TransactionalOutbox(stack, 'Second').addConsumer('Shipping', {
+      handler: someFunction(stack),
+      consumer: shipping,
+    })
+    expect(() => app.synth()).not.toThrow()
+  })
+
+  it('refuses more handlers than its SSM parameter can list', () => {
+    const { app, add } = openStack()
+    const handlers = Array.from({ length: 60 }, (_, n) => on('a', String(n).padEnd(60, 'x'), handle))
+    add('Many', { consumer: { name: 'many', handlers } })
+    expect(() => app.synth()).toThrow(/SSM allows 4096\. It lists the handlers/)
+  })
+})
+
+describe('synthesis warns of', () => {
+  const star = { name: 'star', handlers: [on('parcel.*', 'track', handle)], ignore: ['order.#'] }
+  it.each<[string, object, readonly string[]]>([
+    ['a pattern as type', { type: 'parcel.*' }, ['"parcel.*" looks like a pattern']],
+    ['a pattern as source', { source: ['shop', '*'] }, ['"*" looks like a pattern']],
+    ['a filter of EventBridge', { type: [{ prefix: 'parcel.' }] }, ['{"prefix":"parcel."} looks like a pattern']],
+    [
+      'a type without a handler',
+      { consumer: holding, type: ['price.changed', 'x'] },
+      ['neither handles nor ignores x'],
+    ],
+    ['a `consumer` that was not imported', { consumer: undefined }, ['`consumer` is undefined']],
+    ['nothing in a stack without `consumer`', { type: 'order.paid', source: 'https://example.org/a?b=c#d' }, []],
+  ])('%s', (_, props, expected) => {
+    const { stack, add } = openStack()
+    add('Shipping', props)
+    expect(warningsOf(stack)).toEqual(expected.map((text) => expect.stringContaining(text)))
+  })
+
+  it('patterns in handlers, also without a route', () => {
+    const stack = new Stack(createApp(), 'Stack')
+    new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack), consumer: star, alarms: false })
+    expect(warningsOf(stack).join()).toMatch(/"parcel\.\*" looks like a pattern.*"order\.#" looks like/)
+  })
+
+  it('two consumers with one consumerName, which it has never refused', () => {
+    const { stack, add } = openStack()
+    for (const id of ['First', 'Second']) add(id, { consumerName: 'shipping' })
+    expect(warningsOf(stack)).toEqual([expect.stringContaining('have the same name')])
+  })
+
+  it('a handled type that a route of your own leaves out', () => {
+    const warningsWith = (type: (consumer: OutboxConsumer) => string[]): string[] => {
+      const { stack, outbox } = openStack()
+      const props = { handler: someFunction(stack), consumer: shipping, alarms: false as const }
+      const consumer = new OutboxConsumer(stack, 'Own', props)
+      outbox.addRoute({ type: type(consumer), to: new SqsDestination(consumer.queue) })
+      return warningsOf(stack)
+    }
+    expect(warningsWith(() => ['order.paid'])).toEqual([expect.stringContaining('No route sends parcel.lost')])
+    expect(warningsWith((consumer) => consumer.handledTypes())).toEqual([])
+  })
+})
+
+describe('the order of a deployment', () => {
+  const waitsFor = (resources: Resources, name: string): string[] =>
+    (resourceNamed(resources, name).DependsOn ?? []).flatMap((id) => /^Outbox(Relay|Sweeper)\w{8}$/.exec(id)?.[1] ?? [])
+
+  it.each([
+    [{ consumer: shipping }, ['Relay', 'Sweeper']],
+    [{}, []],
+  ])('with %o, each writer waits for %j, whenever it was added', (props, expected) => {
+    const { stack, outbox, add } = openStack()
+    outbox.addProducer(someFunction(stack, 'Earlier'))
+    add('Emitting', { emitsEvents: true })
+    add('Shipping', props)
+    outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
+    outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
+    const resources = resourcesIn(stack)
+    for (const name of ['Earlier', 'EmittingFunction', 'Later', 'InnerNestedStackInnerNestedStackResource'])
+      expect(waitsFor(resources, name), name).toEqual(expected)
+    expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
+  })
+
+  it('a consumer in a second stack gets its types, and is deployed after them', () => {
+    const { app, stack, add } = openStack()
+    const other = new Stack(app, 'Other')
+    add('Shipping', { consumer: shipping, emitsEvents: true }, other)
+    expect(deployedRoutes(resourcesIn(stack))).toEqual([{ type: ['order.paid', 'parcel.lost'], to: ['Shipping'] }])
+    expect([stack.dependencies.length, other.dependencies.map(String)]).toEqual([0, ['Stack']])
+    expect(warningsOf(other)).toEqual([])
+  })
+
+  function withTableElsewhere() {
+    const app = createApp()
+    const [writers, data, stack] = ['Writers', 'Data', 'Stack'].map((id) => new Stack(app, id)) as [Stack, Stack, Stack]
+    const partitionKey = { name: 'pk', type: AttributeType.STRING }
+    const table = new Table(data, 'Table', { partitionKey, stream: StreamViewType.NEW_AND_OLD_IMAGES }) as ITable
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { table, alarms: false })
+    outbox.addConsumer('Shipping', { handler: someFunction(stack), consumer: shipping })
+    outbox.addProducer(someFunction(writers))
+    const before = (): string[] =>
+      app
+        .synth()
+        .getStackByName('Writers')
+        .dependencies.map(({ id }) => id)
+    return { writers, outbox, before }
+  }
+
+  it('a stack of writers waits for the routes, although it refers only to the table', () => {
+    expect(withTableElsewhere().before()).toContain('Stack')
+  })
+
+  it('warns instead of closing a cycle of stacks', () => {
+    const { writers, outbox, before } = withTableElsewhere()
+    outbox.addRoute({ to: new SqsDestination(new Queue(writers, 'Audit')) })
+    expect(before()).not.toContain('Stack')
+    expect(warningsOf(writers)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
+  })
+
+  it.each(['a permission to call it', 'a queue in its nested stack'])('warns instead of a cycle through %s', (way) => {
+    const { stack, outbox, add } = openStack()
+    add('Shipping', { consumer: shipping })
+    const scope = way.includes('nested') ? new NestedStack(stack, 'Inner') : stack
+    const writer = someFunction(scope, 'Writer')
+    if (scope === stack) writer.grantInvoke(outbox.sweeper)
+    else outbox.addRoute({ to: new SqsDestination(new Queue(scope, 'Audit')) })
+    outbox.addProducer(writer)
+    // This throws for a template with a cycle.
+    Template.fromStack(stack)
+    expect(warningsOf(stack)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
+  })
+})

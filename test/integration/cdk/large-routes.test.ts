@@ -1,0 +1,169 @@
+import { mkdtemp } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Aspects, Stack } from 'aws-cdk-lib'
+import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { expect, inject, it } from 'vitest'
+import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { readRelaySettings } from '../../../src/settings.ts'
+import { processFunction } from '../../../src/testing/lambda/process-function.ts'
+import { startLocalAws } from '../../../src/testing/local-aws.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { bundleFunctions } from '../../support/bundle-functions.ts'
+import { createApp, someFunction } from '../../support/cdk.ts'
+import { upTo } from '../../support/failing-shop.ts'
+import { deployedRoutes, type Resources, resourceNamed, variablesOf } from '../../support/routed-functions.ts'
+
+const HINTS = ['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL']
+const SENDERS = ['OutboxRelay', 'OutboxSweeper']
+/** Each has 23 characters. */
+const typesOf = (n: number, count: number): string[] => upTo(count).map((t) => `team-${n}.event-${t}`.padEnd(23, 'x'))
+
+function openStack() {
+  const stack = new Stack(createApp(), 'Stack')
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
+  const synthesize = () => {
+    const resources: Resources = Template.fromStack(stack).toJSON()['Resources']
+    const asset = outbox.node.findAll().find(({ node }) => node.path.endsWith('RelayRoutesLayer/Code/Stage'))
+    return { resources, layer: Reflect.get(asset ?? {}, 'absoluteStagedPath') as string | undefined }
+  }
+  return { stack, outbox, synthesize }
+}
+
+function withConsumers(count: number, types: number, declared = true) {
+  const opened = openStack()
+  for (const n of upTo(count)) {
+    const type = typesOf(n, types)
+    const wiring = declared ? { consumer: { name: `team-${n}`, handlers: [on(type, 'all', () => {})] } } : { type }
+    opened.outbox.addConsumer(`Team${n}`, { handler: someFunction(opened.stack, `Function${n}`), ...wiring })
+  }
+  return opened
+}
+
+/** As Lambda measures it, with the longest names that AWS could generate. */
+function expectToFit(resources: Resources): void {
+  const longest = (id: string): string =>
+    `https://sqs.cn-northwest-1.amazonaws.com.cn/111111111111/${id.padEnd(80, 'x')}`
+  for (const name of SENDERS) {
+    const variables = variablesOf(resources, name, longest)
+    expect(Object.keys(variables)).toEqual(expect.arrayContaining(HINTS))
+    expect(JSON.stringify(variables).length).toBeLessThanOrEqual(4096)
+  }
+}
+
+it.each([
+  [9, false],
+  [11, true],
+  [12, true],
+])('%i consumers with 5 types keep the queues for hints. With a layer: %s', (count, hasLayer) => {
+  const { resources, layer } = withConsumers(count, 5, false).synthesize()
+  expectToFit(resources)
+  expect(layer !== undefined).toBe(hasLayer)
+  expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
+  expect(deployedRoutes(resources, layer)).toEqual(upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })))
+})
+
+it('imported queues are counted as JSON, with their quotes', () => {
+  const { stack, outbox, synthesize } = openStack()
+  for (const n of upTo(16)) {
+    const queue = Queue.fromQueueArn(stack, `Team${n}`, `arn:aws:sqs:eu-central-1:111111111111:team-${n}.fifo`)
+    outbox.addRoute({ type: upTo(5).map((t) => `team-${n}.event-${t}`), to: new SqsDestination(queue) })
+  }
+  const { resources, layer } = synthesize()
+  expectToFit(resources)
+  expect(layer).toBeDefined()
+  expect(deployedRoutes(resources, layer)).toHaveLength(16)
+})
+
+it('variables that you add count too', () => {
+  const { outbox, synthesize } = withConsumers(5, 5)
+  outbox.sweeper.addEnvironment('NOTES', 'x'.repeat(2500))
+  expectToFit(synthesize().resources)
+})
+
+it('names the limit of SSM for the queues of an outbox', () => {
+  const queues = (count: number): string[] => {
+    const { stack, outbox } = openStack()
+    outbox.addRoute({ to: upTo(count).map((n) => new SqsDestination(new Queue(stack, `Queue${n}`))) })
+    return outbox.node.validate()
+  }
+  expect(queues(26)).toEqual([])
+  expect(queues(27)).toEqual([expect.stringMatching(/SSM allows 4096\. .* or create a second outbox/)])
+  expect(queues(45).join()).toMatch(/bytes of environment variables, but Lambda allows 4096\. .*Use fewer destinations/)
+})
+
+it('only warns if other variables may be too large, because their size is an estimate', () => {
+  const { stack, outbox } = withConsumers(1, 1, false)
+  for (const n of upTo(30)) outbox.relay.addEnvironment(`TABLE_${n}`, outbox.table.tableName)
+  Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('Lambda allows 4096'))
+})
+
+it('refuses a route that comes too late for the layer', () => {
+  const { outbox, synthesize } = withConsumers(1, 200)
+  Aspects.of(outbox.sweeper).add({
+    visit: (node) => void (node === outbox.sweeper && outbox.addRoute({ type: 'late', to: [] })),
+  })
+  expect(synthesize).toThrow('A route was added during synthesis')
+})
+
+it('functions that cannot read all routes do not start', () => {
+  const { resources, layer = '' } = withConsumers(2, 100).synthesize()
+  const variables = variablesOf(resources, 'OutboxRelay')
+  expect(() => readRelaySettings(variables)).toThrow('names a file in a layer')
+  expect(() => deployedRoutes(resources, join(layer, 'other'))).toThrow(/OUTBOX_ROUTES needs the file \/opt\/.*ENOENT/)
+  const { file } = JSON.parse(variables['OUTBOX_ROUTES'] ?? '')
+  const fewer = { ...variables, OUTBOX_ROUTES: JSON.stringify({ file, values: ['a'] }) }
+  const route = '[{"to":[{"kind":"sqs","name":"a","queueUrl":{"join":[0,1]}}]}]'
+  for (const text of [route, route.slice(0, 20)])
+    expect(() => readRelaySettings(fewer, () => text)).toThrow('does not fit its values')
+})
+
+it('relay and sweeper of 25 consumers deliver all 250 types', { timeout: 120_000 }, async () => {
+  const { resources, layer = '' } = withConsumers(25, 10).synthesize()
+  expectToFit(resources)
+  const code = await mkdtemp(join(inject('testFiles'), 'functions-'))
+  await bundleFunctions(code)
+  await using aws = await startLocalAws({ onFunctionError: () => {} })
+  const urls = new Map<string, string>()
+  for (const [id, { Type, Properties }] of Object.entries(resources))
+    if (Type === 'AWS::SQS::Queue')
+      urls.set(id, (await aws.createQueue(id, { fifo: Properties['FifoQueue'] === true })).url)
+  const queueOf = (name: string) => aws.queue(urls.get(resourceNamed(resources, name).id) ?? '')
+  const deployed = (name: string, bundle: string) => {
+    expect(resourceNamed(resources, name).Properties['Layers']).toEqual([
+      { Ref: resourceNamed(resources, 'OutboxRelayRoutesLayer').id },
+    ])
+    const variables = variablesOf(resources, name, (id) => urls.get(id) ?? aws.outboxTable)
+    // Lambda would unpack the layer to /opt.
+    const OUTBOX_ROUTES = variables['OUTBOX_ROUTES']?.replace('/opt', layer) ?? ''
+    const env = { ...variables, OUTBOX_ROUTES, POWERTOOLS_METRICS_DISABLED: 'true', POWERTOOLS_LOG_LEVEL: 'SILENT' }
+    return processFunction({ module: join(code, bundle, 'index.mjs'), env })
+  }
+  const deliverAll = async (clock: typeof aws.clock): Promise<void> => {
+    const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock })
+    for (const n of upTo(25))
+      await outbox.transact({ events: typesOf(n, 10).map((type) => ({ source: 'shop', type, data: n })) })
+    const queues = upTo(25).map((n) => [n, queueOf(`OutboxTeam${n}Queue`)] as const)
+    await waitFor(() => queues.every(([, queue]) => queue.depth().visible >= 10), { timeoutMs: 45_000 })
+    for (const [n, queue] of queues) {
+      const types = queue.receive(10).map(({ body }) => JSON.parse(body).type)
+      expect([types.sort(), queue.depth().visible]).toEqual([typesOf(n, 10).sort(), 0])
+      queue.purge()
+    }
+  }
+
+  const stream = await aws.startRelay({ handler: deployed('OutboxRelay', 'relay') })
+  await deliverAll(aws.clock)
+  await aws.idle({ timeoutMs: 30_000 })
+  await stream.stop()
+
+  const handler = deployed('OutboxSweeper', 'sweeper')
+  aws.schedule({ name: 'sweeper', everyMs: 1000, timeoutMs: 75_000, handler })
+  await deliverAll({ ...aws.clock, now: () => aws.clock.now() - 121_000 })
+  const deliverAt = new Date(aws.clock.now() + 30_000)
+  const timer = { source: 'shop', type: typesOf(1, 1)[0] ?? '', data: 1, deliverAt }
+  await createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({ events: [timer] })
+  await waitFor(() => queueOf('OutboxRelayWakeUps').depth().delayed > 0, { timeoutMs: 20_000 })
+})
