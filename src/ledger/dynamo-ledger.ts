@@ -29,6 +29,7 @@ import {
 } from './ledger-row.ts'
 import { createLetters } from './letters.ts'
 import { OPEN_KEYS } from './open-index.ts'
+import { keptForTimer } from './transitions.ts'
 
 export type LedgerOptions = ClientChoice & {
   /** The ledger table. Default: the environment variable `LEDGER_TABLE`, which the constructs set. */
@@ -76,7 +77,11 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
   return withFormerMembers({
     tableName,
     ...createClaims({ store, clock, keepSeconds }),
-    completion: (claim, wrote) => completionAction(tableName, claim, clock.now(), wrote),
+    completion: (claim, wrote, lastDeliverAt) => {
+      const now = clock.now()
+      const kept = lastDeliverAt === undefined ? {} : keptForTimer(claim, lastDeliverAt, { now, keepSeconds })
+      return completionAction(tableName, claim, now, wrote, kept)
+    },
     committer,
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
@@ -95,19 +100,31 @@ export function completionAction(
   claim: Claim,
   now: number,
   written: readonly WrittenEvent[] = [],
+  kept: Item = {},
 ): InternalWrite {
   const { id, name, token, status, row } = claim
   const all = new Map([...(row?.wrote ?? []), ...written].map((event) => [event.id, event]))
   const wrote = written.length > 0 && { ':wrote': JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }
-  const more = (wrote ? ', wrote = :wrote' : '') + (row ? ` REMOVE ${OPEN_KEYS.join(', ')}` : '')
+  const fields = Object.keys(kept)
+  const sets = [...(wrote ? ['wrote = :wrote'] : []), ...fields.map((field) => `#${field} = :${field}`)]
+  const more = sets.map((set) => `, ${set}`).join('') + (row ? ` REMOVE ${OPEN_KEYS.join(', ')}` : '')
+  const names = Object.fromEntries(fields.map((field) => [`#${field}`, field]))
+  const values = Object.fromEntries(fields.map((field) => [`:${field}`, kept[field]]))
   return {
     Update: {
       TableName: tableName,
       Key: { pk: id, sk: name },
       UpdateExpression: `SET #status = :done, #changed = :now${more}`,
       ConditionExpression: '#token = :token AND #status = :status',
-      ExpressionAttributeNames: { '#status': 'status', '#token': 'token', '#changed': 'changed' },
-      ExpressionAttributeValues: { ':done': 'done', ':token': token, ':status': status, ':now': now, ...wrote },
+      ExpressionAttributeNames: { '#status': 'status', '#token': 'token', '#changed': 'changed', ...names },
+      ExpressionAttributeValues: {
+        ':done': 'done',
+        ':token': token,
+        ':status': status,
+        ':now': now,
+        ...wrote,
+        ...values,
+      },
       ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
     },
   }

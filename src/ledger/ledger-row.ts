@@ -52,8 +52,10 @@ type RowDetails = {
   readonly letter: number
   /** The name of the queue that the letter came from. */
   readonly queue: string
-  /** How long the row is kept once its letter is gone, in seconds. */
+  /** How long its consumer keeps a row, in seconds. Only stored if a letter or a timer keeps this one longer. */
   readonly keep: number
+  /** The handler has set a timer, and `forget` finds it by this row. So it stays until then, in seconds since 1970. */
+  readonly keepUntil: number
   /** The hold that the event is in, and its position there. */
   readonly hold: string
   readonly position: number
@@ -163,6 +165,7 @@ const DETAILS = Object.entries({
   letter: Number.isSafeInteger,
   queue: isText,
   keep: Number.isSafeInteger,
+  keepUntil: Number.isSafeInteger,
   hold: isText,
   position: Number.isSafeInteger,
   again: (value) => Number.isSafeInteger(Object(value).position) && isText(Object(value).openKey),

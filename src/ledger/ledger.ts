@@ -53,8 +53,11 @@ export type Ledger = {
    * row.
    */
   readonly markDead: (exhausted: Exhausted) => Promise<LedgerWriteOutcome>
-  /** Does the same as `complete`, but as part of a transaction. Its condition only holds for the owner of the claim. */
-  readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[]) => InternalWrite
+  /**
+   * Does the same as `complete`, but as part of a transaction. Its condition only holds for the owner of the claim.
+   * The row is kept until after `lastDeliverAt`, when the last of the events fires, in ms since 1970.
+   */
+  readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[], lastDeliverAt?: number) => InternalWrite
   /**
    * Writes the items of `ctx.commit` if the consumer has no outbox. It cannot write events. The items have the form of
    * its client.
@@ -120,6 +123,11 @@ export type Unavailable = {
 
 export function unavailable(error: unknown): Unavailable {
   return { status: 'unavailable', reason: errorName(error) }
+}
+
+/** Whether the role lacks a permission. Then waiting does not help. */
+export function wasDenied({ reason }: Unavailable): boolean {
+  return reason.startsWith('AccessDenied')
 }
 
 /** How often a claim is tried while other processes keep changing the row. */

@@ -64,6 +64,10 @@ export function storeLetter(
 
 /** Empties the letter of a row that is done. The row leaves its hold, and expires again. */
 export function dropLetter(found: Found, now: number, set: Item = {}): readonly ItemChange[] {
-  const gone = removed('letter', 'queue', 'keep', 'hold', 'position', 'again', ...OPEN_KEYS)
-  return [changeRow(found, { ...gone, expires: seconds(now) + keepOf(found.row), ...set }), ...emptyParts(found, now)]
+  const gone = removed('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
+  const { keepUntil = 0 } = found.row ?? {}
+  const keep = keepOf(found.row)
+  const kept =
+    keepUntil > seconds(now) + keep ? { keep, expires: keepUntil } : { keep: undefined, expires: seconds(now) + keep }
+  return [changeRow(found, { ...gone, ...kept, ...set }), ...emptyParts(found, now)]
 }

@@ -112,8 +112,14 @@ function givenBack(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, mor
   return byOwner(claim, { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more }, now)
 }
 
+/** What `ctx.commit` adds to the row if it writes an event that fires at `deliverAt`, in ms since 1970. */
+export function keptForTimer({ row }: Claim, deliverAt: number, times: Times): Item {
+  const keepUntil = Math.max(seconds(deliverAt) + times.keepSeconds, row?.keepUntil ?? 0)
+  return { keep: times.keepSeconds, keepUntil, expires: Math.max(expiry(row, times), keepUntil) }
+}
+
 export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
-  return row?.letter === undefined ? seconds(now) + keepSeconds : FOREVER
+  return row?.letter === undefined ? Math.max(seconds(now) + keepSeconds, row?.keepUntil ?? 0) : FOREVER
 }
 
 function listed(

@@ -17,8 +17,11 @@ export type CommitRequest = {
    * written, and the outcome is `guard-failed`.
    */
   readonly guards?: readonly InternalWrite[]
-  /** Returns `guards` again, for guards that store which events the transaction writes. */
-  readonly guardsFor?: (written: readonly WrittenEvent[]) => readonly InternalWrite[]
+  /**
+   * Returns `guards` again, for guards that store which events the transaction writes. `lastDeliverAt`: when the last
+   * of them fires, in ms since 1970.
+   */
+  readonly guardsFor?: (written: readonly WrittenEvent[], lastDeliverAt?: number) => readonly InternalWrite[]
   readonly events: readonly NewEvent[]
   /** The event whose handler commits. Its own timer is set again only if nobody has moved or cleared it. */
   readonly handled?: Pick<Event, 'id' | 'source' | 'timer'>

@@ -77,7 +77,9 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   for (const timer of timers)
     if (timer.event === undefined || isDelivered(timer.event)) actions.push(...timerActions(call, timer, actions))
   const { guards = [], guardsFor } = call.request
-  const recording = guardsFor?.(written.map((n) => namesOf(call.drafts[n] as Draft, places[n])))
+  const names = written.map((n) => namesOf(call.drafts[n] as Draft, places[n]))
+  const times = written.filter(isDelivered).flatMap((n) => call.drafts[n]?.deliverAt ?? [])
+  const recording = guardsFor?.(names, times.length === 0 ? undefined : Math.max(...times))
   return { token, findings, places, actions, timers, guards: recording ?? guards }
 }
 
@@ -103,7 +105,7 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
    *     call B: Put row, same key             → ConditionalCheckFailed, with A's row as the old item
    *     call A: again, as no answer had come  → the same. The old item has A's event id, so A knows that it was applied
    */
-  const put = (item: OutboxRow | KeyRow, holds: RowAction['holds']): RowAction => {
+  const put = (item: Omit<OutboxRow, 'body'> | KeyRow, holds: RowAction['holds']): RowAction => {
     const Put = {
       TableName: call.tableName,
       Item: { ...item },
@@ -174,8 +176,8 @@ function buildKeyRow({ created }: Call, { event, id, hash }: Draft, sequence: nu
   return { ...at, id, v: rowVersion(at), created, hash, group, sequence, expires }
 }
 
-/** The event is stored, and is never sent. */
-function asCanceled({ shard: _, due: __, ...row }: OutboxRow): OutboxRow {
+/** The event is stored without its data, and is never sent. */
+function asCanceled({ shard: _, due: __, body: ___, ...row }: OutboxRow): Omit<OutboxRow, 'body'> {
   return { ...row, canceled: row.id, expires: Math.ceil(row.created / 1000) + KEEP_CANCELED_SECONDS }
 }
 

@@ -14,12 +14,22 @@ export type TimerRow = RowKey & {
   readonly eventId?: string
   /** What the call that cleared the timer was told. If that call is repeated, it gets the same answer. */
   readonly cleared?: 'canceled' | 'too-late' | 'unknown'
+  /** An event that had fired was replaced or cleared, so the pointer stays until then. In seconds since 1970. */
+  readonly keepUntil?: number
+  /**
+   * Until when replaced events of this timer may have their data, in seconds since 1970. Missing if an older version
+   * wrote the pointer: it leaves the data in a row that it cancels.
+   */
+  readonly dataUntil?: number
   /** In seconds since 1970. */
   readonly expires: number
 }
 
 /** How long a pointer is kept after its `deliverAt`, or after it was cleared. Seconds. */
 export const KEEP_TIMER_SECONDS = 30 * 86_400
+
+/** How long a pointer stops a dead letter from setting its timer again, after the timer was moved or cleared. Seconds. */
+export const KEEP_SUPERSEDED_SECONDS = 365 * 86_400
 
 export function timerRowKey({ source, timer }: TimerKey): RowKey {
   return { pk: `H#timer/${storedSource(source)}/${timer}`, sk: '-' }

@@ -45,7 +45,9 @@ it('a timer has one waiting event, and every caller is told the truth, whoever r
   /** Each change of a pointer: by whom, and from which event to which. */
   const moves: { by: Process | undefined; from: string | undefined; to: string | undefined; at: number }[] = []
   const firedAt = new Map<string | undefined, number>()
+  const bodies = new Map<string | undefined, string>()
   outbox.onChange(({ before, after, by, at }) => {
+    if (after?.body?.S !== undefined) bodies.set(after.id?.S, after.body.S)
     if (after?.pk?.S?.startsWith('H#timer/')) moves.push({ by, at, from: before?.eventId?.S, to: after.eventId?.S })
     if (rowState(before?.shard?.S) === 'waiting' && after?.canceled === undefined) firedAt.set(after?.id?.S, at)
   })
@@ -116,10 +118,12 @@ it('a timer has one waiting event, and every caller is told the truth, whoever r
   await scheduler.run(() => stage.breaches.length > 0, begun + TICKS * TICK_MS + 30 * MINUTE)
   expect(stage.breaches).toEqual([])
 
-  const rows = outbox.items().filter(({ body }) => body !== undefined)
+  const rows = outbox.items().filter(({ id }) => id !== undefined)
   const canceled = new Set(rows.filter((row) => row.canceled !== undefined).map(({ id }) => id?.S))
   for (const row of rows) {
-    const { id, data: cause } = JSON.parse(row.body?.S ?? '')
+    const id = row.id?.S ?? ''
+    expect(row.body === undefined, 'a canceled event has no data').toBe(canceled.has(id))
+    const { data: cause } = JSON.parse(bodies.get(id) ?? '')
     const replaced = moves.find(({ from }) => from === id)
     expect(dynamo.table('data').get(id, '-')?.['runs']?.N, 'runs of its handler').toBe(
       canceled.has(id) ? undefined : '1',

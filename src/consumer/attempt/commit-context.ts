@@ -203,7 +203,7 @@ function planRequest(
     ...request,
     events: events.map((one) => causedBy(handled, snapshotEvent(one))),
     ...(event?.timer === undefined ? {} : { handled: event }),
-    guardsFor: (written) => [ledger.completion(claim, written)],
+    guardsFor: (written, lastDeliverAt) => [ledger.completion(claim, written, lastDeliverAt)],
   }
 }
 

@@ -37,6 +37,8 @@ export function cancelById(call: Call, key: RowKey, id: string): InternalWrite {
  *
  *     fired first:   t# → p# ────────▶ the cancel is refused: too late
  *     cancel first:  t# → canceled ──▶ the firing is refused
+ *
+ * The data goes at once, because nothing leads `forget` to a replaced event. The `hash` stays, to recognize a duplicate.
  */
 function cancelIf(
   { id, created, tableName }: Call,
@@ -44,13 +46,13 @@ function cancelIf(
   condition: string,
   values?: InternalItem,
 ): InternalWrite {
-  const names = ['id', 'canceled', 'expires', 'v', 'created', 'shard', 'due']
+  const names = ['id', 'canceled', 'expires', 'v', 'created', 'shard', 'due', 'body']
   return {
     Update: {
       TableName: tableName,
       Key: key,
       UpdateExpression:
-        'SET #canceled = :call, #expires = :expires, #v = if_not_exists(#v, :v), #created = if_not_exists(#created, :now) REMOVE #shard, #due',
+        'SET #canceled = :call, #expires = :expires, #v = if_not_exists(#v, :v), #created = if_not_exists(#created, :now) REMOVE #shard, #due, #body',
       ConditionExpression: condition,
       ExpressionAttributeNames: Object.fromEntries(names.map((name) => [`#${name}`, name])),
       ExpressionAttributeValues: {

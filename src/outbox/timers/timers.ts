@@ -1,7 +1,7 @@
 import { plainItem } from '../../aws/marshal.ts'
 import { given } from '../../options.ts'
-import { type RowKey, rowKey } from '../../table/row.ts'
-import { KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../../table/timer-row.ts'
+import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../../table/row.ts'
+import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../../table/timer-row.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 import type { RowAction } from '../row-action.ts'
@@ -45,9 +45,12 @@ function eventOf({
 /**
  * Returns whether a handler sets the timer of its own event, although somebody has moved or cleared it since it fired.
  * Their decision is the later one, so it stands. A pointer never names an event again, so this needs no condition.
+ *
+ * A dead letter can outlive its pointer. Then nobody has decided anything, because that would have kept the pointer.
  */
 export function isSuperseded({ request: { handled } }: Call, { source, timer, event, pointer }: StoredTimer): boolean {
-  return event !== undefined && handled?.source === source && handled.timer === timer && pointer?.eventId !== handled.id
+  const isOwn = event !== undefined && handled?.source === source && handled.timer === timer
+  return isOwn && pointer !== undefined && pointer.eventId !== handled.id
 }
 
 /**
@@ -82,8 +85,11 @@ export function timerActions(call: Call, timer: StoredTimer, others: readonly Ro
 function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRow {
   const { event, pointer, state } = timer
   const draft = event === undefined ? undefined : drafts[event]
-  const expires = Math.ceil((draft?.deliverAt ?? created) / 1000) + KEEP_TIMER_SECONDS
-  const row = { ...timerRowKey(timer), call: id, expires }
+  const now = Math.ceil(created / 1000)
+  const keepUntil = state === 'too-late' ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
+  const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)
+  const expires = Math.max(Math.ceil((draft?.deliverAt ?? created) / 1000) + KEEP_TIMER_SECONDS, keepUntil ?? 0)
+  const row = { ...timerRowKey(timer), call: id, expires, dataUntil, ...given({ keepUntil }) }
   if (draft !== undefined) return { ...row, eventKey: draft.event.key ?? draft.id, eventId: draft.id }
   return { ...row, cleared: state === 'waiting' ? 'canceled' : state, ...given({ eventKey: pointer?.eventKey }) }
 }
