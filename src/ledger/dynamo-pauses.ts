@@ -4,6 +4,7 @@ import { isText } from '../options.ts'
 import { readItems, readPartition } from './dynamo-reads.ts'
 import { toUpdate } from './dynamo-transactions.ts'
 import { type Item, type LedgerTable, pauseKey } from './items.ts'
+import { type Unavailable, unavailable, wasDenied } from './ledger.ts'
 import { NEVER } from './ledger-row.ts'
 
 /** The pauses that are in force for a handler or a consumer. Times are in ms since 1970. */
@@ -70,10 +71,12 @@ export async function readPauseEnds(
 
 /** What one process knows about pauses. Names are `consumer/handler`. */
 export type Pauses = {
-  /** Reads the pauses again, unless the last answer is recent. If that fails, the last answer holds. */
+  /** Reads the pauses again, unless the last answer is recent. If that fails, the last answer holds for a while. */
   readonly refresh: (names: readonly string[]) => Promise<void>
   /** When the pause of a handler ends, by the last answer, in ms since 1970. 0: it had none. */
   readonly until: (name: string) => number
+  /** The error of the last read, if there was no answer in the last 30 seconds. The handler must not start then. */
+  readonly failure?: (name: string) => Unavailable | undefined
   /** Pauses a handler, and never shortens a pause. If it rejects, the pause may only hold in this process. */
   readonly extend: (name: string, until: number, eventId: string) => Promise<void>
 }
@@ -81,13 +84,24 @@ export type Pauses = {
 /** How late a process may notice that a pause has begun or ended. */
 export const REFRESH_MS = 10_000
 
-type Known = { until: number; readAgainAt: number; reading: Promise<void> | undefined; extensions: number }
+/** How long an answer holds while later reads fail. */
+const TRUSTED_MS = 30_000
+
+type Known = {
+  until: number
+  readAgainAt: number
+  trustedUntil: number
+  /** Of the last read. */
+  failure?: Unavailable | undefined
+  reading?: Promise<void> | undefined
+  extensions: number
+}
 
 export function createPauses(table: LedgerTable): Pauses {
   const { client, tableName, clock } = table
   const all = new Map<string, Known>()
   const known = (scope: string): Known => {
-    const found = all.get(scope) ?? { until: 0, readAgainAt: 0, reading: undefined, extensions: 0 }
+    const found = all.get(scope) ?? { until: 0, readAgainAt: 0, trustedUntil: 0, extensions: 0 }
     all.set(scope, found)
     return found
   }
@@ -100,11 +114,18 @@ export function createPauses(table: LedgerTable): Pauses {
 
   const read = async (scopes: readonly string[]): Promise<void> => {
     const before = scopes.map((scope) => known(scope).extensions)
-    const items = await readItems(table, scopes.map(pauseKey)).catch(() => undefined)
+    const askedAt = clock.now()
+    const answer = await readItems(table, scopes.map(pauseKey)).catch(unavailable)
+    const items = 'status' in answer ? undefined : answer
+    // A role that may not read pauses has none. Its handlers must not stop for good.
+    const failure = 'status' in answer && !wasDenied(answer) ? answer : undefined
     for (const [n, one] of scopes.map(known).entries()) {
       const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
       const isCurrent = items !== undefined && one.extensions === before[n]
       learn(one, Math.max(until, operator ? (operator.until ?? NEVER) : 0, isCurrent ? 0 : one.until))
+      if (failure === undefined) one.trustedUntil = askedAt + TRUSTED_MS
+      else one.readAgainAt = clock.now()
+      one.failure = failure
       one.reading = undefined
     }
   }
@@ -118,6 +139,10 @@ export function createPauses(table: LedgerTable): Pauses {
       await Promise.all(scopes.map((scope) => known(scope).reading))
     },
     until: (name) => Math.max(...scopesOf(name).map((scope) => known(scope).until)),
+    failure: (name) =>
+      scopesOf(name)
+        .map(known)
+        .find(({ failure, trustedUntil }) => failure !== undefined && trustedUntil < clock.now())?.failure,
     extend: async (name, until, eventId) => {
       const one = known(name)
       one.extensions += 1

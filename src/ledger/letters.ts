@@ -2,6 +2,7 @@ import { KEYS_PER_READ } from '../aws/batch-read.ts'
 import { OutboxError } from '../errors.ts'
 import { coalesce } from './coalesce.ts'
 import { type ClaimRequest, decideClaim, type Exhausted, idBeside } from './decide-claim.ts'
+import { raiseAlarm } from './dynamo-alarm.ts'
 import { type Held, isForgotten, isTombstone, readHold, readItems, readPosition, readRows } from './dynamo-reads.ts'
 import { changeHold, type ItemChange, setPosition, transact } from './dynamo-transactions.ts'
 import { type Hold, holdId, holdKey, type Item, type LedgerTable, parseHold, rowKey, tombstoneKey } from './items.ts'
@@ -19,6 +20,8 @@ export type Letters = {
   readonly isEnded: (id: string) => Promise<boolean>
   /** Stores a dead letter, and holds its group if the handler asks for that. A forgotten event is closed instead. */
   readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
+  /** Raises the alarm for a dead letter that has no copy in the dead-letter queue. */
+  readonly raiseAlarm?: (key: LedgerKey) => Promise<void>
   /** Empties the letter of a row that is done, unless a replay still needs it. */
   readonly drop: (key: LedgerKey) => Promise<void>
   /** Closes a dead row whose event has run in a later round, under another id or name. */
@@ -37,7 +40,8 @@ export type Letters = {
 type Wanted = Pick<ClaimRequest, 'id' | 'name' | 'about' | 'holds'>
 
 type Storing =
-  | { readonly status: 'written' }
+  /** `givenUpAt`: when the last attempt ended, in ms since 1970. */
+  | { readonly status: 'written'; readonly givenUpAt?: number }
   | { readonly status: 'forgotten' }
   | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
 
@@ -142,8 +146,9 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
         if (row?.token !== exhausted.token || row.status !== exhausted.status) return [{ status: 'stale', entry: row }]
         if (found.forgotten) return [{ status: 'forgotten' }, forgetting(found)]
         const changes = found.holds ? holding(found, letter, {}, positionOf(found))[1] : storing(found, letter, {})
-        return [{ status: 'written' }, changes]
+        return [{ status: 'written', givenUpAt: row.changed }, changes]
       }),
+    raiseAlarm: (key) => raiseAlarm(table, key),
     drop: (key) =>
       settle(async () => {
         const [row] = await readRows(table, [key])

@@ -57,8 +57,8 @@ export type ClaimedEvent = {
 export type Claimer = {
   /**
    * Claims events that are due, at most one of each group, in order. `limit`: 1–100, by default 10. An event whose
-   * process crashed comes alone, after you have finished all others. While the handler is paused, it returns none.
-   * Throws errors of the AWS SDK unchanged.
+   * process crashed comes alone, after you have finished all others. While the handler is paused, or the ledger
+   * does not say whether it is, it returns none. Throws errors of the AWS SDK unchanged.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -179,6 +179,12 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       const isFull = (): boolean =>
         found.length >= limit || (single !== undefined && open.has(single)) || (suspect !== undefined && open.size > 0)
       await ledger.pauses?.refresh([name])
+      const failure = ledger.pauses?.failure?.(name)
+      if (failure !== undefined) {
+        table.telemetry.count('ledgerUnavailable')
+        table.logger.warn('ledger unavailable', { handler: name, reason: failure.reason, table: ledger.tableName })
+        return []
+      }
       if (isFull() || (ledger.pauses?.until(name) ?? 0) > 0) return []
       const destination = { paused: () => false, send: (row: PendingRow) => claimRow(row, found) }
       const run = await table.begin(destination, isFull)

@@ -4,8 +4,8 @@ import {
   type Claim,
   type Failure,
   failureOf,
-  type Ledger,
   type LedgerWriteOutcome,
+  type Unavailable,
   unavailable,
 } from '../../ledger/ledger.ts'
 import type { MetricKey } from '../../telemetry.ts'
@@ -21,9 +21,14 @@ export type Ended = {
   readonly thrown: { readonly error: unknown } | undefined
 }
 
+/** What the ledger says about the event. `denied`: the role may not read that. */
+export type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' }
+
 type Result = {
   /** Stores the result. It only succeeds while the claim is ours. */
-  readonly write: () => Promise<LedgerWriteOutcome>
+  readonly write: (tombstone: Tombstone | Unavailable) => Promise<LedgerWriteOutcome>
+  /** Only if it stores texts of the handler. Then the tombstone must be read first. */
+  readonly texts?: 'failure' | 'wait'
   /** What follows if the result was stored. */
   readonly outcome: RunOutcome
   readonly counts: readonly MetricKey[]
@@ -57,10 +62,8 @@ export function decideResult(dependencies: RunDependencies, run: HandlerRun, end
   return {
     // After the last attempt, the row is stored as failed before the event is copied to the dead-letter queue. So if the
     // process crashes in between, the next delivery continues there, and does not run the handler again.
-    write: () =>
-      unlessForgotten(ledger, claim, texts, (allowed) =>
-        ledger.fail(claim, failureOf({ attempts, retryAt, ...allowed })),
-      ),
+    write: (tombstone) => ledger.fail(claim, failureOf({ attempts, retryAt, ...allowedTexts(texts, tombstone) })),
+    texts: 'failure',
     outcome:
       retryAt === undefined
         ? { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure: reason } }
@@ -102,7 +105,7 @@ function decideWait(
       if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
       return ledger.release(claim, { due, reason })
     }
-    return waiting(due, () => unlessForgotten(ledger, claim, asked, release))
+    return { ...waiting(due, (tombstone) => release(allowedTexts(asked, tombstone))), texts: 'wait' }
   }
 
   const trouble = troubleOf(commit.status === 'undecided' ? commit.error : thrown?.error)
@@ -122,19 +125,11 @@ function decideWait(
 
 type Texts = Pick<Failure, 'reason' | 'thrown'>
 
-/**
- * Keeps the texts of a handler out of the row of a forgotten event. If the event is forgotten after this read, its row
- * is closed, and the write is refused.
- */
-async function unlessForgotten(
-  { letters }: Ledger,
-  { id }: Claim,
-  texts: Texts,
-  write: (allowed: Texts) => Promise<LedgerWriteOutcome>,
-): Promise<LedgerWriteOutcome> {
-  const forgotten = await letters?.isForgotten(id).catch(unavailable)
-  if (typeof forgotten === 'object') return forgotten
-  return write(forgotten ? { reason: 'the event is forgotten, so the reason is not stored' } : texts)
+/** The texts of a handler may contain data of its event. They are only stored if that is known not to be forgotten. */
+function allowedTexts(texts: Texts, { status }: Tombstone | Unavailable): Texts {
+  if (status === 'none') return texts
+  if (status === 'forgotten') return { reason: 'the event is forgotten, so the reason is not stored' }
+  return { reason: 'the ledger did not say whether the event is forgotten, so the reason is not stored' }
 }
 
 /** A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause. */

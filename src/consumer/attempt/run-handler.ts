@@ -1,21 +1,23 @@
 import { jitter, waitSeconds, yieldSeconds } from '../../backoff.ts'
-import { permanentError } from '../../errors.ts'
+import { failureReason, permanentError } from '../../errors.ts'
 import { causeOf } from '../../event/cause.ts'
 import { sha256 } from '../../event/event.ts'
 import type { ClaimRequest } from '../../ledger/decide-claim.ts'
+import { REFRESH_MS } from '../../ledger/dynamo-pauses.ts'
 import {
   type Claim,
   type ClaimOutcome,
   type LedgerWriteOutcome,
   type Unavailable,
   unavailable,
+  wasDenied,
 } from '../../ledger/ledger.ts'
 import { type LedgerKey, nameEvent } from '../../ledger/ledger-row.ts'
 import { hasLetter, isDead, isDone, nextTry } from '../../ledger/state.ts'
 import type { Logger } from '../../telemetry.ts'
 import { refusing } from '../jobs.ts'
 import { createCommitContext } from './commit-context.ts'
-import { decideResult, type Ended, errorFields } from './decide-result.ts'
+import { decideResult, type Ended, errorFields, type Tombstone } from './decide-result.ts'
 import { lookUnderLongId } from './long-id.ts'
 import { spread } from './retry-later.ts'
 import type { HandlerRun, RunDependencies, RunOutcome } from './run.ts'
@@ -32,10 +34,14 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
   const { name } = run.job
   const pauses = run.early ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
-  // Unless a pause is known, the read runs beside the claim, and takes no time of its own.
+  const pauseFailure = (): Unavailable | undefined => pauses?.failure?.(name)
+  // Unless a pause or a failed read is known, the read runs beside the claim, and takes no time of its own.
+  const askedAt = clock.now()
   const refreshed = pauses?.refresh([name])
-  if (isPaused()) await refreshed
+  if (isPaused() || pauseFailure() !== undefined) await refreshed
   if (isPaused()) return waitForResume(dependencies, run)
+  const unread = pauseFailure()
+  if (unread !== undefined) return waitForLedger(dependencies, { ...run, claim: { name } }, unread)
   const former = run.event?.life === undefined ? undefined : await lookUnderLongId(ledger, run.event, claimRequest(run))
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, run, former)
   const [claimed, ended] = await Promise.all([ledger.claim(claimRequest(run)), wasEnded(dependencies, run), refreshed])
@@ -43,16 +49,32 @@ export async function runHandler(dependencies: RunDependencies, run: HandlerRun)
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
   if (takenOver === 'crashed') telemetry.count('crashed')
+  // If the claim has another id, the first answer was about an event of another source.
+  const isEnded = claim.id === run.id ? ended : await wasEnded(dependencies, { ...run, id: claim.id })
+  if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
   if (isPaused()) {
     await persist(dependencies, run, () => ledger.release(claim, { due: clock.now(), reason: 'the handler is paused' }))
     return waitForResume(dependencies, run)
   }
-  // If the claim has another id, the first answer was about an event of another source.
-  const isEnded = claim.id === run.id ? ended : await wasEnded(dependencies, { ...run, id: claim.id })
+  const unanswered = typeof isEnded === 'object' ? isEnded : pauseFailure()
+  if (unanswered !== undefined) return releaseUnchecked(dependencies, run, claim, unanswered)
   const job = isEnded ? refusing(name, 'the event was to be forgotten: run `forget` again') : run.job
   const outcome = await runClaimed(dependencies, { ...run, job, id: claim.id }, claim, former?.id)
   const hasEnded = outcome.status === 'handled' || outcome.status === 'done'
   return hasEnded && hasLetter(claim.row) ? dropLetter(dependencies, run, claim, outcome) : outcome
+}
+
+/** The ledger did not say whether the handler is paused, or the event forgotten. So the event waits, and keeps its attempts. */
+async function releaseUnchecked(
+  dependencies: RunDependencies,
+  run: HandlerRun,
+  claim: Claim,
+  failure: Unavailable,
+): Promise<RunOutcome> {
+  const { ledger, clock } = dependencies
+  const reason = `waits because of ${failure.reason} (table ${ledger.tableName})`
+  await persist(dependencies, run, () => ledger.release(claim, { due: clock.now(), reason: failureReason(reason) }))
+  return waitForLedger(dependencies, { ...run, claim: { name: claim.name } }, failure)
 }
 
 const FRESH_MS = 5000
@@ -62,12 +84,32 @@ const OLDEST_MS = 14 * 86_400_000
 /** `forget` cannot close the row of a handler that has not started yet. A message that has not waited saves this read. */
 async function wasEnded(
   { ledger, clock }: RunDependencies,
-  { id, parked, receiveCount, redriven, sentAt = 0 }: HandlerRun,
-): Promise<boolean> {
+  { id, parked, receiveCount, redriven, early, sentAt = 0 }: HandlerRun,
+): Promise<boolean | Unavailable> {
   const age = clock.now() - sentAt
   const hasWaited = receiveCount > 1 || redriven || (sentAt > 0 && age > FRESH_MS && age <= OLDEST_MS)
-  if (!hasWaited || parked !== undefined || ledger.letters === undefined) return false
-  return ledger.letters.isEnded(id).catch(() => false)
+  if (!hasWaited || parked !== undefined || early || ledger.letters === undefined) return false
+  const answer = await ledger.letters.isEnded(id).catch(unavailable)
+  return typeof answer === 'object' && wasDenied(answer) ? false : answer
+}
+
+/** How long a failed read of the tombstone is repeated after a run, in ms. */
+const ASK_AGAIN_MS = 5000
+
+/**
+ * The texts of a handler stay out of the row of a forgotten event. If the event is forgotten after this read, its row
+ * is closed, and the write is refused.
+ */
+async function readTombstone(dependencies: RunDependencies, run: HandlerRun): Promise<Tombstone | Unavailable> {
+  const { ledger, clock } = dependencies
+  // An event that is given up early has no text of its handler.
+  if (run.early) return { status: 'none' }
+  const deadline = Math.min(run.deadline, clock.now() + ASK_AGAIN_MS)
+  return persist(dependencies, { deadline }, async (): Promise<Tombstone | Unavailable> => {
+    const answer = await ledger.letters?.isForgotten(run.id).catch(unavailable)
+    if (typeof answer !== 'object') return { status: answer ? 'forgotten' : 'none' }
+    return wasDenied(answer) ? { status: 'denied' } : answer
+  })
 }
 
 export function claimRequest(run: HandlerRun): ClaimRequest {
@@ -143,8 +185,11 @@ async function runClaimed(
     return { status: 'handled' }
   }
 
-  const { write, outcome, counts } = decideResult({ ...dependencies, logger }, run, { claim, commit, thrown })
-  const written = await persist(dependencies, run, write)
+  const { write, outcome, counts, texts } = decideResult({ ...dependencies, logger }, run, { claim, commit, thrown })
+  const tombstone = texts === undefined ? { status: 'none' as const } : await readTombstone(dependencies, run)
+  if (tombstone.status === 'unavailable' && texts === 'failure')
+    return releaseUnchecked(dependencies, run, claim, tombstone)
+  const written = await persist(dependencies, run, () => write(tombstone))
   if (written.status !== 'written') return notWritten(dependencies, { ...run, claim }, written)
   for (const metric of counts) telemetry.count(metric)
   return outcome
@@ -195,11 +240,11 @@ async function notClaimed(
  * Stores the end of a run. If the ledger does not answer, it tries again until the deadline, because running the
  * handler again would cost more than waiting.
  */
-async function persist(
+async function persist<Outcome extends { readonly status: string }>(
   { clock }: RunDependencies,
-  { deadline }: HandlerRun,
-  write: () => Promise<LedgerWriteOutcome>,
-): Promise<LedgerWriteOutcome> {
+  { deadline }: Pick<HandlerRun, 'deadline'>,
+  write: () => Promise<Outcome>,
+): Promise<Outcome> {
   for (let tries = 1; ; tries++) {
     const outcome = await write()
     if (outcome.status !== 'unavailable') return outcome

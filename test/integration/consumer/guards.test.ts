@@ -1,0 +1,169 @@
+import { describe, expect, it } from 'vitest'
+import { createLedger, processOnce, retryLater } from '../../../src/consumer/index.ts'
+import { forget, listRetries, pause } from '../../../src/ops/index.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createClaimer } from '../../../src/worker/index.ts'
+import { asks, followedBy, refused } from '../../support/wire.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+
+const PAUSES = asks('BatchGetItem', '"pause"')
+const TOMBSTONE: typeof PAUSES = (request) =>
+  asks('BatchGetItem', '! forgotten')(request) && !request.text.includes('! hold')
+const DENIED = refused('AccessDeniedException')
+const KEYS = Array.from({ length: 20 }, (_, n) => n)
+
+const attempts = ({ rows }: WiredShop) => rows.items().flatMap((row) => row['attempts']?.N ?? [])
+
+describe('if the pauses cannot be read', () => {
+  it.each(['once', 'always'] as const)('%s, a new process runs no event of a paused handler', async (howOften) => {
+    const shop = openWiredShop()
+    shop.fix()
+    await pause(shop.direct, { ...ANN, name: 'c/pay' })
+    shop.consumer[howOften](PAUSES, refused())
+    await shop.order(KEYS)
+    await shop.run(HOUR)
+    expect([shop.runs, await shop.listed()]).toEqual([[], []])
+  })
+
+  it('events wait without a claim, and run when the ledger answers', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    const end = shop.consumer.always(PAUSES, refused())
+    await shop.order([1])
+    await shop.run(HOUR)
+    expect([shop.runs, shop.rows.items()]).toEqual([[], []])
+    expect(shop.logs.at(-1)).toMatchObject({ message: 'ledger unavailable', reason: 'InternalServerError' })
+    end()
+    await shop.run(10 * MINUTE)
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('the last answer holds for 30 seconds', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.order([1])
+    shop.consumer.always(PAUSES, refused())
+    shop.skip(30_000)
+    await shop.order([2])
+    shop.skip(1)
+    await shop.order([3])
+    expect(shop.runs).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('a role that may not read them runs its handlers', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    shop.consumer.always(PAUSES, DENIED)
+    await shop.order([1])
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('`processOnce` gives its claim back, and uses up no attempt', async () => {
+    const shop = openWiredShop()
+    const { clock } = shop
+    const ledger = createLedger({ client: shop.consumer.tap(shop.direct.dynamo), tableName: 'ledger-c', clock })
+    const logger = { info: () => {}, warn: () => {}, error: () => {} }
+    const once = () =>
+      processOnce(ledger, { consumer: 'c', handler: 'h', eventId: 'e', clock, logger }, (ctx) => ctx.attempt)
+    shop.consumer.once(PAUSES, refused())
+    expect(await once()).toMatchObject({ status: 'later' })
+    expect(await once()).toEqual({ status: 'handled', result: 1 })
+  })
+
+  it('a claimer returns no events', async () => {
+    const shop = openWiredShop()
+    const { clock, direct } = shop
+    await createOutbox({ client: direct.dynamo, tableName: direct.outboxTable, clock, delivery: 'worker' }).transact({
+      events: [{ source: 'shop', type: 'export', data: 1 }],
+    })
+    const client = shop.consumer.tap(direct.dynamo)
+    const { claim } = createClaimer({
+      ...{ client, clock, tableName: direct.outboxTable, source: 'shop', consumer: 'c', handler: 'h' },
+      ledger: createLedger({ client, tableName: 'ledger-c', clock }),
+      logger: { info: () => {}, warn: () => {}, error: () => {} },
+    })
+    shop.consumer.once(PAUSES, refused())
+    expect([(await claim()).length, (await claim()).length]).toEqual([0, 1])
+  })
+})
+
+it('a pause is noticed if the claim has taken longer than its answer holds', async () => {
+  const shop = openWiredShop()
+  shop.consumer.once(
+    asks('BatchExecuteStatement', 'INSERT'),
+    followedBy(async () => {
+      await pause(shop.direct, { ...ANN, name: 'c' })
+      shop.skip(31_000)
+    }),
+  )
+  await shop.order([1])
+  expect(shop.runs).toEqual([])
+})
+
+describe('if the tombstone cannot be read', () => {
+  /** The event `k` has waited in the queue, so its tombstone is read before it runs. */
+  const waited = async (options?: Parameters<typeof openWiredShop>[0]) => {
+    const shop = openWiredShop(options)
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    shop.skip(MINUTE)
+    return shop
+  }
+
+  it('a forgotten event does not run', async () => {
+    const shop = await waited()
+    await forget(shop.direct, { source: 'shop', key: 'k' }, { ...ANN, undelivered: true })
+    shop.consumer.once(TOMBSTONE, refused())
+    await shop.run(HOUR)
+    expect([shop.runs, shop.search('secret')]).toEqual([[], []])
+  })
+
+  it('an event waits without using up an attempt, and says why', async () => {
+    const shop = await waited()
+    shop.fix()
+    const end = shop.consumer.always(TOMBSTONE, refused())
+    await shop.run(HOUR)
+    expect([shop.runs, attempts(shop)]).toEqual([[], ['0']])
+    expect(JSON.stringify(await listRetries(shop.direct))).toContain('waits because of InternalServerError')
+    end()
+    await shop.run(10 * MINUTE)
+    expect(shop.done).toEqual(['pay k'])
+  })
+
+  it('after a failure, the claim is given back without the error text, and no attempt is used up', async () => {
+    const shop = openWiredShop()
+    shop.consumer.always(TOMBSTONE, refused())
+    await shop.order(['k'])
+    expect([shop.runs, attempts(shop), shop.inTables('refused')]).toEqual([['pay k'], ['0'], []])
+    expect(JSON.stringify(await listRetries(shop.direct))).toContain('waits because of InternalServerError')
+  })
+
+  it('after `retryLater`, the wait is stored without its reason', async () => {
+    const shop = openWiredShop()
+    shop.handle = () => Promise.reject(retryLater({ seconds: 600, reason: 'of Zoë' }))
+    shop.consumer.always(TOMBSTONE, refused())
+    await shop.order(['k'])
+    expect(shop.inTables('of Zoë')).toEqual([])
+    expect(shop.queue.nextVisibleAt(shop.clock.now())).toBeGreaterThanOrEqual(shop.clock.now() + 590_000)
+  })
+
+  it('a role that may not read it runs the handler, and counts its failure without the text', async () => {
+    const shop = await waited()
+    shop.consumer.always(TOMBSTONE, DENIED)
+    await shop.run()
+    expect([shop.runs, await shop.listed(), shop.inTables('refused')]).toEqual([['pay k'], ['k dead'], []])
+  })
+})
+
+it.each([
+  ['pauses', PAUSES],
+  ['tombstone', TOMBSTONE],
+])('an event becomes a dead letter before SQS deletes it, although the %s cannot be read', async (_, reads) => {
+  const shop = openWiredShop()
+  await shop.write({ key: 'k' })
+  await shop.relayPending()
+  shop.skip(13 * DAY)
+  shop.consumer.always(reads, refused())
+  await shop.run(DAY)
+  expect([shop.runs, await shop.listed()]).toEqual([[], ['k dead']])
+})
