@@ -1,7 +1,7 @@
 import { discard, type EventRef, forget, type OutboxSystem, pause, redrive, resume } from '../../../src/ops/index.ts'
 import { bodyFor } from '../../support/identity.ts'
+import { placesOf } from '../stage/places.ts'
 import type { Act } from './plan.ts'
-import { placesOf } from './rules.ts'
 import type { World, Written } from './world.ts'
 
 const PAUSE_MS = 60_000

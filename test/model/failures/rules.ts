@@ -1,18 +1,7 @@
-import { gunzipSync } from 'node:zlib'
 import { listDeadLetters, listRetries, readStatus } from '../../../src/ops/index.ts'
-import type { Item } from '../stage/dynamo.ts'
+import { textOf } from '../stage/places.ts'
 import { HANDLERS } from './plan.ts'
 import type { World } from './world.ts'
-
-const textOf = (item: Item = {}): string =>
-  JSON.stringify(item.data?.B ? { ...item, data: String(gunzipSync(item.data.B)) } : item)
-
-/** The items of both tables that contain this text. */
-export function placesOf({ outbox, ledger }: World, text: string): string[] {
-  return [...outbox.items(), ...ledger.items()].flatMap((item) =>
-    textOf(item).includes(text) ? [`${item.sk?.S}`] : [],
-  )
-}
 
 /** The rules that hold at every moment. */
 export function watch({ plan, data, outbox, ledger, told, effects, breach }: World): void {

@@ -26,12 +26,15 @@ type SiteOptions = Partial<StageOptions> & {
   readonly workers?: number
   readonly concurrency?: number
   readonly batch?: number
+  /** While this is true, the Lambda consumer takes no message. */
+  readonly isStalled?: () => boolean
 }
 
 export type Site = ReturnType<typeof openSite>
 
 /** The consumer `c` of the source `shop` on a stage: as a Lambda function behind a queue, or as workers. */
-export function openSite({ runner, handlers, workers = 1, concurrency = 10, batch = 10, ...troubles }: SiteOptions) {
+export function openSite(options: SiteOptions) {
+  const { runner, handlers, workers = 1, concurrency = 10, batch = 10, isStalled, ...troubles } = options
   const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
   const { scheduler, dynamo, sqs, spawn } = stage
   const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: '1209600' }
@@ -66,7 +69,7 @@ export function openSite({ runner, handlers, workers = 1, concurrency = 10, batc
   const consumerOf = (process: Process) =>
     createConsumer({ ...optionsOf(process), queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }) })
   if (runner === 'worker') for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
-  else consume(stage, { queue, consumerOf, batch: () => batch })
+  else consume(stage, { queue, consumerOf, batch: () => batch, atOnce: () => (isStalled?.() ? 0 : 2) })
 
   /** Lets time pass until `holds`, for at most `ms`. Returns whether it holds. */
   const until = async (holds: () => boolean, ms: number): Promise<boolean> => {

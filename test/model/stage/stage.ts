@@ -4,6 +4,7 @@ import { shortName } from '../pipeline/books.ts'
 import { chance } from './chance.ts'
 import { describeDynamo, describeSqs } from './describe.ts'
 import { createModelDynamo, type ModelDynamo, type ModelDynamoOptions, type Table } from './dynamo.ts'
+import { watchEdges } from './edges.ts'
 import type { Fault, Outage, Role } from './faults.ts'
 import { createProcess, type Process } from './process.ts'
 import { createScheduler, type Scheduler } from './scheduler.ts'
@@ -83,6 +84,11 @@ export function openStage(options: StageOptions): Stage {
     const identity = rowNames({ pk: after?.pk?.S ?? '', sk: after?.sk?.S ?? '' })
     if (identity !== undefined && after?.body !== undefined) story.name(after.id?.S ?? '', shortName(identity))
   })
+  const breach = (text: string): void => {
+    story.tell('BREACH', text)
+    breaches.push(text)
+  }
+  watchEdges(ledger, breach)
   const spawn = (role: Role): Process => {
     processes += 1
     const name = `${role} ${processes}`
@@ -112,10 +118,7 @@ export function openStage(options: StageOptions): Stage {
     onStop: (listener) => void stops.push(listener),
     luck,
     breaches,
-    breach: (text) => {
-      story.tell('BREACH', text)
-      breaches.push(text)
-    },
+    breach,
     isCalm,
     trouble: (given) => {
       outages = given
