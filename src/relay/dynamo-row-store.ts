@@ -92,12 +92,12 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
   }
 }
 
-const BUSY_CODES: ReadonlySet<string> = new Set([
-  'TransactionConflict',
-  'ThrottlingError',
-  'ProvisionedThroughputExceeded',
-  'RequestLimitExceeded',
-  'InternalServerError',
+const PASSING_CODES: ReadonlyMap<string, MarkAnswer> = new Map([
+  ['TransactionConflict', 'busy'],
+  ['InternalServerError', 'busy'],
+  ['ThrottlingError', 'throttled'],
+  ['ProvisionedThroughputExceeded', 'throttled'],
+  ['RequestLimitExceeded', 'throttled'],
 ])
 
 /** A mark without a response counts as failed. */
@@ -106,7 +106,7 @@ function markAnswer(response: BatchStatementResponse | undefined): MarkAnswer {
   if (response.Error === undefined) return 'written'
   const { Code = '' } = response.Error
   if (Code === 'ConditionalCheckFailed') return 'stale'
-  return BUSY_CODES.has(Code) ? 'busy' : 'failed'
+  return PASSING_CODES.get(Code) ?? 'failed'
 }
 
 function indexEntry(item: RowImage): IndexEntry[] {

@@ -71,7 +71,7 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
       reason = errorName(error)
     },
   )
-  const failed = [...answers.values()].filter((answer) => answer === 'busy' || answer === 'failed')
+  const failed = [...answers.values()].filter((answer) => answer !== 'written' && answer !== 'stale')
   if (failed.length > 0) warn(run, failed.length, reason)
   // Only a foreign row can have both a time and a group. The sweeper sends it in its turn.
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))

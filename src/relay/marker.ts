@@ -1,11 +1,10 @@
 import type { Clock } from '../clock.ts'
 import { errorName } from '../errors.ts'
 import { createPool } from '../pool.ts'
-import { expectedOf } from '../table/guard.ts'
+import { type ExpectedRow, expectedOf } from '../table/guard.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
-import type { RowStore } from '../table/row-store.ts'
-import type { Mark } from '../table/transitions.ts'
+import type { MarkAnswer, RowStore } from '../table/row-store.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
 import type { TimeBudget } from './time-budget.ts'
 import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
@@ -23,6 +22,13 @@ export type Marker = {
    * the duplicate changes nothing. If another process has changed the row, the mark has not failed.
    */
   readonly failed: (key: RowKey) => boolean
+  /**
+   * From now on, a throttled mark is tried until the time is up. Otherwise its row is sent again, and its next mark meets
+   * the same throttling. A batch of the stream must not do this, because its whole shard would wait.
+   */
+  readonly outlastThrottling: () => void
+  /** Resolves when no mark waits for throttling to end. Await it before you read more rows to send. Never rejects. */
+  readonly caughtUp: () => Promise<void>
 }
 
 type MarkerOptions = {
@@ -39,15 +45,25 @@ export function createMarker({ store, clock, budget, telemetry, logger, keepSeco
   const pool = createPool(CONCURRENT_REQUESTS)
   const requests = new Set<Promise<void>>()
   /** By key, because a request must not contain a row twice. */
-  let gathered = new Map<string, Mark>()
+  let gathered = new Map<string, ExpectedRow>()
   const failed = new Set<string>()
+  /** The requests that wait for throttling to end. */
+  const throttled = new Set<Promise<void>>()
+  let outlasts = false
 
-  const send = async (marks: Map<string, Mark>): Promise<void> => {
+  /** The sweeper reads from `expires` when a row was marked. So each try has its own time. */
+  const write = (rows: readonly ExpectedRow[]): Promise<readonly MarkAnswer[]> => {
+    const expires = Math.floor(clock.now() / 1000) + keepSeconds
+    const marks = rows.map((row) => ({ ...row, expires }))
+    return budget.call((signal) => store.markRelayed(marks, signal))
+  }
+  const send = async (marks: Map<string, ExpectedRow>, outlast: () => boolean): Promise<void> => {
     const answers = await writeBatch(
       clock,
       [...marks.values()],
-      (open) => budget.call((signal) => store.markRelayed(open, signal)),
+      write,
       (error, count) => logger.warn('rows could not be marked as relayed', { marks: count, reason: errorName(error) }),
+      outlast,
     )
     let written = 0
     for (const [name, mark] of marks) {
@@ -65,19 +81,32 @@ export function createMarker({ store, clock, budget, telemetry, logger, keepSeco
     if (gathered.size > 0) {
       const marks = gathered
       gathered = new Map()
-      const request = pool.run(() => send(marks))
+      const outlast = (): boolean => {
+        if (!outlasts || budget.over()) return false
+        throttled.add(request)
+        return true
+      }
+      const request: Promise<void> = pool.run(() => send(marks, outlast))
       requests.add(request)
-      void request.finally(() => requests.delete(request))
+      void request.finally(() => {
+        requests.delete(request)
+        throttled.delete(request)
+      })
     }
     await Promise.all(requests)
   }
   return {
     mark: (row) => {
-      const expires = Math.floor(clock.now() / 1000) + keepSeconds
-      gathered.set(keyText(row), { ...expectedOf(row), expires })
+      gathered.set(keyText(row), expectedOf(row))
       if (gathered.size >= ROWS_PER_WRITE) void flush()
     },
     flush,
     failed: (key) => failed.has(keyText(key)),
+    outlastThrottling: () => {
+      outlasts = true
+    },
+    caughtUp: async () => {
+      while (throttled.size > 0) await Promise.all(throttled)
+    },
   }
 }

@@ -107,10 +107,10 @@ async function readImages(
 async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readAt: number): Promise<LeftRecord[]> {
   const groups = [...Map.groupBy(inserts, ({ key }) => key.pk)].map(([pk, records]) => planGroup(pk, records, readAt))
   const starts = groups.flatMap(({ start }) => start ?? [])
-  const ready = await findReady(run, starts)
+  const turns = await findTurns(run, starts)
   const pool = createPool(CONCURRENT_GROUPS)
   const relay = (plan: GroupPlan): Promise<LeftRecord[]> =>
-    relayOrHandOver(run, plan, plan.start && ready.has(plan.start) ? plan.start : undefined).catch((error: unknown) =>
+    relayOrHandOver(run, plan, plan.start && turns.get(plan.start)).catch((error: unknown) =>
       unread(run, plan.records, error),
     )
   return (await Promise.all(groups.map((group) => pool.run(() => relay(group))))).flat()
@@ -122,19 +122,20 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
  */
 async function relayOrHandOver(
   run: RelayRun,
-  { pk, records, sequences }: GroupPlan,
-  start: KnownRows | undefined,
+  { pk, records, sequences, start: known }: GroupPlan,
+  turn: Turn | undefined,
 ): Promise<LeftRecord[]> {
+  const start = turn === 'next' ? known : undefined
   const work = { pk, sequences, start, bounded: true }
   // If the hint were lost, the sweeper would not find a row that is in no index.
   const mayHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
-  const isLong = mayHandOver && sequences.length > CHUNK_ROWS
-  let end = isLong ? undefined : await relayGroup(run, { ...work, onlyIfNext: mayHandOver })
+  const isBusy = mayHandOver && (sequences.length > CHUNK_ROWS || turn === 'behind')
+  let end = isBusy ? undefined : await relayGroup(run, { ...work, onlyIfNext: mayHandOver })
   if (end === undefined || end.behind) {
     // Otherwise the rows that were sent so far would look pending, and be sent again.
     if (end?.settled.size) await run.marker.flush()
     if (await handOver(run, pk, sequences)) return []
-    end = await relayGroup(run, { ...work, start: isLong ? start : undefined })
+    end = await relayGroup(run, { ...work, start: isBusy ? start : undefined })
   }
   const { settled, unsent } = end
   return records
@@ -176,12 +177,15 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
   return { pk, records, sequences, start: { readings, next, readAt, below, first: first.key, before } }
 }
 
+/** `next`: the rows can be sent. `behind`: the row before them is pending. */
+type Turn = 'next' | 'behind'
+
 /**
- * Returns the rows that can be sent without reading their group. These checks cost one read unit for each group, however
- * long it is.
+ * Finds the rows that can be sent or handed over without reading their group. These checks cost one read unit for each
+ * group, however long it is.
  */
-async function findReady(run: RelayRun, starts: readonly KnownRows[]): Promise<ReadonlySet<KnownRows>> {
-  const ready = new Set<KnownRows>()
+async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Promise<ReadonlyMap<KnownRows, Turn>> {
+  const turns = new Map<KnownRows, Turn>()
   const pages = pagesOf(starts, GROUPS_PER_LOOK).map(async (page) => {
     const keys = page.flatMap(({ before, first }) => (before === undefined ? [first] : [before, first]))
     const images = await readImages(run, keys, 'bare')
@@ -190,14 +194,15 @@ async function findReady(run: RelayRun, starts: readonly KnownRows[]): Promise<R
       return image && rowState(textOf(image['shard']))
     }
     for (const rows of page) {
+      if (stateOf(rows.first) !== 'pending') continue
       const before = rows.before === undefined ? 'relayed' : stateOf(rows.before)
-      const isNext = before === 'relayed' || before === 'dead'
-      if (isNext && stateOf(rows.first) === 'pending') ready.add(rows)
+      if (before === 'relayed' || before === 'dead') turns.set(rows, 'next')
+      if (before === 'pending') turns.set(rows, 'behind')
     }
   })
   // If some groups could not be read here, each of them is read again on its own.
   await Promise.allSettled(pages)
-  return ready
+  return turns
 }
 
 function unread(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): LeftRecord[] {

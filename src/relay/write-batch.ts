@@ -1,29 +1,51 @@
 import { jitter } from '../backoff.ts'
 import type { Clock } from '../clock.ts'
+import { errorName } from '../errors.ts'
 import type { MarkAnswer } from '../table/row-store.ts'
 
 /** The most statements in one `BatchExecuteStatement`. */
 export const ROWS_PER_WRITE = 25
 /** How often a change is tried. After that, the sweeper handles the row. */
 const TRIES = 3
+/** Between two tries, in ms. With longer pauses, writers take all that a throttled table allows, and hand-overs pile up. */
+const LONGEST_PAUSE_MS = 200
+
+/** The errors with which DynamoDB throttles a whole request. */
+const THROTTLING: ReadonlySet<string> = new Set([
+  'ThrottlingException',
+  'ProvisionedThroughputExceededException',
+  'RequestLimitExceeded',
+])
 
 /**
- * Changes up to 25 rows, and tries again those that were busy. Returns the last answer for each row. Never rejects: a
- * request that fails is reported and repeated. The condition makes this safe, even if only the answer was lost.
+ * Changes up to 25 rows, and tries again those that were busy or throttled. Returns the last answer for each row. Never
+ * rejects: a request that fails is reported and repeated. The condition makes this safe, even if only the answer was lost.
+ *
+ * `outlast` is called after each try that was throttled. If it returns true, that try does not count.
  */
 export async function writeBatch<Row>(
   clock: Clock,
   rows: readonly Row[],
   write: (rows: readonly Row[]) => Promise<readonly MarkAnswer[]>,
   report: (error: unknown, rows: number) => void,
+  outlast: () => boolean = () => false,
 ): Promise<ReadonlyMap<Row, MarkAnswer>> {
   const results = new Map<Row, MarkAnswer>()
   let open = rows
-  for (let tries = 0; open.length > 0 && tries < TRIES; tries += 1) {
-    if (tries > 0) await clock.sleep(jitter(tries, clock.random))
-    const answers = await write(open).catch((error: unknown) => void report(error, open.length))
-    for (const [n, row] of open.entries()) results.set(row, answers?.[n] ?? 'busy')
-    open = open.filter((row) => results.get(row) === 'busy')
+  let isReported = false
+  const answersTo = (error: unknown): readonly MarkAnswer[] => {
+    const isThrottled = THROTTLING.has(errorName(error))
+    // Throttling can last for hundreds of tries.
+    if (!(isThrottled && isReported)) report(error, open.length)
+    isReported ||= isThrottled
+    return open.map(() => (isThrottled ? 'throttled' : 'busy'))
+  }
+  for (let tries = 0, counted = 0; open.length > 0 && counted < TRIES; tries += 1) {
+    if (tries > 0) await clock.sleep(jitter(tries, clock.random, { capMs: LONGEST_PAUSE_MS }))
+    const answers = await write(open).catch(answersTo)
+    for (const [n, row] of open.entries()) results.set(row, answers[n] ?? 'busy')
+    open = open.filter((row) => results.get(row) === 'busy' || results.get(row) === 'throttled')
+    if (!(answers.includes('throttled') && outlast())) counted += 1
   }
   return results
 }

@@ -57,7 +57,7 @@ type GroupPage = { readonly images: readonly RowImage[]; readonly more: boolean 
 /** `stale`: nothing was written, because another process has changed the state of the row. */
 export type WriteResult = 'written' | 'stale'
 
-/** `busy`: it may succeed if you try again. `failed`: it was refused for another reason. */
-export type MarkAnswer = WriteResult | 'busy' | 'failed'
+/** `busy`, `throttled`: it may succeed if you try again. `failed`: it was refused for another reason. */
+export type MarkAnswer = WriteResult | 'busy' | 'throttled' | 'failed'
 
 type IndexPage = { readonly entries: readonly IndexEntry[]; readonly more: boolean }

@@ -8,8 +8,9 @@ import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { fastClient } from './fast-client.ts'
 import { watchStore } from './watched-store.ts'
 
-const MARK_FAULTS: Readonly<Record<'busy' | 'failed' | 'ok', PartFault | undefined>> = {
+const MARK_FAULTS: Readonly<Record<'busy' | 'throttled' | 'failed' | 'ok', PartFault | undefined>> = {
   busy: { code: 'TransactionConflict' },
+  throttled: { code: 'ThrottlingError' },
   failed: { code: 'AccessDenied' },
   ok: undefined,
 }
@@ -23,7 +24,13 @@ export function createRowTable(clock: ManualClock) {
   const { outboxTable: tableName } = fake
   const rows = fake.table(tableName)
   const broken = new Map<string, Error>()
-  const store = createDynamoRowStore({ client: fastClient(fake, () => markFaults.shift()), tableName, clock })
+  let lasting = (): keyof typeof MARK_FAULTS => 'ok'
+  const storeWith = (fault: () => PartFault | undefined): RowStore =>
+    createDynamoRowStore({ client: fastClient(fake, fault), tableName, clock })
+  const store = {
+    ...storeWith(() => markFaults.shift()),
+    markRelayed: storeWith(() => markFaults.shift() ?? MARK_FAULTS[lasting()]).markRelayed,
+  }
   const meet = (method: string, call: () => Promise<unknown>): Promise<unknown> => {
     const error = broken.get(method)
     return error === undefined ? call() : Promise.reject(error)
@@ -43,6 +50,10 @@ export function createRowTable(clock: ManualClock) {
     /** Every call of the method rejects, until it is fixed. */
     fail: (method: keyof RowStore, error = new Error('the table does not answer')) => broken.set(method, error),
     fix: () => broken.clear(),
+    /** Decides the fault of each mark from now on. */
+    answerMarks: (answer: typeof lasting) => {
+      lasting = answer
+    },
     /** The faults of the next marks, in order. */
     disturbMarks: (...answers: readonly (keyof typeof MARK_FAULTS)[]) =>
       void markFaults.splice(0, markFaults.length, ...answers.map((answer) => MARK_FAULTS[answer])),

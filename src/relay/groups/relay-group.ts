@@ -50,7 +50,7 @@ export async function relayGroup(run: RelayRun, work: GroupWork): Promise<GroupE
   let unsent = false
   let known = work.start
   let next = sequences[0]
-  while (next !== undefined && !run.over()) {
+  while (next !== undefined && (await mayRead(run))) {
     const start = known ?? (await findStart(run, group, next))
     if (start === undefined || start === 'behind') return { settled, unsent, behind: start === 'behind' }
     const lane = laneFrom(run, start, settled)
@@ -62,6 +62,12 @@ export async function relayGroup(run: RelayRun, work: GroupWork): Promise<GroupE
     known = undefined
   }
   return { settled, unsent, behind: false }
+}
+
+/** Waits for throttled marks. Returns whether there is still time. */
+export async function mayRead(run: RelayRun): Promise<boolean> {
+  await run.marker.caughtUp()
+  return !run.over()
 }
 
 function laneFrom(run: RelayRun, { ahead }: Start, settled: Set<string>): Lane {
@@ -92,6 +98,7 @@ async function relayUpward(
       tornReads = 0
       const isOver = reached >= group.last || (reached >= wanted && readings.every(isPassed))
       if (isOver || chunk.next === undefined) return reached
+      if (!(await mayRead(run))) break
       chunk = await readOn(chunk.next, readings.at(-1))
     } else {
       tornReads += 1

@@ -15,6 +15,7 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
   const hints = bodies.flatMap((body) => readHint(body) ?? [])
   if (hints.length < bodies.length)
     run.logger.error('messages that are not hints were dropped', { messages: bodies.length - hints.length })
+  if (hints.length > 0) run.marker.outlastThrottling()
   const { groups, timers } = mergeHints(hints)
   await Promise.all([fireTimers(run, timers), ...groups.map(({ pk, sequences }) => takeOver(run, pk, sequences))])
 }

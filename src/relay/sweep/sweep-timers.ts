@@ -70,7 +70,8 @@ async function fireWhenDue(run: RelayRun, timers: readonly IndexEntry[]): Promis
     const now = run.clock.now()
     const end = left.findIndex(({ due }) => due > now)
     const due = left.splice(0, end === -1 ? left.length : end)
-    await pool.start(() => fireTimers(run, due).then(run.marker.flush))
+    // Throttled marks must not delay the next timers. The sweep waits for them at its end.
+    await pool.start(() => fireTimers(run, due).then(() => void run.marker.flush()))
   }
   await pool.idle()
 }

@@ -4,7 +4,7 @@ import { createPool } from '../../pool.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
-import { ACTIVE_MS, relayGroup } from '../groups/relay-group.ts'
+import { ACTIVE_MS, mayRead, relayGroup } from '../groups/relay-group.ts'
 import { openLane, relayRows } from '../relay-rows.ts'
 import { createRowPages } from '../row-pages.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
@@ -49,10 +49,10 @@ export function createSweeper(options: RelayOptions): Sweeper {
 /** How many groups are sent at once: enough for ten full requests of ten messages. */
 const CONCURRENT_GROUPS = 100
 /**
- * With hand-overs, a sweep leaves a group alone while another process sends it. So it stops its own groups after this
- * time, in ms. Otherwise the next sweep would give way to one that is about to end.
+ * With hand-overs, a sweep starts no rows after this time, in ms. The next sweep leaves a group alone while another process
+ * sends it, so it would give way to one that is about to end. It would also send the same rows without a group again.
  */
-const GROUPS_MS = 58_000 - ACTIVE_MS
+const SENDING_MS = 58_000 - ACTIVE_MS
 /** A timer that is less late than this may be about to get its wake-up. ms */
 const OVERDUE_MS = 10_000
 /**
@@ -88,13 +88,14 @@ export type SweepReport = {
  * and ages, because they might be too low.
  */
 export async function sweep(run: RelayRun, region: string): Promise<SweepReport> {
-  const groupsEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + GROUPS_MS
+  const sendingEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + SENDING_MS
+  run.marker.outlastThrottling()
   const sweptTimers = sweepTimers(run)
   const first = await lookAtShards(run, rotated(run.clock.now()))
   const now = run.clock.now()
   const gauges = { pending: first.entries.length, oldestPendingMs: oldestAge(first.entries, now) }
   if (first.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
-  const drained = await drain(run, first, groupsEnd)
+  const drained = await drain(run, first, sendingEnd)
   const timers = await sweptTimers
   const overdueTimerMs = timers.overdueMs > OVERDUE_MS ? timers.overdueMs : undefined
   if (overdueTimerMs !== undefined) run.telemetry.count('overdueTimerMs', overdueTimerMs)
@@ -127,18 +128,19 @@ function rotated(now: number): readonly ShardCursor[] {
 
 /**
  * Sends the entries, and looks for more at the same time. So a long group or a slow destination delays neither the
- * other events nor the search. Returns how many reads failed, and whether a group was stopped at `groupsEnd` (ms).
+ * other events nor the search. Returns how many reads failed, and whether work was left at `sendingEnd` (ms).
  */
-async function drain(run: RelayRun, first: Look, groupsEnd: number): Promise<{ failed: number; stopped: boolean }> {
+async function drain(run: RelayRun, first: Look, sendingEnd: number): Promise<{ failed: number; stopped: boolean }> {
   const result = { failed: 0, stopped: false }
   const pages = createRowPages(async (keys) => {
+    if (!(await mayRead({ ...run, over }))) return []
     const images = await sweepPage(run, keys)
     if (images === undefined) result.failed += 1
     return images ?? []
   })
   const lanes = createPool(CONCURRENT_GROUPS)
   const over = (): boolean => {
-    result.stopped ||= run.clock.now() >= groupsEnd
+    result.stopped ||= run.clock.now() >= sendingEnd
     return result.stopped || run.over()
   }
   // A group counts as seen only once it has begun. If its first rows are held up, a later look may show one that is not.
@@ -157,8 +159,8 @@ async function drain(run: RelayRun, first: Look, groupsEnd: number): Promise<{ f
   for (let look = first; ; look = await lookAtShards(run, look.next)) {
     if (look !== first) result.failed += look.unread
     const { unordered, groups } = planSweep(look.entries, run.clock.now(), seen)
-    await Promise.all([pages.add(sendable(run, unordered)), startGroups(groups)])
-    if (look.next.length === 0 || run.over()) break
+    await Promise.all([pages.add(sendable({ ...run, over }, unordered)), startGroups(groups)])
+    if (look.next.length === 0 || over()) break
   }
   await Promise.all([pages.idle(), lanes.idle()])
   await run.marker.flush()

@@ -1,0 +1,112 @@
+import { describe, expect, it } from 'vitest'
+import { arrivals } from '../../support/fake-queue.ts'
+import { orderedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld } from '../../support/relay-world.ts'
+
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
+const group = (from: number, to: number) => range(from, to).map((n) => orderedRow('g', n))
+const singles = (count: number) => range(1, count).map((n) => unorderedRow(`k${n}`))
+const named = (name: string) => Object.assign(new Error(name), { name })
+
+function setUp() {
+  const hints: { body: string }[] = []
+  const world = createRelayWorld({ hints: { handOver: async (hint) => hints.push(hint) } })
+  const { store, clock } = world
+  return {
+    ...world,
+    hints,
+    pending: () => store.all().filter((row) => stateOf(row) === 'pending').length,
+    throttle: (ms: number) => {
+      const until = clock.now() + ms
+      store.answerMarks(() => (clock.now() < until ? 'throttled' : 'ok'))
+    },
+    backlog: async (rows: ReturnType<typeof singles>) => {
+      for (const row of rows) store.put(row)
+      await clock.advance(121_000)
+    },
+  }
+}
+
+describe('while the table throttles marks', () => {
+  it('a batch of the stream does not wait', async () => {
+    const world = setUp()
+    world.throttle(60_000)
+    const begun = world.clock.now()
+    await world.relay([...singles(2), ...group(1, 2)])
+    expect([world.queue.accepted.length, world.pending()]).toEqual([4, 4])
+    expect(world.clock.now() - begun).toBeLessThan(300)
+  })
+
+  it('it hands a group over without a Query, if the row before is pending', async () => {
+    const world = setUp()
+    world.throttle(60_000)
+    await world.relay(group(1, 2))
+    await world.relay(group(3, 3))
+    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
+  })
+
+  it('the receiver of a hand-over waits, so the next one sends nothing again', async () => {
+    const world = setUp()
+    await world.relay(group(1, 30))
+    await world.relay(group(31, 32))
+    world.throttle(10_000)
+    for (const hint of world.hints) await world.relayRecords([hint])
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 32))
+    expect([world.queue.accepted.length, world.pending(), world.counts.get('markFailed')]).toEqual([32, 0, undefined])
+  })
+
+  it('a late mark has the time at which it was written, so the sweeper sees that the group is being sent', async () => {
+    const world = setUp()
+    await world.relay(group(1, 30))
+    world.throttle(10_000)
+    const earliest = Math.floor(world.clock.now() / 1000) + 10 + world.deps.keepSeconds
+    await world.relayRecords(world.hints)
+    expect(Math.min(...world.store.all().map((row) => Number(row['expires']?.N)))).toBeGreaterThanOrEqual(earliest)
+  })
+
+  it.each([
+    ['of a group', group(1, 200), 75],
+    ['without a group', singles(600), 300],
+  ])('a sweep sends rows %s no faster than it marks them, and ends in time', async (_, rows, most) => {
+    const world = setUp()
+    await world.backlog(rows)
+    world.throttle(90_000)
+    const begun = world.clock.now()
+    expect(await world.sweep({ remainingMs: 12_000 })).toMatchObject({ relayed: 0, timeIsUp: true })
+    expect(world.clock.now() - begun).toBeLessThan(12_000)
+    const sent = world.queue.accepted.length
+    expect(sent).toBeGreaterThan(0)
+    expect(sent).toBeLessThanOrEqual(most)
+    expect(world.counts.get('markFailed')).toBe(sent)
+    world.throttle(0)
+    await world.sweep()
+    expect([world.queue.delivered.length, world.pending()]).toEqual([rows.length, 0])
+  })
+
+  it('a sweep also waits if whole requests are throttled, and logs that once', async () => {
+    const world = setUp()
+    await world.backlog(singles(3))
+    world.store.fail('markRelayed', named('ThrottlingException'))
+    void world.clock.sleep(5000).then(world.store.fix)
+    expect(await world.sweep()).toMatchObject({ relayed: 3 })
+    expect(world.log.map(({ fields }) => fields['reason'])).toEqual(['ThrottlingException'])
+  })
+
+  it('a sweep starts no page after 53 seconds, because the next sweep would send the same rows', async () => {
+    const world = setUp()
+    await world.backlog(singles(600))
+    world.throttle(54_000)
+    expect(await world.sweep({ remainingMs: 75_000 })).toMatchObject({ timeIsUp: true })
+    expect(world.pending()).toBeGreaterThanOrEqual(300)
+    expect(world.pending()).toBe(600 - world.queue.accepted.length)
+  })
+})
+
+it.each(['denied', 'busy'] as const)('marks that are %s hold up no event of a sweep', async (kind) => {
+  const world = setUp()
+  await world.backlog([...singles(400), ...group(1, 100)])
+  if (kind === 'denied') world.store.fail('markRelayed', named('AccessDeniedException'))
+  else world.store.answerMarks(() => kind)
+  expect(await world.sweep()).toMatchObject({ relayed: 0, timeIsUp: false })
+  expect(world.queue.accepted).toHaveLength(500)
+})
