@@ -9,6 +9,7 @@ import type { Invocation } from './invocation.ts'
 import { planJobs } from './jobs.ts'
 import type { Message } from './message.ts'
 import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
+import { dueBeforeExpiry } from './retention.ts'
 import { type Delivery, type DeliveryDependencies, runOf } from './run-job.ts'
 
 /**
@@ -58,7 +59,10 @@ export async function runBatch(
   const now = clock.now()
   const yielding = others
     .filter((message) => !lost.has(message))
-    .map((message) => ({ message, due: now + yieldSeconds(message.receiveCount) * 1000 }))
+    .map((message) => ({
+      message,
+      due: dueBeforeExpiry(dependencies, message, now + yieldSeconds(message.receiveCount) * 1000),
+    }))
   // Try this only once. If SQS does not accept it, the messages come back when the leases of this invocation end.
   await giveBack(dependencies, yielding, now)
   const kept = await runMessages(dependencies, { messages: turn, lost, invocation, alone: true, looked })
@@ -110,7 +114,8 @@ async function runMessages(dependencies: DeliveryDependencies, batch: Batch): Pr
       turn.progress ||= n > 0
       const due = lost.has(message) ? clock.now() : await deliver(dependencies, { ...batch, message, turn })
       if (due === undefined) continue
-      kept.push(...group.slice(n).map((later) => ({ message: later, due })))
+      const inTime = dueBeforeExpiry(dependencies, message, due)
+      kept.push(...group.slice(n).map((later) => ({ message: later, due: inTime })))
       return
     }
   })

@@ -2,17 +2,13 @@ import { waitSeconds } from '../backoff.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
 import type { Exhausted } from '../ledger/decide-claim.ts'
-import { unavailable } from '../ledger/ledger.ts'
+import { unavailable, wasDenied } from '../ledger/ledger.ts'
 import type { Letter } from '../ledger/letter.ts'
 import { given } from '../options.ts'
-import {
-  claimRequest,
-  type HandlerRun,
-  notWritten,
-  type RunDependencies,
-  type RunOutcome,
-} from './attempt/run-handler.ts'
-import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
+import { claimRequest, type HandlerRun, notWritten, type RunOutcome } from './attempt/run-handler.ts'
+import type { DeadLetterCopy, SqsAttribute } from './queue.ts'
+import { isExpiring } from './retention.ts'
+import type { DeliveryDependencies } from './run-job.ts'
 
 /**
  * Stores the letter, copies it to the dead-letter queue, and marks the row as dead. Then the message can be deleted.
@@ -23,7 +19,7 @@ import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
  *     after the row is dead: the message is only acknowledged
  */
 export async function deadLetter(
-  dependencies: RunDependencies & { readonly queue: ConsumerQueue },
+  dependencies: DeliveryDependencies,
   letter: Letter,
   run: HandlerRun,
   exhausted: Exhausted,
@@ -39,21 +35,57 @@ export async function deadLetter(
   if (stored?.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !run.job.holds) {
     const forgotten = await ledger.letters?.isForgotten(eventId).catch(unavailable)
     // A forgotten event gets no copy. Its message waits until its row can be closed.
-    if (forgotten) return notWritten(dependencies, unwritten, stored)
+    if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
+      return notWritten(dependencies, unwritten, stored)
     const warning =
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })
   } else if (stored !== undefined && stored.status !== 'written') return notWritten(dependencies, unwritten, stored)
   const sent = await queue.deadLetter(deadLetterCopy(letter, exhausted))
   if (sent.status === 'failed') {
-    telemetry.count('deferred')
-    logger.warn('event could not be sent to the dead-letter queue', { eventId, handler, reason: sent.reason })
-    return { status: 'retry', due: clock.now() + waitSeconds(run.receiveCount) * 1000 }
+    const fields = { eventId, handler, reason: sent.reason }
+    const givenUpAt = stored?.status === 'written' ? stored.givenUpAt : undefined
+    if (givenUpAt === undefined || !(await leaveOutCopy(dependencies, exhausted, letter, givenUpAt, sent.reason))) {
+      telemetry.count('deferred')
+      logger.warn('event could not be sent to the dead-letter queue', fields)
+      const wait = waitSeconds(run.receiveCount) * 1000
+      return { status: 'retry', due: clock.now() + (givenUpAt === undefined ? wait : Math.min(wait, COPY_OUTAGE_MS)) }
+    }
+    logger.error('the dead letter is only in the ledger; allow sqs:SendMessage on the dead-letter queue', fields)
   }
   telemetry.count('deadLettered')
   logger.error('event became a dead letter', { eventId, handler, attempts })
   const marked = await ledger.markDead(exhausted)
   return marked.status === 'written' ? { status: 'dead' } : notWritten(dependencies, unwritten, marked)
+}
+
+/** Errors of SQS that last until somebody fixes the deployment. */
+const LASTING = /AccessDenied|QueueDoesNotExist|NonExistentQueue/
+/** How long a stored letter waits for its copy, in ms: after a lasting error for one more try, else for an outage. */
+const COPY_REFUSED_MS = 5000
+const COPY_OUTAGE_MS = 300_000
+/** A message of this age has raised the alarm for the oldest message, with its default of 20 minutes. */
+const ALARMING_AGE_MS = 30 * 60_000
+
+/**
+ * Decides whether the group goes on, although a stored letter has no copy. It is the copy that raises the alarm. So this
+ * raises it through the ledger. If that fails too, the message waits until its age has raised another alarm.
+ */
+async function leaveOutCopy(
+  dependencies: DeliveryDependencies,
+  exhausted: Exhausted,
+  letter: Letter,
+  givenUpAt: number,
+  reason: string,
+): Promise<boolean> {
+  const { ledger, clock, logger } = dependencies
+  const mustEnd = isExpiring(dependencies, letter)
+  if (!mustEnd && clock.now() - givenUpAt < (LASTING.test(reason) ? COPY_REFUSED_MS : COPY_OUTAGE_MS)) return false
+  const failed = await ledger.letters?.raiseAlarm?.(exhausted).catch(unavailable)
+  if (!failed) return true
+  const fields = { eventId: exhausted.id, handler: exhausted.name, reason: failed.reason, table: ledger.tableName }
+  logger.warn('the alarm for dead letters could not be raised; allow dynamodb:GetItem on the ledger', fields)
+  return mustEnd || clock.now() - letter.sentAt >= ALARMING_AGE_MS
 }
 
 /** SQS allows ten attributes on a message, and one is ours. */

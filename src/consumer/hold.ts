@@ -90,4 +90,5 @@ async function keepAlarmOn(
   if (clock.now() - Math.max(hold.copied, row.changed) < COPY_AGAIN_MS) return
   const sent = await queue.deadLetter(deadLetterCopy(letter, { failure: 'no reason stored', ...row }))
   if (sent.status === 'sent') await letters.markCopied(hold)
+  else await letters.raiseAlarm?.(row).catch(() => {})
 }

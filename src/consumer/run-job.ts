@@ -1,13 +1,14 @@
 import { waitSeconds, yieldSeconds } from '../backoff.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import { isText } from '../options.ts'
-import { type HandlerRun, type Job, type RunDependencies, type RunOutcome, runHandler } from './attempt/run-handler.ts'
+import type { HandlerRun, Job, RunDependencies } from './attempt/run-handler.ts'
 import { deadLetter } from './dead-letter.ts'
 import type { Registry } from './handler.ts'
 import type { Invocation } from './invocation.ts'
-import { HANDLER_MISSING_MS, refusing } from './jobs.ts'
+import { HANDLER_MISSING_MS } from './jobs.ts'
 import type { Message, ReadingOptions } from './message.ts'
 import type { ConsumerQueue } from './queue.ts'
+import { isExpiring, runBeforeRetention } from './retention.ts'
 
 export type DeliveryDependencies = RunDependencies & {
   readonly queue: ConsumerQueue
@@ -45,7 +46,7 @@ export async function runJob(dependencies: DeliveryDependencies, delivery: Deliv
   const { message, invocation, looked, turn } = delivery
   const soon = (): number => clock.now() + waitSeconds(message.receiveCount) * 1000
   const waitsUntil = message.sentAt + HANDLER_MISSING_MS
-  if (job.metric !== undefined && clock.now() < waitsUntil) {
+  if (job.metric !== undefined && clock.now() < waitsUntil && !isExpiring(dependencies, message)) {
     const warning = 'no handler takes this type; the event waits 10 minutes for a new version of the consumer'
     logger.warn(warning, { eventId: message.id, handler: job.name })
     return { status: 'retry', due: Math.min(soon(), waitsUntil) }
@@ -64,7 +65,7 @@ export async function runJob(dependencies: DeliveryDependencies, delivery: Deliv
   // answer.
   if (outcome.status === 'suspect')
     return { status: 'retry', due: looked ? yieldUntil(dependencies, delivery) : soon() }
-  turn.progress ||= outcome.status === 'handled'
+  turn.progress ||= outcome.status === 'handled' || ran.status === 'exhausted'
   return { status: outcome.status === 'dead' ? 'dead' : 'done' }
 }
 
@@ -90,24 +91,4 @@ export function runOf({ message, invocation, alone, turn, parked }: Omit<Deliver
 /** When a message comes back that only makes room, in ms since 1970. A group that gets on does not have to wait. */
 export function yieldUntil({ clock }: RunDependencies, { message, turn }: Delivery): number {
   return clock.now() + (turn.progress ? 0 : yieldSeconds(message.receiveCount) * 1000)
-}
-
-/** The part of its retention for which a message may wait. The rest is for the messages behind it: 17 hours of 14 days. */
-const WAITING_PART = 0.95
-
-/** SQS deletes an old message without a trace. So an event that would still have to wait then is given up before. */
-async function runBeforeRetention(
-  dependencies: DeliveryDependencies,
-  run: HandlerRun,
-  { sentAt }: Message,
-): Promise<RunOutcome> {
-  const { clock, retentionSeconds } = dependencies
-  const outcome = await runHandler(dependencies, run)
-  // No queue delivers a message after its retention. So the time or the setting is wrong, as in a made-up record.
-  const isTooOld = clock.now() > sentAt + retentionSeconds * 1000
-  if (outcome.status !== 'retry' || isTooOld || outcome.due <= clock.now()) return outcome
-  const last = sentAt + retentionSeconds * 1000 * WAITING_PART
-  if (clock.now() < last) return { ...outcome, due: Math.min(outcome.due, last) }
-  const { run: refuse } = refusing(run.job.name, 'the event waited so long that SQS was about to delete it')
-  return runHandler(dependencies, { ...run, job: { ...run.job, run: refuse }, early: true })
 }

@@ -137,7 +137,7 @@ describe('dead-lettering', () => {
     },
   )
 
-  it('waits while the dead-letter queue accepts nothing, and uses up no attempt', async () => {
+  it('waits during a short outage of the dead-letter queue, and uses up no attempt', async () => {
     let down = true
     const doomed = failing('reserve', undefined, { maxAttempts: 1 })
     const kit = createConsumerKit({
@@ -145,12 +145,12 @@ describe('dead-lettering', () => {
       sqs: {
         failRequest: (action) =>
           down && action === 'SendMessage' && doomed.state.runs > 0
-            ? { code: 'AccessDenied', message: '', senderFault: true }
+            ? { code: 'ServiceUnavailable', message: '', senderFault: false }
             : undefined,
       },
     })
     await kit.send(EVENT)
-    for (let tries = 0; tries < 20; tries++) {
+    for (let tries = 0; tries < 6; tries++) {
       await kit.invoke()
       await kit.clock.advance((kit.comesBackAt() ?? 0) - kit.clock.now())
     }

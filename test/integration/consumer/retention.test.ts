@@ -1,0 +1,108 @@
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../src/consumer/index.ts'
+import { asks, refused } from '../../support/wire.ts'
+import { DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+
+const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
+
+/** Each call takes the rest of the function's time, or `ms`, and the handler then asks to wait. */
+function hang(shop: WiredShop, ms = MINUTE - 1000): void {
+  shop.handle = () => {
+    shop.skip(ms)
+    throw retryLater({ reason: 'no answer' })
+  }
+}
+
+const deadCount = ({ rows }: WiredShop) => rows.items().filter((row) => row['status']?.S === 'dead').length
+
+describe('a provider hangs for 15 days, and two handlers wait for it', () => {
+  it('each event of a group becomes a dead letter of both, even if each batch gets a new process', async () => {
+    const shop = openWiredShop({ names: ['pay', 'mail'] })
+    hang(shop)
+    const handle = shop.handle
+    shop.handle = (run) => {
+      shop.deploy()
+      return handle(run)
+    }
+    await shop.order(upTo(10), 'g')
+    await shop.run(13 * DAY)
+    expect(deadCount(shop)).toBe(0)
+    await shop.run(2 * DAY)
+    expect(await shop.listed()).toHaveLength(20)
+  })
+
+  it('also if the group is too long for a run of each event', async () => {
+    const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
+    hang(shop)
+    await shop.order(upTo(40), 'g')
+    await shop.run(5 * HOUR)
+    expect(deadCount(shop)).toBe(80)
+  })
+})
+
+describe('an event that SQS is about to delete', () => {
+  const expiring = async (keys: readonly number[], options?: Parameters<typeof openWiredShop>[0]) => {
+    const shop = openWiredShop(options)
+    for (const key of keys) await shop.write({ key: String(key), group: 'g' })
+    await shop.relayPending()
+    shop.skip(13.9 * DAY)
+    return shop
+  }
+
+  it('is handled if the one before it has only asked to wait', async () => {
+    const shop = await expiring([1, 2, 3])
+    shop.handle = ({ event }) => (event.key === '1' ? Promise.reject(retryLater()) : undefined)
+    await shop.run(MINUTE)
+    expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
+  })
+
+  it('skips a handler that has just hung, but a young event does not', async () => {
+    const shop = await expiring([1, 2])
+    hang(shop, 5000)
+    await shop.run()
+    shop.fix()
+    await shop.order([3], 'g')
+    expect([shop.runs, await shop.listed()]).toEqual([
+      ['pay 1', 'pay 3'],
+      ['1 dead', '2 dead'],
+    ])
+  })
+
+  it('gets its run again when the hang was long ago', async () => {
+    const shop = await expiring([1, 2])
+    hang(shop, 5000)
+    await shop.deliver(1)
+    shop.fix()
+    shop.skip(2 * MINUTE)
+    await shop.run()
+    expect(shop.done).toEqual(['pay 2'])
+  })
+
+  it('comes back in time after a short outage of the ledger, however long it has waited', async () => {
+    const shop = openWiredShop()
+    shop.handle = () => Promise.reject(retryLater())
+    const end = shop.consumer.always(asks('Batch'), refused())
+    await shop.order([1])
+    await shop.run(14 * DAY - MINUTE)
+    end()
+    await shop.run(DAY)
+    expect(await shop.listed()).toEqual(['1 dead'])
+  })
+
+  it('becomes a dead letter if SQS deletes it during its run', async () => {
+    const shop = openWiredShop({ retentionSeconds: 60 })
+    await shop.write({ key: '1' })
+    await shop.relayPending()
+    shop.skip(50_000)
+    hang(shop, 20_000)
+    await shop.run(HOUR)
+    expect(await shop.listed()).toEqual(['1 dead'])
+  })
+
+  it('does not wait 10 minutes for a missing handler', async () => {
+    const shop = openWiredShop({ retentionSeconds: 120 })
+    await shop.write({ key: '1', type: 'unknown' })
+    await shop.run(HOUR)
+    expect(await shop.listed()).toEqual(['1 dead'])
+  })
+})

@@ -1,0 +1,98 @@
+import { describe, expect, it } from 'vitest'
+import { ALARM_OPERATION } from '../../../src/ledger/dynamo-alarm.ts'
+import { discard, readStatus, redrive } from '../../../src/ops/index.ts'
+import { asks, refused } from '../../support/wire.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/wired-shop.ts'
+
+const ALARM = asks(ALARM_OPERATION, 'ledger-c')
+const alarms = ({ consumer, operator }: WiredShop) => [...consumer.requests, ...operator.requests].filter(ALARM).length
+
+/** The first of three events dies, and SQS answers its copy with this error. */
+async function open(error = 'AccessDenied', options?: Parameters<typeof openWiredShop>[0]) {
+  const shop = openWiredShop(options)
+  shop.handle = (run) => run.event.key === '1' && fail(run)
+  const allow = shop.consumer.always(asks('SendMessage'), refused(error))
+  await shop.order([1, 2, 3], 'g')
+  return Object.assign(shop, { allow })
+}
+
+describe('a stored letter whose copy cannot be sent', () => {
+  it.each(['AccessDenied', 'KmsAccessDenied', 'QueueDoesNotExist'])(
+    'raises the alarm after %s, and its group goes on',
+    async (error) => {
+      const shop = await open(error)
+      await shop.run(6000)
+      expect([shop.done, await shop.listed(), alarms(shop)]).toEqual([['pay 2', 'pay 3'], ['1 dead'], 1])
+      expect(shop.queue.depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
+      expect(shop.logs).toContainEqual(
+        expect.objectContaining({ message: expect.stringContaining('allow sqs:SendMessage'), reason: error }),
+      )
+    },
+  )
+
+  it('is shown by `status`, and can be redriven', async () => {
+    const shop = await open()
+    await shop.run(MINUTE)
+    expect(JSON.stringify((await readStatus(shop.system)).concerns)).toContain('dead letter')
+    shop.fix()
+    await redrive(shop.system, { ...ANN, select: { all: true } })
+    await shop.run()
+    expect([shop.done.at(-1), await shop.listed(), alarms(shop)]).toEqual(['pay 1', [], 1])
+  })
+
+  it('waits 5 minutes for the end of an outage', async () => {
+    const shop = await open('InternalError')
+    await shop.run(4.9 * MINUTE)
+    expect([shop.done, alarms(shop)]).toEqual([[], 0])
+    await shop.run(MINUTE)
+    expect([shop.done, alarms(shop)]).toEqual([['pay 2', 'pay 3'], 1])
+  })
+
+  it('gets its copy if the next try succeeds, and needs no other alarm', async () => {
+    const shop = await open()
+    shop.allow()
+    await shop.run(MINUTE)
+    expect([shop.deadLetters.depth().visible, alarms(shop)]).toEqual([1, 0])
+  })
+
+  it('stays in the queue until its age raises an alarm, if the ledger cannot raise one', async () => {
+    const shop = await open()
+    shop.consumer.always(ALARM, refused('AccessDeniedException'))
+    await shop.run(29 * MINUTE)
+    expect(shop.done).toEqual([])
+    await shop.run(6 * MINUTE)
+    expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
+  })
+
+  it('does not wait until a short retention deletes its group', async () => {
+    const shop = await open('InternalError', { retentionSeconds: 120 })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+  })
+
+  it('holds its group, and raises the alarm again after a week', async () => {
+    const shop = await open('AccessDenied', { handler: { onDeadLetter: 'hold' } })
+    await shop.run(8 * DAY)
+    await shop.order([4], 'g')
+    expect([await shop.listed(), alarms(shop)]).toEqual([['1 dead', '2 parked', '3 parked', '4 parked'], 2])
+    await discard(shop.system, { ...WHY, select: { all: true } })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 2', 'pay 3', 'pay 4'])
+  })
+})
+
+it('a message stays in the queue if neither its letter nor its copy can be written', async () => {
+  const shop = openWiredShop()
+  shop.consumer.always(asks('SendMessage'), refused('AccessDenied'))
+  shop.consumer.always(asks('TransactWriteItems'), refused('AccessDeniedException'))
+  await shop.order([1])
+  await shop.run(DAY)
+  expect(shop.queue.depth().invisible).toBe(1)
+})
+
+it('a role that may not read the ledger still sends the copy', async () => {
+  const shop = openWiredShop()
+  shop.consumer.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  await shop.order([1])
+  expect(shop.deadLetters.depth().visible).toBe(1)
+})
