@@ -49,7 +49,12 @@ export const ACTIONS = {
   operateFunction: ['lambda:GetFunctionConfiguration'],
   operateMapping: ['lambda:GetEventSourceMapping', 'lambda:UpdateEventSourceMapping'],
   parameters: ['ssm:GetParametersByPath'],
-  lists: ['cloudwatch:DescribeAlarms', 'cloudwatch:GetMetricStatistics', 'lambda:ListEventSourceMappings'],
+  lists: [
+    'cloudwatch:DescribeAlarms',
+    'cloudwatch:GetMetricStatistics',
+    'lambda:GetAccountSettings',
+    'lambda:ListEventSourceMappings',
+  ],
   topics: ['sns:GetTopicAttributes'],
   logs: ['logs:FilterLogEvents'],
   schedule: ['scheduler:GetSchedule'],

@@ -4,6 +4,7 @@ import type { CfnFunction, IEventSourceMapping, IFunction } from 'aws-cdk-lib/aw
 import type { Construct } from 'constructs'
 import { SYSTEMS_PATH } from '../src/deployed-names.ts'
 import { ACTIONS, allow } from './grants.ts'
+import { withinPolicyLimits } from './operator-policies.ts'
 
 /** Lets the command find what is deployed, and lets `doctor` read mappings, alarms and their topics. */
 export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
@@ -12,7 +13,7 @@ export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
   // AWS does not document whether the last slash of a path counts.
   return (
     allow(grantee, ACTIONS.parameters, path.slice(0, -1), path)
-      // AWS has no narrower resource for metrics, and for lists of mappings and of composite alarms.
+      // AWS has no narrower resource for metrics, for Lambda's quotas, and for lists of mappings and of composite alarms.
       .combine(allow(grantee, ACTIONS.lists, '*'))
       // Anyone can give an alarm another topic later.
       .combine(allow(grantee, ACTIONS.topics, stack.formatArn({ service: 'sns', resource: '*' })))
@@ -27,7 +28,12 @@ export function withFunctions(
   mappings: readonly IEventSourceMapping[],
 ): Grant {
   // A function depends on the policy of its role, so this policy cannot refer to the function.
-  if (functions.some(({ grantPrincipal }) => grantPrincipal === grantee.grantPrincipal)) return grant
+  if (
+    functions.some(
+      (handler) => withinPolicyLimits(handler).grantPrincipal === withinPolicyLimits(grantee).grantPrincipal,
+    )
+  )
+    return grant
   return grant
     .combine(allow(grantee, ACTIONS.operateFunction, ...functions.map(({ functionArn }) => functionArn)))
     .combine(allow(grantee, ACTIONS.logs, ...functions.map(logGroupArn)))

@@ -1,4 +1,4 @@
-import { RemovalPolicy } from 'aws-cdk-lib'
+import { CfnDeletionPolicy, type CfnResource, type IResolvable, Lazy, RemovalPolicy } from 'aws-cdk-lib'
 import {
   AttributeType,
   Billing,
@@ -22,7 +22,7 @@ type TableSettings = {
 
 /**
  * Creates an on-demand table with encryption and 35 days of point-in-time recovery. It is protected against deletion,
- * unless the removal policy is DESTROY.
+ * unless its removal policy lets CloudFormation delete it.
  */
 export function createTable(
   scope: Construct,
@@ -31,7 +31,7 @@ export function createTable(
   settings: TableSettings,
 ): ITable {
   const { removalPolicy, encryptionKey, tableName } = settings
-  const table = new TableV2(scope, id, {
+  const table: TableV2 = new TableV2(scope, id, {
     ...shapeOf(definition),
     billing: Billing.onDemand(),
     pointInTimeRecoverySpecification: { pointInTimeRecoveryEnabled: true },
@@ -39,13 +39,27 @@ export function createTable(
       encryptionKey === undefined
         ? TableEncryptionV2.dynamoOwnedKey()
         : TableEncryptionV2.customerManagedKey(encryptionKey),
-    deletionProtection: removalPolicy !== RemovalPolicy.DESTROY,
-    // RETAIN also after a failed deployment, because CloudFormation cannot delete a protected table.
-    removalPolicy: removalPolicy === RemovalPolicy.DESTROY ? removalPolicy : RemovalPolicy.RETAIN,
+    // `TableV2` passes it on to the template, where it may be a token.
+    deletionProtection: protectionOf(() => table) as boolean,
+    // CloudFormation takes no snapshot of a table.
+    removalPolicy: removalPolicy === RemovalPolicy.SNAPSHOT ? RemovalPolicy.RETAIN : removalPolicy,
     ...given({ tableName }),
   })
   // The types differ only in how they declare the optional stream.
   return table as ITable
+}
+
+/** Decided at synthesis, because `RemovalPolicies` and `applyRemovalPolicy` change the policy later. */
+function protectionOf(table: () => TableV2): boolean | IResolvable {
+  return Lazy.any({ produce: () => !mayBeDeleted(table()) })
+}
+
+/** CloudFormation cannot delete a protected table, not even to roll back the deployment that has created it. */
+function mayBeDeleted(table: TableV2): boolean {
+  const resource = table.node.defaultChild as CfnResource
+  // `addOverride` writes to `rawOverrides`.
+  const policy: unknown = Reflect.get(resource, 'rawOverrides')?.DeletionPolicy ?? resource.cfnOptions.deletionPolicy
+  return policy === CfnDeletionPolicy.DELETE || policy === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE
 }
 
 /**

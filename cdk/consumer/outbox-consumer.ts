@@ -16,7 +16,9 @@ import { ACTIONS, allow, grantOnQueue, grantOnTable, grantSend } from '../grants
 import { createAlarms } from '../monitoring/alarms.ts'
 import { type ConsumerAlarmOptions, consumerAlarms } from '../monitoring/consumer-alarms.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
+import { warnIfMappingMoves } from '../moved-construct.ts'
 import { grantDiscovery, withFunctions } from '../operator-grants.ts'
+import { withinPolicyLimits } from '../operator-policies.ts'
 import type { ITransactionalOutbox } from '../outbox/outbox-base.ts'
 import { CONSUMER_RULES, checkRules } from '../rules.ts'
 import { usesStackOf } from '../stacks.ts'
@@ -92,8 +94,8 @@ export type OutboxConsumerProps = {
    */
   readonly encryptionKey?: IKey
   /**
-   * What happens to queue, dead-letter queue and ledger when you delete them from the stack. DESTROY also disables
-   * deletion protection.
+   * What happens to queue, dead-letter queue and ledger when you delete them from the stack. DESTROY and
+   * RETAIN_ON_UPDATE_OR_DELETE also disable deletion protection.
    * @default - RETAIN: they are kept
    */
   readonly removalPolicy?: RemovalPolicy
@@ -169,6 +171,7 @@ export class OutboxConsumer extends Construct {
     this.environment = { ...variables, ...given({ [VARIABLES.queueRetentionSeconds]: retention }) }
     setEnvironment(this, handler, this.environment)
     this.mapping = this.connect(props)
+    warnIfMappingMoves(this.mapping, props.queue === undefined ? queue : this.ledgerTable)
     outbox?.grantEnqueue(handler)
     writeSystemParameter(this, {
       kind: 'consumer',
@@ -208,14 +211,19 @@ export class OutboxConsumer extends Construct {
    * read the data of dead letters and the function's variables and logs, and can change the settings of the queues.
    */
   grantOperate(grantee: IGrantable): Grant {
+    const operator = withinPolicyLimits(grantee)
     const { queue, deadLetterQueue, ledgerTable } = this
+    const onDeadLetters = {
+      actions: [...new Set([...ACTIONS.receive, ...ACTIONS.operateQueue])],
+      key: ACTIONS.receiveKey,
+    }
     const onLedger = { actions: ACTIONS.operateLedger, index: LEDGER_TABLE.index, key: ACTIONS.writeKey }
-    const grant = grantOnQueue(deadLetterQueue, grantee, { actions: ACTIONS.receive, key: ACTIONS.receiveKey })
-      .combine(allow(grantee, ACTIONS.operateQueue, queue.queueArn, deadLetterQueue.queueArn))
-      .combine(grantOnTable(ledgerTable, grantee, onLedger))
-      .combine(this.grantSend(grantee))
-      .combine(grantDiscovery(this, grantee))
-    return withFunctions(grant, grantee, [this.handler], [this.mapping])
+    const grant = grantOnQueue(deadLetterQueue, operator, onDeadLetters)
+      .combine(allow(operator, ACTIONS.operateQueue, queue.queueArn))
+      .combine(grantOnTable(ledgerTable, operator, onLedger))
+      .combine(this.grantSend(operator))
+      .combine(grantDiscovery(this, operator))
+    return withFunctions(grant, operator, [this.handler], [this.mapping])
   }
 
   /** Returns a metric of `createConsumer`. Undefined without `consumer` and `consumerName`. */

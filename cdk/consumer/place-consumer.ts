@@ -1,9 +1,9 @@
-import { Resource, Stack } from 'aws-cdk-lib'
+import { Annotations, Resource, Stack } from 'aws-cdk-lib'
 import { Construct } from 'constructs'
 import { sha256 } from '../../src/event/event.ts'
 import { invalidSetting } from '../../src/options.ts'
 import { isElsewhere } from '../destinations/routes.ts'
-import { deployedStack, noteUse } from '../stacks.ts'
+import { deployedStack, isWithin, noteUse } from '../stacks.ts'
 import type { OutboxConsumerProps } from './outbox-consumer.ts'
 
 const PARENT = 'OutboxConsumers'
@@ -15,9 +15,10 @@ const PARENT = 'OutboxConsumers'
 export function placeConsumer(
   outbox: Construct,
   id: string,
-  { handler, queue, fifo = true }: OutboxConsumerProps,
+  { handler, queue, queueName, fifo = true }: OutboxConsumerProps,
 ): { readonly scope: Construct; readonly queueName?: string } {
   const stack = Stack.of(handler)
+  // A nested stack can use what its parent creates. Moving such a consumer would replace its queues and its ledger.
   if (isWithin(stack, Stack.of(outbox)) || !Resource.isOwnedResource(handler)) return { scope: outbox }
   if (isElsewhere(handler, Stack.of(outbox)))
     throw invalidSetting(
@@ -26,14 +27,28 @@ export function placeConsumer(
     )
   noteUse(handler, outbox)
   const scope = stack.node.tryFindChild(PARENT) ?? new Construct(stack, PARENT)
-  if (queue !== undefined) return { scope }
+  if (queue !== undefined || queueName !== undefined) return { scope }
+  const root = deployedStack(stack)
   // A change of this name would replace the queue. SQS allows 80 characters.
-  const name = `${deployedStack(stack).stackName}-${id}`
-  const hash = sha256(`${stack.node.path}/${name}`).slice(0, 8)
-  return { scope, queueName: `${name.replace(/[^\w-]/g, '-').slice(0, 66)}-${hash}${fifo ? '.fifo' : ''}` }
+  const nameAt = (stackPath: string): string => {
+    const name = `${root.stackName}-${id}`
+    const hash = sha256(`${stackPath}/${name}`).slice(0, 8)
+    return `${name.replace(/[^\w-]/g, '-').slice(0, 66)}-${hash}${fifo ? '.fifo' : ''}`
+  }
+  const name = nameAt(stack.node.path)
+  if (!isNamedAfterPath(root)) {
+    const topId = root.node.path === root.node.id ? root.stackName : root.node.id
+    const atTop = nameAt(topId + stack.node.path.slice(root.node.path.length))
+    Annotations.of(scope).addWarningV2(
+      'dynamodb-outbox:queue-name',
+      `The stack ${root.stackName} keeps its name if you move or rename it in the app, but the queue of ${id} does not. Waiting events would stay in a queue that nothing reads. Set queueName in addConsumer to the name of the deployed queue. It is '${name}' if the stack was deployed as ${root.node.path}, and '${atTop}' if it was deployed as ${topId}.`,
+    )
+  }
+  return { scope, queueName: name }
 }
 
-/** A nested stack can use what its parent creates. Moving such a consumer would replace its queues and its ledger. */
-function isWithin(stack: Stack | undefined, parent: Stack): boolean {
-  return stack !== undefined && (stack === parent || isWithin(stack.nestedStackParent, parent))
+/** If so, a move in the app makes it another stack. The CDK adds a hash to the name of a stack inside a construct. */
+function isNamedAfterPath({ stackName, node }: Stack): boolean {
+  const letters = (text: string): string => text.replace(/[^A-Za-z0-9]/g, '')
+  return [stackName, stackName.replace(/[0-9A-F]{8}$/, '')].map(letters).includes(letters(node.path))
 }

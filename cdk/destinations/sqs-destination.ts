@@ -4,7 +4,7 @@ import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
 import { invalidSetting } from '../../src/options.ts'
 import { ACTIONS, allow, grantSend } from '../grants.ts'
-import { usesStackOf } from '../stacks.ts'
+import { isWithin, usesStackOf } from '../stacks.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
 
 /**
@@ -20,17 +20,29 @@ export class SqsDestination extends ResourceDestination<IQueue> {
   }
 
   protected connect(queue: IQueue, sender: IFunction) {
-    if (Resource.isOwnedResource(queue) && usesStackOf(queue, sender))
-      return { kind: 'sqs', queueUrl: connectByName(queue, sender) }
+    if (goesByName(queue, sender)) return { kind: 'sqs', queueUrl: connectByName(queue, sender) }
     grantSend(queue, sender)
     return { kind: 'sqs', queueUrl: queue.queueUrl }
   }
 }
 
+/** Whether the sender must not refer to the queue, because the queue's stack refers to that of the sender. */
+function goesByName(queue: IQueue, sender: IFunction): boolean {
+  if (!Resource.isOwnedResource(queue) || !usesStackOf(queue, sender)) return false
+  // A nested stack and its parent can refer to each other, with parameters and outputs. So they need no name.
+  const [there, here] = [Stack.of(queue), Stack.of(sender)]
+  return fixedName(queue) !== undefined || !(isWithin(there, here) || isWithin(here, there))
+}
+
+function fixedName(queue: IQueue): string | undefined {
+  const name: unknown = Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue).queueName)
+  return typeof name === 'string' ? name : undefined
+}
+
 /** Grants sending to a queue without referring to its stack. Returns its URL. */
 function connectByName(queue: IQueue, sender: IFunction): string {
-  const name: unknown = Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue).queueName)
-  if (typeof name !== 'string')
+  const name = fixedName(queue)
+  if (name === undefined)
     throw invalidSetting(
       queue.node.path,
       'needs a fixed name, because its stack uses the outbox too. Create the consumer with outbox.addConsumer, or set queueName. Both replace a queue that is already deployed: see "Upgrades" in docs/deploy.md',

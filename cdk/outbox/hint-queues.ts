@@ -8,6 +8,7 @@ import { given } from '../../src/options.ts'
 import { VARIABLES } from '../../src/settings.ts'
 import { commonProps } from '../consumer/consumer-queue.ts'
 import { ACTIONS, acknowledgeRule, grantOnQueue, grantSend } from '../grants.ts'
+import { warnIfMappingMoves } from '../moved-construct.ts'
 
 type HintQueuesProps = {
   readonly relay: IFunction
@@ -50,6 +51,7 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
     batchSize: hintBatchSize(setting, maxConcurrency),
     ...given({ maxConcurrency }),
   })
+  warnIfMappingMoves(mapping, queue, relay)
   grantOnQueue(queue, relay, { actions: ACTIONS.hints, key: ACTIONS.sendKey }).applyBefore(mapping)
   return { variable: VARIABLES[setting], queue, mapping }
 }

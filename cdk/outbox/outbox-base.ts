@@ -12,6 +12,7 @@ import { setEnvironment } from '../consumer/consumer-function.ts'
 import { ACTIONS, grantOnTable } from '../grants.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
 import { grantDiscovery } from '../operator-grants.ts'
+import { withinPolicyLimits } from '../operator-policies.ts'
 import { noteUse } from '../stacks.ts'
 
 /** An outbox in this app, or one that is already deployed. */
@@ -72,8 +73,9 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
 
   /** Lets the grantee use the command on the outbox table. */
   grantOperate(grantee: IGrantable): Grant {
+    const operator = withinPolicyLimits(grantee)
     const onTable = { actions: ACTIONS.operate, index: OUTBOX_TABLE.index, scansIndex: true, key: ACTIONS.writeKey }
-    return grantOnTable(this.table, grantee, onTable).combine(grantDiscovery(this, grantee))
+    return grantOnTable(this.table, operator, onTable).combine(grantDiscovery(this, operator))
   }
 
   /** Returns a metric of the relay and the sweeper. */

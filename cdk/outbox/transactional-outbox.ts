@@ -22,13 +22,16 @@ import { createAlarms } from '../monitoring/alarms.ts'
 import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
 import { type OutboxAlarmOptions, outboxAlarms } from '../monitoring/outbox-alarms.ts'
 import { OutboxDashboard } from '../monitoring/outbox-dashboard.ts'
+import { warnIfMappingMoves } from '../moved-construct.ts'
 import { withFunctions } from '../operator-grants.ts'
+import { withinPolicyLimits } from '../operator-policies.ts'
 import { brokenRules, checkRules, OUTBOX_RULES, ROUTES_RULES } from '../rules.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable, outboxDefinition } from '../tables.ts'
 import { createBundledFunction, FUNCTION_OPTIONS, type FunctionOptions } from './bundled-function.ts'
 import { deployAfterRoutes } from './deploy-order.ts'
 import { createHintQueues, type HintQueue } from './hint-queues.ts'
+import { keepExports } from './kept-exports.ts'
 import { ImportedOutbox, OutboxBase } from './outbox-base.ts'
 import { RoutesVariable } from './routes-variable.ts'
 import { createStreamMapping } from './stream-mapping.ts'
@@ -53,7 +56,8 @@ export type TransactionalOutboxProps = FunctionOptions & {
   /** Your own key for table and logs. The stack must have a known Region. @default - keys of DynamoDB and CloudWatch */
   readonly encryptionKey?: IKey
   /**
-   * What happens to table and logs when you delete them from the stack. DESTROY also disables deletion protection.
+   * What happens to table and logs when you delete them from the stack. DESTROY disables deletion protection. So
+   * does RETAIN_ON_UPDATE_OR_DELETE, with which a failed first deployment leaves no table behind.
    * @default - RETAIN: they are kept
    */
   readonly removalPolicy?: RemovalPolicy
@@ -177,9 +181,11 @@ export class TransactionalOutbox extends OutboxBase {
     const streamArn = table.tableStreamArn ?? ''
     const mapped = { table, streamArn, target: relay, takeOverRegions, wakeUps: hints, globalTable, maxBatchingWindow }
     this.mapping = createStreamMapping(this, 'RelayMapping', mapped)
+    warnIfMappingMoves(this.mapping, relay)
     const { scheduleName, scheduleArn } = createSweepSchedule(this, 'SweeperSchedule', sweeper)
     this.scheduleArn = scheduleArn
     this.alarmTopic = alarms === false ? undefined : alarms.topic
+    keepExports(this, { table, topic: this.alarmTopic, key: encryptionKey })
     const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName, globalTable }
     if (alarms !== false) createAlarms(this, outboxAlarms(watched, alarms), alarms)
     if (props.dashboard !== false)
@@ -239,11 +245,12 @@ export class TransactionalOutbox extends OutboxBase {
    * consumer has its own grant.
    */
   override grantOperate(grantee: IGrantable): Grant {
-    let grant = super.grantOperate(grantee).combine(allow(grantee, ACTIONS.schedule, this.scheduleArn))
-    for (const { queue } of this.hintQueues) grant = grant.combine(allow(grantee, ACTIONS.readQueue, queue.queueArn))
+    const operator = withinPolicyLimits(grantee)
+    let grant = super.grantOperate(operator).combine(allow(operator, ACTIONS.schedule, this.scheduleArn))
+    for (const { queue } of this.hintQueues) grant = grant.combine(allow(operator, ACTIONS.readQueue, queue.queueArn))
     return withFunctions(
       grant,
-      grantee,
+      operator,
       [this.relay, this.sweeper],
       [this, ...this.hintQueues].map(({ mapping }) => mapping),
     )

@@ -3,7 +3,7 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { EventBus, type IEventBus } from 'aws-cdk-lib/aws-events'
 import { User } from 'aws-cdk-lib/aws-iam'
 import { EventBridgeDestination, TransactionalOutbox } from '../../cdk/index.ts'
-import { resourceOf, someFunction, statementsIn, textOf } from './cdk.ts'
+import { resourceOf, resourcesOf, someFunction, statementsIn, textOf } from './cdk.ts'
 
 /*
  * A permission is a text such as `dynamodb:Query on OutboxTable/index/pending`, with the logical id of its resource. The
@@ -30,7 +30,11 @@ export const resourceName = (arn: unknown): string =>
     .replace(/\.(Arn|EventSourceMappingArn)|:\*$/, '')
 
 export function grantedTo(template: Template, role: string): readonly string[] {
-  const statements = statementsIn(resourceOf(template, 'AWS::IAM::Policy', `${role}DefaultPolicy`))
+  const managed = Object.entries(resourcesOf(template, 'AWS::IAM::ManagedPolicy'))
+  const statements = [
+    resourceOf(template, 'AWS::IAM::Policy', `${role}DefaultPolicy`),
+    ...managed.flatMap(([id, policy]) => (id.startsWith(`${role}OperateOutbox`) ? [policy] : [])),
+  ].flatMap(statementsIn)
   const all = statements.flatMap(({ Effect, Action, Resource, Condition }) => {
     if (Effect !== 'Allow' || Condition) throw new Error(`A statement of ${role} cannot be compared as text`)
     return [Action].flat().flatMap((action) => [Resource].flat().map((arn) => `${action} on ${resourceName(arn)}`))

@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { resourcesOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { createApp, resourcesOf, someFunction, synthesise } from '../../support/cdk.ts'
 import { readPages } from '../../support/pages.ts'
+import { grantedTo, synthesizeRoles } from '../../support/policies.ts'
 
-const [, ...parts] = ((await readPages()).get('docs/runbook.md') ?? '').split(/^### /m)
+const runbook = (await readPages()).get('docs/runbook.md') ?? ''
+const [, ...parts] = runbook.split(/^### /m)
 const entries = parts.map((entry) => [entry.split('\n', 1)[0] ?? '', entry] as const)
 
 it('docs/runbook.md has one entry for each alarm of the constructs', { timeout: 30_000 }, () => {
@@ -19,4 +21,16 @@ it('docs/runbook.md has one entry for each alarm of the constructs', { timeout: 
 
 it.each(entries)('docs/runbook.md says which commands to run: %s', (_, entry) => {
   expect(entry).toMatch(/```sh\n(.|\n)*(dynamodb-outbox|aws) [a-z]/)
+})
+
+it('grantOperate allows every command of the AWS CLI in docs/runbook.md, except deleting a table', () => {
+  const allowed = grantedTo(synthesizeRoles(createApp()), 'Operator').map((permission) => permission.split(' ')[0])
+  const actions = Array.from(runbook.matchAll(/\baws ([a-z]+) ([a-z-]+)/g), ([, service, command = '']) =>
+    command === 'tail'
+      ? 'logs:FilterLogEvents'
+      : `${service}:${command.replace(/(?:^|-)(\w)/g, (_, letter: string) => letter.toUpperCase())}`,
+  )
+  expect(actions).toContain('lambda:GetAccountSettings')
+  const missing = new Set(actions.filter((action) => !allowed.includes(action)))
+  expect([...missing].sort()).toEqual(['dynamodb:DeleteTable', 'dynamodb:UpdateTable'])
 })

@@ -5,6 +5,7 @@ import { Key } from 'aws-cdk-lib/aws-kms'
 import { expect, it } from 'vitest'
 import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { createApp, permissionsOf, resourceOf, resourcesOf, someFunction } from '../../support/cdk.ts'
+import { grantedTo } from '../../support/policies.ts'
 import { environmentOf, relayMay } from './kit.ts'
 
 const env = { account: '111111111111', region: 'eu-central-1' }
@@ -39,7 +40,9 @@ it('a consumer in another stack can write events, have its own key, and be shown
   expect(keyPolicies.flatMap((id) => permissionsOf(here, id))).toEqual(
     Array(2).fill('Allow kms:Decrypt, kms:GenerateDataKey on Key.Arn'),
   )
-  expect(permissionsOf(here, 'OperatorDefaultPolicy').join()).toMatch(/kms:Decrypt.*kms:GenerateDataKey.* on Key/)
+  expect(grantedTo(here, 'Operator')).toEqual(
+    expect.arrayContaining(['kms:Decrypt on Key', 'kms:GenerateDataKey on Key']),
+  )
   here.resourceCountIs('AWS::CloudWatch::Dashboard', 1)
 })
 

@@ -1,0 +1,40 @@
+import { Aspects, type IResource, Resource, Stack, Stage } from 'aws-cdk-lib'
+import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
+import type { IKey } from 'aws-cdk-lib/aws-kms'
+import type { ITopic } from 'aws-cdk-lib/aws-sns'
+import type { Construct, IConstruct } from 'constructs'
+import { deployedStack } from '../stacks.ts'
+
+/** What `addConsumer` lets another stack refer to. */
+type Shared = { readonly table: ITable; readonly topic: ITopic | undefined; readonly key: IKey | undefined }
+
+const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
+
+/**
+ * Exports what a consumer in another stack uses, whether or not there is one. The CDK would drop these exports together
+ * with the last such consumer. CloudFormation refuses that, because the consumer's stack is updated later and still
+ * imports them. Weak references use no exports.
+ */
+export function keepExports(outbox: Construct, { table, topic, key }: Shared): void {
+  const stack = deployedStack(Stack.of(outbox))
+  if (['weak', 'both'].includes(stack.node.tryGetContext(REFERENCES))) return
+  const isHere = (resource: IResource | undefined): boolean =>
+    resource !== undefined && Resource.isOwnedResource(resource) && deployedStack(Stack.of(resource)) === stack
+  const isNeighbor = (other: IConstruct): boolean =>
+    Stack.isStack(other) &&
+    deployedStack(other) !== stack &&
+    other.environment === stack.environment &&
+    Stage.of(other) === Stage.of(stack)
+  // Only at synthesis are all stacks and logical ids known.
+  Aspects.of(outbox).add({
+    visit: (node: IConstruct): void => {
+      if (node !== outbox || !Stage.of(stack)?.node.findAll().some(isNeighbor)) return
+      const values = [
+        ...(isHere(table) ? [table.tableName, table.tableArn] : []),
+        ...(topic && isHere(topic) ? [topic.topicArn] : []),
+        ...(key && isHere(key) ? [key.keyArn] : []),
+      ]
+      for (const value of values) stack.exportValue(value)
+    },
+  })
+}

@@ -1,0 +1,195 @@
+import {
+  type CfnElement,
+  type CfnResource,
+  NestedStack,
+  RemovalPolicies,
+  RemovalPolicy,
+  Stack,
+  Stage,
+} from 'aws-cdk-lib'
+import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { Key } from 'aws-cdk-lib/aws-kms'
+import { Topic } from 'aws-cdk-lib/aws-sns'
+import { Construct } from 'constructs'
+import { describe, expect, it } from 'vitest'
+import {
+  OutboxConsumer,
+  SqsDestination,
+  TransactionalOutbox,
+  type TransactionalOutboxProps,
+} from '../../../cdk/index.ts'
+import { createApp, resourceOf, resourcesOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { environmentOf } from './kit.ts'
+
+const warningsOf = (stack: Stack, id: string): readonly string[] =>
+  Annotations.fromStack(stack)
+    .findWarning('*', Match.stringLikeRegexp(`dynamodb-outbox:${id}`))
+    .map(({ entry }) => String(entry.data))
+
+describe('the queue of a consumer in another stack', () => {
+  type Place = { inStage?: boolean; id?: string; stackName?: string; queueName?: string }
+  function deploy({ inStage, id = 'Billing', stackName, queueName }: Place) {
+    const app = createApp()
+    const scope = inStage ? new Stage(app, 'Prod') : app
+    const billing = new Stack(scope, id, { ...(stackName && { stackName }) })
+    const outbox = new TransactionalOutbox(new Stack(scope, 'Shop'), 'Outbox')
+    outbox.addConsumer('Billing', { handler: someFunction(billing), ...(queueName && { queueName }) })
+    const name = resourceOf(Template.fromStack(billing), 'AWS::SQS::Queue', 'BillingQueue').Properties['QueueName']
+    return { name: String(name), warnings: warningsOf(billing, 'queue-name') }
+  }
+
+  it.each<[string, Place]>([
+    ['moves into a stage', { inStage: true, stackName: 'Billing' }],
+    ['gets another id', { id: 'Payments', stackName: 'Billing' }],
+  ])('is named in a warning if its stack keeps its name and %s', { timeout: 30_000 }, (_, place) => {
+    const [before, moved] = [deploy({}), deploy(place)]
+    expect(before.warnings).toEqual([])
+    expect(moved.warnings).toEqual([expect.stringContaining(`'${before.name}' if it was deployed as Billing`)])
+    expect(moved.warnings[0]).toContain(`It is '${moved.name}'`)
+    expect(deploy({ ...place, queueName: before.name })).toEqual(before)
+  })
+
+  it('keeps the name that it is deployed with in a stage', () => {
+    expect(deploy({ inStage: true })).toEqual({ name: 'Prod-Billing-Billing-89123e0a.fifo', warnings: [] })
+  })
+})
+
+describe('an outbox that moves into a construct', () => {
+  function deploy(create: (stack: Stack) => TransactionalOutbox) {
+    const stack = new Stack(createApp(), 'Shop')
+    const outbox = create(stack)
+    return { stack, outbox, consumer: outbox.addConsumer('Orders', { handler: someFunction(stack) }) }
+  }
+  const atFirst = () => deploy((stack) => new TransactionalOutbox(stack, 'Outbox'))
+  const idOf = ({ node }: Construct) =>
+    Stack.of(node.defaultChild as CfnElement).getLogicalId(node.defaultChild as CfnElement)
+  type Parts = (deployed: ReturnType<typeof deploy>) => readonly Construct[]
+
+  /** Returns the paths of the mappings that synthesis warns of. */
+  function moveKeeping(parts: Parts): readonly string[] {
+    const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Events'), 'Outbox'))
+    const old = parts(atFirst()).map(idOf)
+    for (const [n, id] of parts(moved).map(idOf).entries()) moved.stack.renameLogicalId(id, old[n] ?? '')
+    return warningsOf(moved.stack, 'moved-mapping').map((text) => /renameLogicalId\('(\w+)\w{8}'/.exec(text)?.[1] ?? '')
+  }
+  const data: Parts = ({ outbox, consumer }) => [outbox.table, consumer.queue, consumer.ledgerTable]
+
+  it('keeps all logical ids under the id Default', () => {
+    const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Outbox'), 'Default'))
+    const ids = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()['Resources'])
+    expect(ids(moved.stack)).toEqual(ids(atFirst().stack))
+    expect(warningsOf(moved.stack, 'moved-mapping')).toEqual([])
+  })
+
+  it('gets a warning for each mapping that Lambda would refuse', { timeout: 30_000 }, () => {
+    expect(moveKeeping(data)).toEqual(['EventsOutboxOrdersMapping'])
+    const withMapping: Parts = (deployed) => [...data(deployed), deployed.consumer.mapping]
+    expect(moveKeeping(withMapping)).toEqual([])
+    const withRelay: Parts = (deployed) => [
+      ...withMapping(deployed),
+      deployed.outbox.relay,
+      deployed.outbox.node.findChild('RelayWakeUps'),
+    ]
+    expect(moveKeeping(withRelay).toSorted()).toEqual(['EventsOutboxRelayMapping', 'EventsOutboxRelayWakeUpsMapping'])
+  })
+})
+
+describe('the exports of the outbox', () => {
+  const env = { account: '111111111111', region: 'eu-central-1' }
+  function deploy({ references = 'strong', consumer = false, stacks = 2, nested = false }) {
+    const app = createApp({ context: { '@aws-cdk/core:defaultCrossStackReferences': references } })
+    const shop = new Stack(app, 'Shop', { env })
+    const scope = nested ? new NestedStack(shop, 'Events') : shop
+    const props = { alarms: { topic: new Topic(scope, 'Alarms') }, encryptionKey: new Key(scope, 'Key') }
+    const outbox = new TransactionalOutbox(scope, 'Outbox', props)
+    outbox.addConsumer('Orders', { handler: someFunction(scope) })
+    const billing = stacks > 1 ? new Stack(app, 'Billing', { env }) : shop
+    if (consumer) outbox.addConsumer('Billing', { handler: someFunction(billing), emitsEvents: true })
+    const outputs = Object.values(Template.fromStack(shop).findOutputs('*'))
+    const imports = JSON.stringify(Template.fromStack(billing)).matchAll(/"Fn::ImportValue":"([^"]+)"/g)
+    return {
+      exported: outputs.flatMap((output) => output['Export']?.Name ?? []).toSorted(),
+      imported: [...new Set(Array.from(imports, ([, name]) => name))].toSorted(),
+    }
+  }
+
+  it.each([false, true])('stay when the only consumer in another stack is removed (nested: %s)', (nested) => {
+    const { imported } = deploy({ consumer: true, nested })
+    expect(imported).toHaveLength(4)
+    expect(deploy({ nested }).exported).toEqual(imported)
+  })
+
+  it('are not made with weak references, or for an app of one stack', () => {
+    expect([deploy({ references: 'weak' }).exported, deploy({ stacks: 1 }).exported]).toEqual([[], []])
+  })
+})
+
+describe('a table is protected only if its removal policy never deletes it', () => {
+  type Change = (outbox: TransactionalOutbox) => void
+  const { DESTROY, RETAIN_ON_UPDATE_OR_DELETE } = RemovalPolicy
+  const [KEPT, DELETED] = ['Retain, protected', 'Delete']
+
+  it.each<[string, TransactionalOutboxProps, Change, readonly string[]]>([
+    ['by default', {}, () => {}, [KEPT, KEPT]],
+    ['RemovalPolicies', {}, ({ node }) => RemovalPolicies.of(node.root).destroy(), [DELETED, DELETED]],
+    ['applyRemovalPolicy', {}, ({ table }) => table.applyRemovalPolicy(DESTROY), [DELETED, KEPT]],
+    [
+      'an override',
+      {},
+      ({ table }) => (table.node.defaultChild as CfnResource).addOverride('DeletionPolicy', 'Delete'),
+      [DELETED, KEPT],
+    ],
+    [
+      'RETAIN over DESTROY',
+      { removalPolicy: DESTROY },
+      ({ node }) => RemovalPolicies.of(node.root).retain(),
+      [KEPT, KEPT],
+    ],
+    [
+      'so that a failed first deployment frees the name',
+      { tableName: 'outbox', removalPolicy: RETAIN_ON_UPDATE_OR_DELETE },
+      () => {},
+      ['RetainExceptOnCreate', 'RetainExceptOnCreate'],
+    ],
+  ])('%s', (_, props, change, expected) => {
+    const template = synthesise((stack) => {
+      const outbox = new TransactionalOutbox(stack, 'Outbox', props)
+      outbox.addConsumer('Orders', { handler: someFunction(stack) })
+      change(outbox)
+    })
+    const tables = Object.values(resourcesOf(template, 'AWS::DynamoDB::GlobalTable')).map(
+      ({ DeletionPolicy, Properties }) =>
+        `${DeletionPolicy}${Object(Properties['Replicas'])[0].DeletionProtectionEnabled ? ', protected' : ''}`,
+    )
+    expect(tables).toEqual(expected)
+  })
+})
+
+describe('a producer and an OutboxConsumer in a nested stack', () => {
+  function connect(outboxStack: Stack, consumerStack: Stack, props = {}, producerStack = consumerStack) {
+    const outbox = new TransactionalOutbox(outboxStack, 'Outbox')
+    outbox.addProducer(someFunction(producerStack, 'Producer'))
+    const { queue } = new OutboxConsumer(consumerStack, 'Orders', { handler: someFunction(consumerStack), ...props })
+    outbox.addRoute({ to: new SqsDestination(queue) })
+    // `fromStack` throws if resources depend on each other.
+    return environmentOf(Template.fromStack(outboxStack), 'OutboxRelay')['OUTBOX_ROUTES']
+  }
+  const parent = () => new Stack(createApp(), 'Shop')
+
+  it('work with the outbox of the parent', () => {
+    const shop = parent()
+    expect(connect(shop, new NestedStack(shop, 'Inner'))).toMatch(/InnerNestedStack.*Outputs.*OrdersQueue/)
+  })
+
+  it('are still reached by the name of their queue, if it has one', () => {
+    const shop = parent()
+    expect(connect(shop, new NestedStack(shop, 'Inner'), { queueName: 'orders.fifo' })).toContain('/orders.fifo')
+  })
+
+  it('need a name beside a nested outbox, or in another stack, because these cannot refer to each other', () => {
+    const [shop, other] = [parent(), parent()]
+    expect(() => connect(new NestedStack(shop, 'Events'), new NestedStack(shop, 'Inner'))).toThrow('set queueName')
+    const billing = new Stack(other.node.root, 'Billing')
+    expect(() => connect(other, billing, {}, new NestedStack(billing, 'Inner'))).toThrow('set queueName')
+  })
+})
