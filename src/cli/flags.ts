@@ -21,5 +21,6 @@ export function withoutLineEnd(text: string): string {
 
 /** Reads a flag that can be repeated. A comma is part of a value. */
 export function collect(text: string, before: readonly string[] = []): readonly string[] {
-  return [...new Set([...before, withoutLineEnd(text)])]
+  const value = withoutLineEnd(text)
+  return [...before.filter((other) => other !== value), value]
 }

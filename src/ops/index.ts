@@ -68,6 +68,6 @@ export {
   resume,
 } from './pause.ts'
 export type { ProgressOptions } from './progress.ts'
-export { type ReplayOptions, type ReplaySummary, replay } from './replay/replay.ts'
+export { type ReplayedEvent, type ReplayOptions, type ReplaySummary, replay } from './replay/replay.ts'
 export type { QueueDepth } from './sqs-queues.ts'
 export type { ConsumerResources, OutboxSystem } from './system.ts'

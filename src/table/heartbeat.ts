@@ -23,6 +23,8 @@ export type Heartbeat = {
   /** How many dead rows there were at the last count, up to a limit, and when that was (ms). */
   readonly dead?: number
   readonly deadCountedAt?: number
+  /** How long its relay keeps a relayed row, in seconds. Older versions do not store it. */
+  readonly keepSeconds?: number
 }
 
 /**
@@ -52,6 +54,10 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
     at,
     pending: numberOf(item['pending']) ?? 0,
     oldestPendingMs: numberOf(item['oldestPendingMs']) ?? 0,
-    ...given({ dead: numberOf(item['dead']), deadCountedAt: numberOf(item['deadCountedAt']) }),
+    ...given({
+      dead: numberOf(item['dead']),
+      deadCountedAt: numberOf(item['deadCountedAt']),
+      keepSeconds: numberOf(item['keepSeconds']),
+    }),
   }
 }

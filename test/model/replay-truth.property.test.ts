@@ -13,6 +13,8 @@ const discard = { M: { at: { N: '1' }, action: { S: 'discard' }, by: { S: 'me' }
 /** Each state of a row, as the attributes that differ from a pending one. */
 const STATES = {
   relayed: { shard: undefined },
+  expired: { shard: undefined, expires: { N: '1' } },
+  redriven: { shard: undefined, redrives: { N: '1' } },
   pending: {},
   'accepted by one': { accepted: { SS: ['q.fifo'] } },
   'refused by another': { shard: { S: 'd#0' }, accepted: { SS: ['q.fifo'] } },
@@ -26,7 +28,14 @@ const STATES = {
   foreign: { shard: undefined, v: undefined, id: undefined, type: undefined, created: undefined },
 }
 type State = keyof typeof STATES
-const DELIVERED: readonly State[] = ['relayed', 'accepted by one', 'refused by another', 'foreign']
+const DELIVERED: readonly State[] = [
+  'relayed',
+  'expired',
+  'redriven',
+  'accepted by one',
+  'refused by another',
+  'foreign',
+]
 const PENDING: readonly State[] = ['pending', 'for workers']
 
 const plans = fc.record({
@@ -54,7 +63,8 @@ it('a replay ends in bounded time, and its result says what happened to rows in 
       const key = state === 'foreign' ? { pk: `order-${n}`, sk: 'placed' } : rowKey(names)
       const image = row(key, { body: bodyFor(names), created: site.scheduler.now() - days * DAY, extra: STATES[state] })
       site.outbox.put(image as never)
-      return source === 'shop' ? [{ name: nameOf(names), state, image }] : []
+      const isOld = state === 'expired' || (days === 40 && ['redriven', 'refused by another'].includes(state))
+      return source === 'shop' ? [{ name: nameOf(names), state, image, group, isStale: isOrdered && isOld }] : []
     })
     const handled: string[] = []
     let calls = 0
@@ -88,9 +98,12 @@ it('a replay ends in bounded time, and its result says what happened to rows in 
       site.outbox.put(relayed as never)
     }
     if (!(await run()).whole) breach('stuck: not whole, although nothing is pending')
-    for (const { name, state } of stored) {
+    const begun = new Set<string | undefined>()
+    for (const { name, state, group, isStale } of stored) {
       const times = handled.filter((one) => one === name).length
-      if (times !== Number([...DELIVERED, ...PENDING].includes(state))) breach(`${state}: sent ${times} times`)
+      const isSent = [...DELIVERED, ...PENDING].includes(state) && (!isStale || begun.has(group))
+      if (isSent && state !== 'foreign') begun.add(group)
+      if (times !== Number(isSent)) breach(`${state}: sent ${times} times`)
     }
     for (const group of ['g', 'h']) {
       const order = handled.filter((name) => name.startsWith(group))

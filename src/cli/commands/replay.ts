@@ -6,20 +6,22 @@ import { checkSystem } from '../../ops/system.ts'
 import { count, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { addActOptions, systemCommand, whoActs } from '../command.ts'
-import { perSecondOf } from '../flags.ts'
-import { EXIT, type Io, printJson, showProgress } from '../io.ts'
-import { consentToScan, scanText, wrap } from '../render.ts'
+import { collect, perSecondOf } from '../flags.ts'
+import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
+import { consentToScan, renderUnchecked, scanText, wrap } from '../render.ts'
+import { printHints, unmatchedHints } from '../selections.ts'
 import { announce, createTally, renderTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = {
-  readonly source: string
+  readonly source: readonly string[]
   readonly handler: readonly string[]
   readonly into?: string
   readonly missing?: boolean
-  readonly type?: string
-  readonly group?: string
+  readonly type?: readonly string[]
+  readonly group?: readonly string[]
   readonly withEvents?: boolean
+  readonly withDiscarded?: boolean
   readonly from?: string
   readonly to?: string
   readonly perSecond?: string
@@ -59,6 +61,7 @@ export function replayCommand(io: Io): Command {
         again: options.again,
         missing: options.missing,
         withEvents: options.withEvents,
+        withDiscarded: options.withDiscarded,
       }),
       dryRun: !yes,
       onEstimate: (given) => {
@@ -67,7 +70,10 @@ export function replayCommand(io: Io): Command {
       },
       signal: io.signal,
       onProgress: progress.seen,
+      onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
     }
+    if (options.handler.some((name) => name.includes(',')))
+      throw usageError('A handler has no comma in its name. For several, repeat the flag: --handler a/b --handler a/c.')
     checkReplay(checkSystem('replay', system), request)
     if (yes) announce(io, target)
     const summary = await replay(system, request).finally(progress.end)
@@ -84,19 +90,21 @@ export function replayCommand(io: Io): Command {
         (plan === undefined ? summaryText(summary, { ...selection, yes }, io.columns) : planText(plan, io.columns)) +
           renderTarget(target, tally, io.columns),
       )
+    printHints(io, options, unmatchedHints(summary.unmatched ?? {}, 'repeat'))
     const isDone = summary.whole && summary.ended === undefined && !summary.tooOld && !summary.leftBecause?.refused
     return isDone || plan !== undefined ? EXIT.ok : EXIT.incomplete
   })
-    .requiredOption('--source <source>', 'events of this source')
-    .requiredOption('--handler <consumer/handler...>', 'the handlers that run again')
+    .requiredOption('--source <source>', 'events of this source; can be repeated', collect)
+    .requiredOption('--handler <consumer/handler...>', 'the handlers that run again', collect)
     .option('--into <consumer>', 'the consumer whose queue gets them; default: the one in --handler')
     .option('--missing', 'only handlers that have not finished, after a queue was purged')
-    .option('--type <type>', 'only events of this type')
-    .option('--group <group>', 'only events of this group; reads no other rows')
+    .option('--type <type>', 'only events of this type; can be repeated', collect)
+    .option('--group <group>', 'only this group, without a scan; can be repeated', collect)
     .option('--from <time>', 'only events created since then, such as 2026-01-31T12:00Z or 2h')
     .option('--to <time>', 'only events created before then; default: now')
     .option('--per-second <events>', 'at most this many events per second', '100')
     .option('--with-events', 'handlers write their follow-up events again')
+    .option('--with-discarded', 'also events that were discarded')
     .option('--again', 'repeat a replay that has ended')
     .option('--scan', 'read the table and count the events')
   return addActOptions(command)
@@ -134,7 +142,17 @@ function priceOf({ readUnits }: ScanEstimate): string {
 type Asked = Pick<ReplayOptions, 'from' | 'to'> & { readonly yes: boolean }
 
 function summaryText(summary: ReplaySummary, asked: Asked, width: number): string {
-  const { replayed, left, leftBecause = {}, tooOld = 0, otherTypes, mayRepeatEvents, whole, ended } = summary
+  const {
+    replayed,
+    left,
+    leftBecause = {},
+    discarded = {},
+    tooOld = 0,
+    otherTypes,
+    mayRepeatEvents,
+    whole,
+    ended,
+  } = summary
   if (ended !== undefined)
     return `${wrap(`The same replay ended at ${time(ended)}. Add --again to repeat it.`, width)}\n`
   const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${reason}`)
@@ -145,6 +163,10 @@ function summaryText(summary: ReplaySummary, asked: Asked, width: number): strin
   ]
   const lines = [
     `${parts.join('; ')}.${asked.yes ? '' : ' Add --yes to do it.'}`,
+    ...Object.entries(discarded).map(([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`),
+    (summary.discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
+    leftBecause.expired &&
+      'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
     leftBecause.dead && 'Send dead letters with `redrive`.',
     leftBecause.pending && 'Pending events are not delivered yet. `status` shows why.',
     otherTypes &&
@@ -153,7 +175,7 @@ function summaryText(summary: ReplaySummary, asked: Asked, width: number): strin
       `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again. Leave them out with --from.`,
     !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
   ]
-  return lines.flatMap((line) => (line ? `${wrap(line, width)}\n` : [])).join('')
+  return lines.flatMap((line) => (line ? `${wrap(line, width)}\n` : [])).join('') + renderUnchecked(summary, width)
 }
 
 /** A time such as `2h` would be another one in the next run, and start another replay. */

@@ -1,28 +1,23 @@
 import { OutboxError } from '../../errors.ts'
 import { readMemory, readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { isDone, isGivenUp, placeInHold, stateOf } from '../../ledger/state.ts'
+import { isDone, isGivenUp, placeInHold } from '../../ledger/state.ts'
 import { mayTake } from '../../ledger/taken-types.ts'
+import { given } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
 import type { PendingRow } from '../../table/read-row.ts'
-import type { CheckedSystem } from '../system.ts'
+import { type CheckedSystem, ledgerNamed } from '../system.ts'
+import { type Choice, type Choose, takerOf } from './choose-handlers.ts'
+import { type HandlerRow, readHandlers, staysDiscarded, unhandled } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { firstDelivery, identityOf } from './select-row.ts'
 import { walkTable } from './walk-table.ts'
 
 /**
- * Returns the handlers that have not finished an event, or why it is not sent. `too-old`: the ledger may have forgotten
- * it. `other-type`: no handler takes its type.
+ * Chooses the handlers that have not finished an event. `too-old`: the ledger may have forgotten it. `other-type`: no
+ * handler takes its type. Throws `INVALID_USE` if the ledger is empty.
  */
-export type FindMissing = (row: PendingRow) => Promise<Missing>
-type Missing = readonly string[] | 'too-old' | 'other-type' | 'dead' | 'discarded'
-
-/** Reads the consumer's ledger. Throws `INVALID_USE` if it is empty. */
-export async function openLedger(
-  system: CheckedSystem,
-  tableName: string,
-  options: ReplayOptions,
-): Promise<FindMissing> {
+export async function chooseMissing(system: CheckedSystem, tableName: string, options: ReplayOptions): Promise<Choose> {
   const { dynamo, clock } = system
   const { handlers = [] } = options
   const memory = await readMemory(dynamo, tableName)
@@ -31,40 +26,36 @@ export async function openLedger(
       'INVALID_USE',
       `The ledger table ${tableName} is empty, so it does not show which handlers have finished. Replay without \`missing\` (--missing) to run all of them.`,
     )
+  const ledger = ledgerNamed(system, tableName)
   const names = [...new Set([...handlers, ...handlers.map(unhandled)])]
   const read = async (id: string): Promise<readonly LedgerRow[]> => {
     const rows = await readRows(
-      { client: dynamo, tableName, clock },
+      ledger,
       names.map((name) => ({ id, name })),
     )
     return rows.filter((row) => row !== undefined)
   }
   const newest = options.type === undefined ? await sampleLedger(system, options, read) : undefined
   return async (row) => {
-    const { id, type } = identityOf(row)
-    const takers = handlers.filter((name) => mayTake(newest?.get(name)?.takes, type))
-    if (takers.length === 0) return 'other-type'
-    return decideMissing(takers, await read(id), firstDelivery(row) < clock.now() - memory)
+    const { type } = identityOf(row)
+    const takers = [...new Set(handlers)].filter((name) => mayTake(newest?.get(name)?.takes, type))
+    if (takers.length === 0) return { takers: [], discarded: [], because: 'other-type' }
+    return decideMissing(await readHandlers(ledger, takers, row), firstDelivery(row) < clock.now() - memory)
   }
 }
 
-/** The ledger's name for "no handler of this consumer". */
-const unhandled = (name: string): string => name.replace(/\/.*/, '/-')
-
-function decideMissing(handlers: readonly string[], rows: readonly LedgerRow[], isOld: boolean): Missing {
-  const rowOf = (name: string) => rows.find((row) => row.name === name)
-  const states = handlers.map((name) => {
-    const own = rowOf(name)
-    // An event that had no handler is a dead letter of all of them.
-    const row = own ?? rowOf(unhandled(name))
-    if (stateOf(row) === 'discarded') return 'discarded'
+function decideMissing(handlers: readonly HandlerRow[], isOld: boolean): Choice {
+  const groups = Object.groupBy(handlers, (handler) => {
+    const { own, row } = handler
+    if (staysDiscarded(handler)) return 'discarded'
     if (isDone(own)) return 'done'
     if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
     return own === undefined && isOld ? 'too-old' : 'missing'
   })
-  const missing = handlers.filter((_, n) => states[n] === 'missing')
-  if (missing.length > 0) return missing
-  return (['too-old', 'dead', 'discarded'] as const).find((state) => states.includes(state)) ?? []
+  const { missing = [], discarded = [] } = groups
+  const because =
+    missing.length > 0 ? undefined : (['too-old', 'dead', 'discarded'] as const).find((why) => groups[why])
+  return { takers: missing.map(takerOf), discarded: discarded.map(({ name }) => name), ...given({ because }) }
 }
 
 /** Of each type, so many events are looked up from the start of the scan, and so many of the newest. */

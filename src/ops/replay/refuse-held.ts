@@ -1,8 +1,10 @@
 import { OutboxError } from '../../errors.ts'
+import { given } from '../../options.ts'
 import { openEntries } from '../ledger/open-lists.ts'
+import { anyOf } from '../several.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { groupText } from '../words.ts'
-import type { ReplayOptions } from './replay-options.ts'
+import { groupsOf, type ReplayOptions } from './replay-options.ts'
 
 /**
  * Throws `INVALID_USE` if a handler holds a selected group. The replay would park its finished events behind the newer
@@ -14,14 +16,16 @@ export async function refuseHeld(
   { ledgerTable }: ConsumerResources,
   { handlers = [], source, group, signal }: ReplayOptions,
 ): Promise<void> {
-  const range = { list: 'dead', group: group === undefined ? undefined : { source, group }, signal } as const
+  const groups = groupsOf({ source, ...given({ group }) })
+  const range = { list: 'dead', group: groups.length === 1 ? groups[0] : undefined, signal } as const
   for (const handler of handlers) {
     for await (const { row, event, state } of openEntries(
       ledgerNamed(system, ledgerTable),
       { ...range, handler },
       new Set(),
     )) {
-      if (row?.hold === undefined || state === 'done' || event?.source !== source) continue
+      if (row?.hold === undefined || state === 'done' || event === undefined) continue
+      if (!anyOf(source, (name) => name === event.source) || !anyOf(group, (name) => name === event.group)) continue
       throw new OutboxError(
         'INVALID_USE',
         `${handler} holds ${groupText(event)}, so a replay would run old events after newer ones. Redrive or discard its dead letter, and replay when the parked events are done.`,

@@ -4,16 +4,20 @@ import { checkOptions, HANDLER, inRange, invalidSetting } from '../../options.ts
 import type { ScanConsent } from '../inspect/list-rows.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
+import { checkSeveral, type Several, valuesOf } from '../several.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
 
 export type ReplayOptions = ProgressOptions &
   ScanConsent & {
-    /** Only events from this source. */
-    readonly source: string
-    /** Only events of this type. Default: all types. */
-    readonly type?: string
-    /** Only events of this group. Then only this group is read, and `onEstimate` is not called. Default: all events. */
-    readonly group?: string
+    /** Only events from this source, or from these. */
+    readonly source: string | readonly string[]
+    /** Only events of this type, or of these. Default: all types. */
+    readonly type?: string | readonly string[]
+    /**
+     * Only events of this group, or of these. Then no other rows are read, and `onEstimate` is not called. Default: all
+     * events.
+     */
+    readonly group?: string | readonly string[]
     /** Only events created at this time or later, in ms since 1970. Default: all events that still have a row. */
     readonly from?: number
     /**
@@ -43,6 +47,11 @@ export type ReplayOptions = ProgressOptions &
      * `ctx.commit` writes only its items.
      */
     readonly withEvents?: boolean
+    /**
+     * Also sends events that an operator has discarded. Not with `missing`. Default: a handler does not get an event that
+     * was discarded for it, unless it had finished that event before.
+     */
+    readonly withDiscarded?: boolean
     /** Who runs the replay. Recorded. 1–64 printable ASCII characters. */
     readonly by: string
     /** Why. Recorded. 1–128 bytes. */
@@ -53,7 +62,16 @@ export type ReplayOptions = ProgressOptions &
     readonly again?: boolean
     /** Most events per second, 1–1000. Default: 100, so that the consumer can also handle new events. */
     readonly perSecond?: number
+    /** Called for each handler that gets an event, also in a dry run. Not with `handle`. */
+    readonly onSent?: (sent: ReplayedEvent) => void
   }
+
+export type ReplayedEvent = {
+  readonly id: string
+  readonly handler: string
+  /** Of its ledger row before the replay, such as `handled` or `dead`. `none`: it has no row. `unknown`: not readable. */
+  readonly state: string
+}
 
 const OPTIONS = {
   source: true,
@@ -66,6 +84,8 @@ const OPTIONS = {
   consumer: true,
   missing: true,
   withEvents: true,
+  withDiscarded: true,
+  onSent: true,
   by: true,
   reason: true,
   dryRun: true,
@@ -78,16 +98,34 @@ const OPTIONS = {
 const MAX_HANDLERS = 20
 
 /** Replays with the same selection have the same name. The name is stored, so an option that is not set adds nothing. */
-export function nameOf({ source, type, from, to, handlers = [], consumer, group, withEvents }: ReplayOptions): string {
-  const more = group === undefined && !withEvents ? [] : [group ?? '', withEvents === true]
-  return sha256(JSON.stringify([source, type ?? '', from ?? 0, to ?? 0, handlers.toSorted(), consumer ?? '', ...more]))
+export function nameOf(options: ReplayOptions): string {
+  const { source, type, from, to, handlers = [], consumer, group, withEvents, withDiscarded } = options
+  const isPlain = group === undefined && !withEvents && !withDiscarded
+  const more = isPlain ? [] : [stored(group), withEvents === true, ...(withDiscarded ? ['discarded'] : [])]
+  return sha256(
+    JSON.stringify([stored(source), stored(type), from ?? 0, to ?? 0, handlers.toSorted(), consumer ?? '', ...more]),
+  )
 }
 
 /** The name under which commit cf28da9 stores this replay. Undefined if it is a new one in any case. */
 export function formerNameOf(options: ReplayOptions): string | undefined {
-  const { source, type, from, to, handlers, group, withEvents, missing, again } = options
-  if (handlers === undefined || group !== undefined || withEvents || missing || again) return undefined
-  return sha256(JSON.stringify([source, type ?? '', from ?? 0, to ?? 0, handlers.toSorted()]))
+  const { source, type, from, to, handlers, group, withEvents, withDiscarded, missing, again } = options
+  if (handlers === undefined || group !== undefined || withEvents || withDiscarded || missing || again) return undefined
+  return sha256(JSON.stringify([stored(source), stored(type), from ?? 0, to ?? 0, handlers.toSorted()]))
+}
+
+/** A list of one is the same selection as its name, and the order of a list does not matter. */
+function stored(names: Several | undefined): Several {
+  const values = valuesOf(names)
+  return values.length > 1 ? values.toSorted() : (values[0] ?? '')
+}
+
+/** Each selected group, in each selected source. Empty without `group`. */
+export function groupsOf({
+  source,
+  group,
+}: Pick<ReplayOptions, 'source' | 'group'>): readonly { readonly source: string; readonly group: string }[] {
+  return valuesOf(source).flatMap((one) => valuesOf(group).map((name) => ({ source: one, group: name })))
 }
 
 /** Returns the consumer whose queue gets the events. Undefined if `handle` gets them. */
@@ -98,9 +136,11 @@ export function checkReplay(
   checkOptions('replay', options, OPTIONS)
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
   const { source, type, group, from, to, handle } = options
-  checkName('source', source, 'source')
-  if (type !== undefined) checkName('type', type, 'type')
-  if (group !== undefined) checkName('group', group)
+  checkSeveral('source', [source].flat(), (name) => checkName('source', name, 'source'))
+  checkSeveral('type', type, (name) => checkName('type', name, 'type'))
+  checkSeveral('group', group, (name) => checkName('group', name))
+  if (options.withDiscarded && options.missing)
+    throw invalidSetting('withDiscarded', 'cannot be combined with `missing`, which starts no new round')
   inRange('perSecond', options.perSecond, PER_SECOND)
   for (const [path, time] of Object.entries({ from, to })) {
     if (time !== undefined && !(Number.isSafeInteger(time) && time >= 0))

@@ -8,17 +8,20 @@ import { estimateScan, type ScanEstimate } from '../inspect/list-rows.ts'
 import { historyEntry } from '../inspect/row-summary.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import { type CheckedSystem, type ConsumerResources, checkSystem, type OutboxSystem } from '../system.ts'
+import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { type Choice, type Choose, chooseUndiscarded } from './choose-handlers.ts'
 import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
-import { type FindMissing, openLedger } from './find-missing.ts'
+import { chooseMissing } from './find-missing.ts'
 import { refuseHeld } from './refuse-held.ts'
-import { checkReplay, formerNameOf, nameOf, type ReplayOptions } from './replay-options.ts'
+import { checkReplay, formerNameOf, nameOf, type ReplayedEvent, type ReplayOptions } from './replay-options.ts'
 import { callHandle, openQueue } from './replay-target.ts'
 import { firstDelivery, identityOf, type LeftReason } from './select-row.ts'
+import { type Unmatched, watchMatches } from './unmatched.ts'
 import { walkTable } from './walk-table.ts'
 
-export type { ReplayOptions }
+export type { ReplayedEvent, ReplayOptions }
 
-export type ReplaySummary = {
+export type ReplaySummary = MaybeUnchecked & {
   /** The round in which the handlers run: when the replay began, in ms. Absent in a dry run. */
   readonly round?: number
   /** Events that this call has sent. In a dry run: events that would be sent. */
@@ -31,6 +34,16 @@ export type ReplaySummary = {
   readonly left: number
   /** Why they were not sent, with the number for each reason. Absent if `left` is 0. */
   readonly leftBecause?: Readonly<Partial<Record<LeftReason, number>>>
+  /**
+   * For each handler, the events that it did not get because they were discarded for it. Absent if there are none. An
+   * event that another handler got counts in `replayed` too.
+   */
+  readonly discarded?: Readonly<Record<string, number>>
+  /**
+   * Names in a list, and names with a comma, that no selected event has. Absent if there are none, and if this call did
+   * not read the whole selection.
+   */
+  readonly unmatched?: Unmatched
   /**
    * Only with `missing`: events that were not sent, because the ledger may have forgotten which handlers have finished
    * them.
@@ -58,7 +71,8 @@ export type ReplaySummary = {
 /**
  * Sends delivered events again to the queue of one consumer. There the named handlers run again, even if they have
  * finished these events before. No row changes, and other consumers get nothing. Events of a group come in order, and
- * the newest one comes last. So a handler that stores the latest state ends with the right one.
+ * the newest one comes last. So a handler that stores the latest state ends with the right one. For the same reason, a
+ * group does not begin with events that are so old that later ones may be deleted. A discarded event stays discarded.
  *
  * Without `group`, it reads the whole table, if `onEstimate` agrees. You can stop it at any time, and run it twice at
  * the same time. The same options continue an interrupted replay. After its end they do nothing for 30 days, unless
@@ -81,8 +95,13 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   const { dryRun, missing, by, reason, again = false } = options
   if (!(await mayRead(checked, options))) return { replayed: 0, left: 0, whole: false }
   if (consumer && !missing) await refuseHeld(checked, consumer, options)
-  const findMissing = missing && consumer ? await openLedger(checked, consumer.ledgerTable, options) : undefined
-  if (dryRun) return sendAll(checked, options, { consumer, findMissing })
+  const unchecked: Unchecked = new Set()
+  const choose =
+    consumer &&
+    (missing
+      ? await chooseMissing(checked, consumer.ledgerTable, options)
+      : chooseUndiscarded(checked, consumer, options, unchecked))
+  if (dryRun) return sendAll(checked, options, { consumer, choose, unchecked })
   const entry = historyEntry('replay', { by, reason, at: checked.clock.now() })
   const name = missing ? `${nameOf(options)} ${checked.clock.id()}` : nameOf(options)
   const formerName = formerNameOf(options)
@@ -90,7 +109,7 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   const record = await beginReplay(checked, { name, entry, again }, former)
   const { round, ended } = record
   if (ended !== undefined) return { round, replayed: 0, left: 0, whole: true, ended }
-  const summary = await sendAll(checked, options, { consumer, findMissing, record })
+  const summary = await sendAll(checked, options, { consumer, choose, unchecked, record })
   if (summary.whole) await endReplay(checked, record)
   return { ...summary, round }
 }
@@ -104,26 +123,27 @@ async function mayRead(system: CheckedSystem, options: ReplayOptions): Promise<b
 }
 
 /**
- * The price if every row is selected. Beside the scan, a row may be read again, consistently. Then the end of its group
- * is read, or with `missing` its ledger rows. `missing` may also scan twice.
+ * The price if every row is selected. Beside the scan, a row may be read again, consistently, and its ledger rows are
+ * read. Then the end of its group is read. `missing` does not do that, but may scan twice.
  */
 function estimateReplay(scan: ScanEstimate, { missing, handlers = [] }: ReplayOptions): ScanEstimate {
   const readAgain = scan.rows + 2 * scan.readUnits
-  const more = missing ? scan.readUnits + scan.rows * (handlers.length + 1) : scan.rows
-  return { ...scan, readUnits: scan.readUnits + readAgain + more }
+  const ledgerRows = handlers.length === 0 ? 0 : scan.rows * (handlers.length + 1)
+  return { ...scan, readUnits: scan.readUnits + readAgain + ledgerRows + (missing ? scan.readUnits : scan.rows) }
 }
 
 type Sending = {
   /** Undefined if `handle` gets the events. */
   readonly consumer: ConsumerResources | undefined
-  readonly findMissing: FindMissing | undefined
+  readonly choose: Choose | undefined
+  readonly unchecked: Unchecked
   /** Absent in a dry run. */
   readonly record?: ReplayRecord
 }
 
 async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
-  const { consumer, findMissing, record } = sending
-  const { handlers = [], perSecond = PER_SECOND.default, missing, withEvents } = options
+  const { consumer, choose, unchecked, record } = sending
+  const { perSecond = PER_SECOND.default, missing, withEvents, onSent } = options
   const stop = new AbortController()
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
   const pace = createPace(system.clock, record && perSecond, signal)
@@ -132,28 +152,38 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0 }
   const leftBecause: Partial<Record<LeftReason, number>> = {}
   const otherTypes = new Set<string>()
+  const discarded: Record<string, number> = {}
+  const matches = watchMatches(options)
 
   const leave = (reason: LeftReason): void => {
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
   }
-  const sendRow = async (row: PendingRow, names: readonly string[]): Promise<boolean> => {
+  const sendRow = async (row: PendingRow, takers: Choice['takers']): Promise<boolean> => {
     await pace()
     if (signal.aborted) return false
-    if ((await send?.(row, names)) === false) leave('refused')
+    if (
+      (await send?.(
+        row,
+        takers.map(({ name }) => name),
+      )) === false
+    )
+      leave('refused')
     else {
       counts.replayed += 1
       if (firstDelivery(row) < remembersFrom) counts.mayRepeatEvents += 1
+      for (const { name, state } of takers) onSent?.({ id: identityOf(row).id, handler: name, state })
     }
     return true
   }
   const visit = async (row: PendingRow): Promise<boolean> => {
-    if (findMissing === undefined) return sendRow(row, handlers)
-    const found = await findMissing(row)
-    if (found === 'too-old') counts.tooOld += 1
-    else if (found === 'other-type') otherTypes.add(identityOf(row).type)
-    else if (typeof found === 'string') leave(found)
-    else if (found.length > 0) return sendRow(row, found)
+    if (choose === undefined) return sendRow(row, [])
+    const choice = await choose(row)
+    if (choice.takers.length > 0 && !(await sendRow(row, choice.takers))) return false
+    for (const name of choice.discarded) discarded[name] = (discarded[name] ?? 0) + 1
+    if (choice.because === 'too-old') counts.tooOld += 1
+    else if (choice.because === 'other-type') otherTypes.add(identityOf(row).type)
+    else if (choice.because !== undefined) leave(choice.because)
     return true
   }
 
@@ -161,11 +191,15 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     stop,
     visit,
     leave,
+    notice: matches.notice,
     ...(record && { start: record.position, save: (position) => noteProgress(system, record, position) }),
   })
   const { replayed, left, tooOld, mayRepeatEvents } = counts
   const details = given({
     leftBecause: left > 0 ? leftBecause : undefined,
+    discarded: Object.keys(discarded).length > 0 ? discarded : undefined,
+    unmatched: whole && record?.position === undefined ? matches.unmatched() : undefined,
+    unchecked: ifAny(unchecked),
     tooOld: missing ? tooOld : undefined,
     otherTypes: otherTypes.size > 0 ? [...otherTypes].sort() : undefined,
     mayRepeatEvents: mayRepeatEvents > 0 ? mayRepeatEvents : undefined,

@@ -4,13 +4,15 @@ import { type Event, uniqueId } from '../../event/event.ts'
 import { readHistory } from '../../table/history.ts'
 import { bodyOf, keyOf, numberOf, type PendingRow, type RowImage, readRow, textOf } from '../../table/read-row.ts'
 import { GRACE_MS, pendingShard, rowNames, rowState } from '../../table/row.ts'
+import { anyOf } from '../several.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**
  * Why a selected event was not sent. `pending`: it is not delivered yet, or comes after such an event in its group.
- * `waiting`: its `deliverAt` has not come. `refused`: its row cannot be read, or the queue refused it.
+ * `waiting`: its `deliverAt` has not come. `expired`: later events of its group may be deleted already. `refused`: its row
+ * cannot be read, or the queue refused it.
  */
-export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'refused'
+export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
 
 /** Whether a row is an event that the options select, in any state. */
 export function isSelected(image: RowImage, options: ReplayOptions): boolean {
@@ -18,34 +20,44 @@ export function isSelected(image: RowImage, options: ReplayOptions): boolean {
   const key = keyOf(image)
   if (key === undefined || (image['body'] === undefined && image['forgotten'] === undefined)) return false
   // A foreign row may have nothing but its body and `due`.
-  const foreign = image['v'] === undefined ? eventIn(bodyOf(image['body'])) : undefined
   const created = numberOf(image['created']) ?? Math.max(0, (numberOf(image['due']) ?? 0) - GRACE_MS)
+  const names = namesIn(image)
   return (
-    [rowNames(key)?.source, foreign?.source].includes(source) &&
-    (type === undefined || [textOf(image['type']), foreign?.type].includes(type)) &&
+    anyOf(source, (name) => names.source.includes(name)) &&
+    anyOf(type, (name) => names.type.includes(name)) &&
     created >= from &&
     created < to
   )
+}
+
+/** The names by which a row can be selected. A foreign row also has those in its body. */
+export function namesIn(
+  image: RowImage,
+): Readonly<Record<'source' | 'type' | 'group', readonly (string | undefined)[]>> {
+  const key = keyOf(image)
+  const own: Partial<Pick<Event, 'source' | 'group'>> = (key && rowNames(key)) ?? {}
+  const foreign = image['v'] === undefined ? eventIn(bodyOf(image['body'])) : undefined
+  return { source: [own.source, foreign?.source], type: [textOf(image['type']), foreign?.type], group: [own.group] }
 }
 
 /**
  * Returns a delivered row in the form that it had when it was pending, or why it is left out. A row that one
  * destination has accepted counts as delivered, even if another one is down or has refused it.
  */
-export function deliveredRow(image: RowImage): PendingRow | LeftReason {
+export function deliveredRow(image: RowImage, { withDiscarded }: ReplayOptions): PendingRow | LeftReason {
   const { shard, canceled, forgotten, accepted, origin, region } = image
   const state = rowState(textOf(shard), canceled)
   if (forgotten !== undefined) return 'forgotten'
   if (state === 'waiting' || state === 'canceled') return state
   if (state === 'worker') return 'pending'
   if (state !== 'relayed' && (accepted === undefined || origin !== undefined)) return state
-  if (isDiscarded(image)) return 'discarded'
+  if (isDiscarded(image) && !withDiscarded) return 'discarded'
   const key = keyOf(image)
   const reading = key && readRow({ ...image, shard: { S: pendingShard(key) } }, new Set([textOf(region) ?? '']))
   return reading?.kind === 'pending' ? reading.row : 'refused'
 }
 
-function isDiscarded({ history }: RowImage): boolean {
+export function isDiscarded({ history }: RowImage): boolean {
   if (history === undefined) return false
   return readHistory(plainItem({ history: history as AttributeItem[string] })['history']).at(-1)?.action === 'discard'
 }

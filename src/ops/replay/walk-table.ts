@@ -6,16 +6,20 @@ import { keyOf, numberOf, type PendingRow, type RowImage } from '../../table/rea
 import { groupKey, isOrderedKey, itemKey, keyText, type RowKey } from '../../table/row.ts'
 import { scanItems } from '../dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { ReplayOptions } from './replay-options.ts'
+import { groupsOf, type ReplayOptions } from './replay-options.ts'
 import { deliveredRow, isSelected, type LeftReason } from './select-row.ts'
+import { createStaleCheck } from './stale-start.ts'
 
 /** How far a replay has come. A lane is a group, or one row without a group. */
 export type Position = {
   /** All lanes up to this row of the scan have begun. */
   readonly after?: RowKey | undefined
   /** The next row of each lane that has begun and not ended. */
-  readonly open: readonly RowKey[]
+  readonly open: readonly Next[]
 }
+
+/** `leading`: no row of this group was visited yet. Once one was, all later ones must follow, even if they have expired. */
+type Next = RowKey & { readonly leading?: true }
 
 export type Walk = {
   readonly start?: Position | undefined
@@ -24,6 +28,8 @@ export type Walk = {
   /** Returns false if it was stopped before it did anything. */
   readonly visit: (row: PendingRow) => Promise<boolean>
   readonly leave?: (reason: LeftReason) => void
+  /** Gets each selected row, in any state. */
+  readonly notice?: (image: RowImage) => void
   readonly save?: (position: Position) => Promise<void>
 }
 
@@ -50,10 +56,11 @@ const MOST_OPEN_BYTES = 100_000
  */
 export async function walkTable(system: CheckedSystem, options: ReplayOptions, walk: Walk): Promise<boolean> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
-  const { source, group, dryRun = false, missing = false, to, signal, onProgress } = options
-  const { stop, visit, leave, save } = walk
-  const first = group === undefined ? [] : [{ pk: groupKey({ source, group }), sk: formatSequence(0) }]
+  const { group, dryRun = false, missing = false, to, signal, onProgress } = options
+  const { stop, visit, leave, notice, save } = walk
+  const first = groupsOf(options).map((one): Next => ({ pk: groupKey(one), sk: formatSequence(0), leading: true }))
   const store = createDynamoRowStore({ client, tableName, clock })
+  const isStale = createStaleCheck(system)
   const open = new Map((walk.start?.open ?? first).map((key) => [laneOf(key), key]))
   // The consumer may just have got newer events of a group. They are replayed too, so that the newest comes last.
   const follows = !dryRun && !missing && to === undefined
@@ -79,8 +86,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
 
   const currentRow = async (read: RowImage, readAt: number): Promise<PendingRow | LeftReason> => {
     // If DynamoDB has deleted the expired row meanwhile, the replay still has it.
-    const readAgain = async () => deliveredRow((await readOne(keyIn(read)))[0] ?? read)
-    let row = !dryRun && clock.now() - readAt > FRESH_MS ? await readAgain() : deliveredRow(read)
+    const readAgain = async () => deliveredRow((await readOne(keyIn(read)))[0] ?? read, options)
+    let row = !dryRun && clock.now() - readAt > FRESH_MS ? await readAgain() : deliveredRow(read, options)
     for (let waits = 1; row === 'pending' && isPatient && !isStopped(); waits += 1) {
       await clock.sleep(1000)
       row = await readAgain()
@@ -101,18 +108,23 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   /** Returns false if the lane stays open. */
-  const walkLane = async (key: RowKey, scanned?: Rows): Promise<boolean> => {
+  const walkLane = async (key: Next, scanned?: Rows): Promise<boolean> => {
     const isBehind = watchLag(system)
     let isBlocked = false
+    // With `missing`, the handlers have not had the event, so it is never an old state.
+    let leading = key.leading === true && !missing
     for await (const [image, readAt] of rowsOf(key, scanned)) {
-      const row: PendingRow | LeftReason = isBlocked ? 'pending' : await currentRow(image, readAt)
+      notice?.(image)
+      let row: PendingRow | LeftReason = isBlocked ? 'pending' : await currentRow(image, readAt)
+      if (leading && typeof row !== 'string' && (await isStale(image))) row = 'expired'
       if (isStopped() || isBehind(image)) return false
       if (typeof row === 'string') leave?.(row)
-      else if (!(await visit(row))) return false
+      else if (await visit(row)) leading = false
+      else return false
       // With `missing`, nothing is left to do for a pending event: it is still on its way.
       isBlocked = row === 'pending' && !missing
       if (isBlocked) continue
-      if (isOrderedKey(key)) open.set(laneOf(key), nextKey(keyIn(image)))
+      if (isOrderedKey(key)) open.set(laneOf(key), { ...nextKey(keyIn(image)), ...(leading && { leading }) })
       else open.delete(laneOf(key))
       if (group !== undefined) onProgress?.(++seen)
       if (clock.now() - savedAt >= SAVE_MS) await savePosition()
@@ -120,7 +132,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     return !isBlocked && !isStopped()
   }
 
-  const runLane = async (key: RowKey, scanned?: Rows): Promise<void> => {
+  const runLane = async (key: Next, scanned?: Rows): Promise<void> => {
     if (isStopped()) return
     open.set(laneOf(key), key)
     if (scanned !== undefined) after = isOrderedKey(key) ? { pk: key.pk, sk: END_OF_GROUP } : key
@@ -144,7 +156,11 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       const lanes = Map.groupBy(selected, (item) => laneOf(keyIn(item)))
       await eachAtOnce(lanes.values(), LANES_AT_ONCE, (images) => {
         const key = keyIn(images[0])
-        return runLane(key, { images, readAt, more: key.pk === last?.pk })
+        return runLane(isOrderedKey(key) ? { ...key, leading: true } : key, {
+          images,
+          readAt,
+          more: key.pk === last?.pk,
+        })
       })
       if (isStopped()) return
       if (last !== undefined && !hasBegun(last)) after = last

@@ -1,0 +1,46 @@
+import { type State, stateOf } from '../../ledger/state.ts'
+import type { PendingRow } from '../../table/read-row.ts'
+import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
+import type { ReplayOptions } from './replay-options.ts'
+
+/** What a replay does with one event. */
+export type Choice = {
+  /** The handlers that get it, each with the state of its ledger row. `unknown`: the ledger cannot be read. */
+  readonly takers: readonly { readonly name: string; readonly state: State | 'unknown' }[]
+  /** The handlers for which it stays discarded. */
+  readonly discarded: readonly string[]
+  /** Why no handler gets it. Absent if none needs it. */
+  readonly because?: 'dead' | 'discarded' | 'too-old' | 'other-type'
+}
+
+export type Choose = (row: PendingRow) => Promise<Choice>
+
+export const takerOf = ({ name, row }: HandlerRow): Choice['takers'][number] => ({ name, state: stateOf(row) })
+
+/** Chooses all handlers but those for which an event was discarded. Errors of the AWS SDK stop the replay. */
+export function chooseUndiscarded(
+  system: CheckedSystem,
+  { ledgerTable }: ConsumerResources,
+  { handlers = [], withDiscarded }: ReplayOptions,
+  unchecked: Unchecked,
+): Choose {
+  const ledger = ledgerNamed(system, ledgerTable)
+  const names = [...new Set(handlers)]
+  // The role of an older version may replay without reading the ledger.
+  const denied = `which events were discarded, so none is left out: that needs dynamodb:BatchGetItem on table ${ledgerTable}`
+  return async (row) => {
+    const rows = unchecked.has(denied)
+      ? undefined
+      : await ifAllowed(readHandlers(ledger, names, row), denied, unchecked)
+    if (rows === undefined) return { takers: names.map((name) => ({ name, state: 'unknown' })), discarded: [] }
+    const discarded = withDiscarded ? [] : rows.filter(staysDiscarded)
+    const takers = rows.filter((one) => !discarded.includes(one)).map(takerOf)
+    return {
+      takers,
+      discarded: discarded.map(({ name }) => name),
+      ...(takers.length === 0 && { because: 'discarded' }),
+    }
+  }
+}

@@ -1,0 +1,30 @@
+import type { RowImage } from '../../table/read-row.ts'
+import { valuesOf } from '../several.ts'
+import type { ReplayOptions } from './replay-options.ts'
+import { namesIn } from './select-row.ts'
+
+const FIELDS = ['source', 'type', 'group'] as const
+
+export type Unmatched = { readonly [Field in (typeof FIELDS)[number]]?: readonly string[] }
+
+type Matches = { readonly notice: (image: RowImage) => void; readonly unmatched: () => Unmatched | undefined }
+
+/** Finds mistakes that the number of events does not show: one wrong name in a list, or a list written with commas. */
+export function watchMatches(options: ReplayOptions): Matches {
+  let unseen = FIELDS.flatMap((field) => {
+    const names = valuesOf(options[field])
+    return names.filter((name) => names.length > 1 || name.includes(',')).map((name) => ({ field, name }))
+  })
+  return {
+    notice: (image) => {
+      if (unseen.length === 0) return
+      const names = namesIn(image)
+      unseen = unseen.filter(({ field, name }) => !names[field].includes(name))
+    },
+    unmatched: () => {
+      const fields = [...Map.groupBy(unseen, ({ field }) => field)]
+      if (fields.length === 0) return undefined
+      return Object.fromEntries(fields.map(([field, names]) => [field, names.map(({ name }) => name)]))
+    },
+  }
+}
