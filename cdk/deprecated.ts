@@ -1,4 +1,5 @@
-import { checkOptions, invalidSetting } from '../src/options.ts'
+import { checkOptionsLeniently } from '../src/lenient-options.ts'
+import { invalidSetting } from '../src/options.ts'
 import { EventBridgeDestination } from './destinations/event-bridge-destination.ts'
 import type { OutboxDestination, OutboxRoute, PlainDestination } from './destinations/routes.ts'
 import { SqsDestination } from './destinations/sqs-destination.ts'
@@ -11,7 +12,7 @@ export function withDestinations(route: OutboxRoute): OutboxRoute {
 
 function toDestination(given: OutboxDestination | PlainDestination): OutboxDestination {
   if ('bind' in given) return given
-  checkOptions('route.to', given, { name: true, queue: true, eventBus: true })
+  checkOptionsLeniently('route.to', given, { name: true, queue: true, eventBus: true })
   const { name } = given
   return 'queue' in given
     ? new SqsDestination(given.queue, { name })

@@ -2,6 +2,7 @@ import { type IResource, type Stack, Token } from 'aws-cdk-lib'
 import type { IEventBus } from 'aws-cdk-lib/aws-events'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
+import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { checkOptions, given, invalidSetting } from '../../src/options.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/settings.ts'
 
@@ -67,7 +68,7 @@ const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof Outb
 
 /** Allows a function to send to the destinations of a route. Returns the route for the function's environment. */
 export function bindRoute(route: OutboxRoute, sender: IFunction): RouteSetting {
-  checkOptions('route', route, ROUTE)
+  checkOptionsLeniently('route', route, ROUTE)
   const { source, type, to } = route
   const destinations = [to].flat() as readonly OutboxDestination[]
   return { ...given({ source, type }), to: destinations.map((destination) => destination.bind(sender)) }

@@ -3,7 +3,7 @@ import { TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
-import { checkOptions } from '../../src/options.ts'
+import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
@@ -26,7 +26,7 @@ type WatchedConsumer = {
 
 /** Alarms on dead letters and on messages that wait too long. */
 export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmOptions) {
-  checkOptions('alarms', options, OPTIONS)
+  checkOptionsLeniently('alarms', options, OPTIONS)
   const { handler, queue, deadLetterQueue } = watched
   const oldest = options.oldestMessage ?? Duration.minutes(20)
   const effects: readonly AlarmSpec[] = [

@@ -1,7 +1,7 @@
 import { Column, Dashboard, GraphWidget, type IMetric, Row, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct } from 'constructs'
-import { checkOptions } from '../../src/options.ts'
+import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
@@ -37,7 +37,7 @@ export class OutboxDashboard extends Construct {
 
   constructor(scope: Construct, id: string, props: OutboxDashboardProps) {
     super(scope, id)
-    checkOptions(this.node.path, props, OPTIONS)
+    checkOptionsLeniently(this.node.path, props, OPTIONS)
     this.queues = new Column(destinationsWidget(props))
     this.consumers = new Column(sweeperWidget(props))
     const rows = new Column(...rowWidgets(props))

@@ -1,4 +1,5 @@
 import { sha256 } from '../event/event.ts'
+import { checkOptionsLeniently } from '../lenient-options.ts'
 import { checkOptions, invalidSetting, isText } from '../options.ts'
 import type { PendingRow } from '../table/read-row.ts'
 
@@ -64,7 +65,7 @@ const OPTIONS = { name: true, maxBytes: true, send: true } satisfies Record<keyo
 
 /** Creates a destination of your own, for a service that takes one event at a time. */
 export function createPublisher(options: PublisherOptions): Publisher {
-  checkOptions('createPublisher', options, OPTIONS)
+  checkOptionsLeniently('createPublisher', options, OPTIONS)
   const { name, maxBytes = Number.POSITIVE_INFINITY, send } = options
   if (typeof send !== 'function') throw invalidSetting('send', 'must be a function')
   const sizeOf = ({ body }: OutgoingMessage): number => Buffer.byteLength(body)

@@ -1,7 +1,8 @@
 import { DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../clock.ts'
-import { checkOptions, invalidSetting } from '../../options.ts'
+import { checkOptionsLeniently } from '../../lenient-options.ts'
+import { invalidSetting } from '../../options.ts'
 import { ADDRESS_VARIABLE, VARIABLES } from '../../settings.ts'
 import { scaledClock, type TimeScale } from '../clocks.ts'
 import { withoutProfiles } from '../profiles.ts'
@@ -39,7 +40,7 @@ export type LocalAwsConnection = {
  * argument.
  */
 export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironment()): LocalAwsConnection {
-  checkOptions('connectLocalAws', address, ADDRESS)
+  checkOptionsLeniently('connectLocalAws', address, ADDRESS)
   const { dynamoEndpoint, sqsEndpoint, outboxTable, ledgerTable, scale } = address
   const credentials = { accessKeyId: 'local', secretAccessKey: 'local' }
   const dynamo = new DynamoDBClient({ endpoint: dynamoEndpoint, region: LOCAL_REGION, credentials })

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
-import { checkOptions, given } from '../../options.ts'
+import { checkOptionsLeniently } from '../../lenient-options.ts'
+import { given } from '../../options.ts'
 
 /**
  * The events that Lambda passes to functions. They are defined here, so that users do not need `@types/aws-lambda`.
@@ -139,7 +140,7 @@ const STREAM_OPTIONS = {
 
 /** Creates a record of a DynamoDB stream, as a Lambda function gets it. */
 export function streamRecord(options: StreamRecordOptions = {}): StreamRecord {
-  checkOptions('streamRecord', options, STREAM_OPTIONS)
+  checkOptionsLeniently('streamRecord', options, STREAM_OPTIONS)
   const {
     eventName = 'INSERT',
     newImage,
@@ -214,7 +215,7 @@ const SQS_OPTIONS = {
 
 /** Creates an SQS record, as a Lambda function gets it. The default message id depends on group, sequence and body. */
 export function sqsRecord(options: SqsRecordOptions = {}): SqsRecord {
-  checkOptions('sqsRecord', options, SQS_OPTIONS)
+  checkOptionsLeniently('sqsRecord', options, SQS_OPTIONS)
   const {
     body = '',
     groupId,

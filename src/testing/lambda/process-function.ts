@@ -2,7 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { pathToFileURL } from 'node:url'
 import { REPORT, type Report } from '../../consumer/local-report.ts'
 import { OutboxError } from '../../errors.ts'
-import { checkOptions, invalidSetting, isText } from '../../options.ts'
+import { checkOptionsLeniently } from '../../lenient-options.ts'
+import { invalidSetting, isText } from '../../options.ts'
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../settings.ts'
 import type { TimeScale } from '../clocks.ts'
 import type { Invocation, Runner } from './function.ts'
@@ -50,7 +51,7 @@ type Sandbox = {
  * gets a new process. All of them end with this process, even if it crashes.
  */
 export function processFunction(options: ProcessFunctionOptions): ProcessFunction {
-  checkOptions('processFunction', options, OPTIONS)
+  checkOptionsLeniently('processFunction', options, OPTIONS)
   if (!isText(options.module) && !(options.module instanceof URL))
     throw invalidSetting('module', 'must be a path or a URL')
   const busy = new Set<Sandbox>()

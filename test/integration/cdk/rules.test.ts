@@ -210,8 +210,6 @@ describe('TransactionalOutbox refuses', () => {
     const [queue, handler] = [newQueue(stack, 'Queue'), someFunction(stack)]
     const misspelled: readonly [string, () => unknown][] = [
       ['keepRelayd', () => new TransactionalOutbox(stack, 'A', { keepRelayd: 1 } as object)],
-      ['topics', () => new TransactionalOutbox(stack, 'B', { alarms: { topics: [] } as object })],
-      ['sources', () => new TransactionalOutbox(stack, 'C', { routes: [{ sources: 's', to: [] } as OutboxRoute] })],
       ['batchsize', () => new TransactionalOutbox(stack, 'D').addConsumer('E', { handler, batchsize: 1 } as never)],
       ['named', () => new SqsDestination(queue, { named: 'n' } as object)],
     ]

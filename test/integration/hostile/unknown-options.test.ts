@@ -1,8 +1,9 @@
 import { Stack } from 'aws-cdk-lib'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createLedger, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { createPublisher } from '../../../src/relay/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import build from '../../../tsdown.config.ts'
@@ -49,6 +50,10 @@ const ARGUMENTS: Record<string, unknown[][]> = {
   processOnce: [[ledger, odd, run]],
   runPullWorker: [[{ pull, ...odd }]],
   createRelay: [[odd], [{ ...table, routes: [odd] }]],
+  createPublisher: [[{ name: 'hook', send: run, ...odd }]],
+  connectLocalAws: [[{ ...aws.address, ...odd }]],
+  processFunction: [[{ module: import.meta.filename, ...odd }]],
+  scaledClock: [[{ speed: 2, origin: 0, ...odd }]],
   waitFor: [[() => true, odd]],
   readStatus: [[odd], [{ ...system, consumers: [odd] }]],
   listRows: [[system, odd]],
@@ -82,7 +87,19 @@ const ARGUMENTS: Record<string, unknown[][]> = {
     [stack, 'B', { alarms: odd }],
   ],
   OutboxConsumer: [[stack, 'C', { handler: someFunction(stack, 'First'), ...odd }]],
-  OutboxDashboard: [[stack, 'D', odd]],
+  OutboxDashboard: [
+    [
+      stack,
+      'D',
+      {
+        outbox: construct,
+        relay: construct.relay,
+        sweeper: construct.sweeper,
+        mapping: { eventSourceMappingId: 'm' },
+        ...odd,
+      },
+    ],
+  ],
   EventBridgeV2Destination: [['arn:aws:events:eu-west-1:123456789012:event-busv2/bus/1', odd]],
   SqsDestination: [[stack, odd]],
   EventBridgeDestination: [[stack, odd]],
@@ -110,13 +127,16 @@ const METHODS: [name: string, call: (...args: never[]) => unknown, ...args: unkn
   ['claimer.claim', createClaimer({ ...table, ledger, source: 'shop', consumer: 'c', handler: 'h' }).claim, odd],
   ['aws.createQueue', aws.createQueue, 'a', odd],
   ['aws.idle', aws.idle, odd],
-  ['aws.skipToNextEvent', aws.skipToNextEvent, odd],
+  ['aws.skipToNextEvent', aws.skipToNextEvent, { misspelledToo: 1 }],
   ['aws.connectStream', aws.connectStream, odd],
   ['aws.connectQueue', aws.connectQueue, odd],
   ['aws.schedule', aws.schedule, odd],
   ['aws.startRelay', aws.startRelay, { handler: run, ...odd }],
   ['aws.startSweeper', aws.startSweeper, { handler: run, ...odd }],
   ['aws.startConsumer', aws.startConsumer, { queue, consumer: run, ...odd }],
+  ['aws.startRelay with a queue', aws.startRelay, { queue, ...odd }],
+  ['aws.startSweeper with a queue', aws.startSweeper, { queue, ...odd }],
+  ['aws.startConsumer with handlers', aws.startConsumer, { queue, name: 'c', handlers: [], ...odd }],
   ['addRoute', construct.addRoute.bind(construct), { to: [], ...odd }],
   ['addConsumer', construct.addConsumer.bind(construct), 'E', { handler: someFunction(stack, 'Second'), ...odd }],
   ['fromOutboxAttributes', TransactionalOutbox.fromOutboxAttributes, stack, 'F', odd],
@@ -133,13 +153,57 @@ const REFUSAL = {
   message: expect.stringMatching(/"misspelled" is not an option|has no options/),
 }
 
-describe('an unknown option is refused by', () => {
-  it.each(exported)('%s', async (name, value) => {
-    const call = async (args: unknown[]) => (/^[A-Z]/.test(name) ? Reflect.construct(value, args) : value(...args))
-    for (const args of ARGUMENTS[name] ?? [[odd]]) await expect(call(args)).rejects.toMatchObject(REFUSAL)
+/** A released version accepted unknown options here, so they only get a warning. A number is an index in `ARGUMENTS`. */
+const WARNS = [
+  'createPublisher',
+  'connectLocalAws',
+  'processFunction',
+  'scaledClock',
+  'sqsRecord',
+  'streamRecord',
+  'waitFor',
+  'aws.idle',
+  'aws.skipToNextEvent',
+  'aws.startRelay',
+  'aws.startSweeper',
+  'aws.startConsumer',
+  'addRoute',
+  'OutboxDashboard',
+  'TransactionalOutbox 1',
+]
+
+const CALLS = [
+  ...exported.flatMap(([name, value]) =>
+    (ARGUMENTS[name] ?? [[odd]]).map((args, n) => ({
+      name: n === 0 ? name : `${name} ${n}`,
+      call: async () => (/^[A-Z]/.test(name) ? Reflect.construct(value, args) : value(...args)),
+    })),
+  ),
+  ...METHODS.map(([name, method, ...args]) => ({ name, call: async () => method(...(args as never[])) })),
+]
+
+describe('an unknown option', () => {
+  it.each(CALLS.filter(({ name }) => !WARNS.includes(name)))('is refused by $name', async ({ call }) => {
+    await expect(call()).rejects.toMatchObject(REFUSAL)
   })
 
-  it.each(METHODS)('%s', async (_, method, ...args) => {
-    await expect(async () => method(...(args as never[]))).rejects.toMatchObject(REFUSAL)
+  it.each(CALLS.filter(({ name }) => WARNS.includes(name)))('gets one warning from $name', async ({ call }) => {
+    const warn = vi.spyOn(console, 'warn').mockReturnValue()
+    onTestFinished(() => warn.mockRestore())
+    await call()
+    const warnings = warn.mock.calls.filter(([line]) => line.includes('misspelled'))
+    expect(warnings).toEqual([[expect.stringContaining('is not an option, and is ignored; allowed are')]])
   })
+})
+
+it('a publisher with further members works, and warns once without their values', async () => {
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  onTestFinished(() => warn.mockRestore())
+  const config = { name: 'hook', password: 'secret', clock: 'UTC' }
+  const create = () => createPublisher({ ...config, send: async () => ({ status: 'accepted' }) })
+  create()
+  expect(await create().publish([{ body: '{}' } as never])).toEqual([{ status: 'accepted' }])
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(/createPublisher: .*password.*clock.* are not options/)]])
+  expect(warn.mock.calls.join()).not.toContain('secret')
+  expect(() => createPublisher({ ...config } as never)).toThrow('send must be a function')
 })
