@@ -1,4 +1,6 @@
-import { describeThrown } from './thrown.ts'
+import { memberOf } from './errors.ts'
+import { mapMembers } from './members.ts'
+import { describeThrown, isError } from './thrown.ts'
 
 /** The CloudWatch namespace of all metrics. */
 export const METRICS_NAMESPACE = 'DynamoDBOutbox'
@@ -108,7 +110,7 @@ export const isGauge = (key: MetricKey): boolean => 'gauge' in METRICS[key]
 /** Counts what happens. The counts of one invocation are added up. A gauge is set once in each run. */
 export type Telemetry = { readonly count: (metric: MetricKey, value?: number) => void }
 
-/** Writes structured log lines. You can pass the logger of Powertools. It never gets data, keys or groups. */
+/** Writes structured log lines. You can pass a logger of Powertools, pino, winston or bunyan. It never gets data, keys or groups. */
 export type Logger = {
   readonly info: (message: string, fields: Record<string, unknown>) => void
   readonly warn: (message: string, fields: Record<string, unknown>) => void
@@ -135,8 +137,7 @@ function line(level: string, message: string, fields: Record<string, unknown>): 
 /** JSON shows an error as `{}`, and refuses a bigint. Only the lines of your own code contain errors. */
 function readable(this: Record<string, unknown>, name: string, value: unknown): unknown {
   const original = this[name]
-  if (original instanceof Error || Object.prototype.toString.call(original) === '[object Error]')
-    return describeThrown(original)
+  if (isError(original)) return describeThrown(original)
   return typeof value === 'bigint' ? String(value) : value
 }
 
@@ -150,12 +151,35 @@ export function unfailing({
 }): { readonly logger: Logger; readonly telemetry: Telemetry } {
   return {
     logger: {
-      info: (message, fields) => attempt(() => logger.info(message, fields)),
-      warn: (message, fields) => attempt(() => logger.warn(message, fields)),
-      error: (message, fields) => attempt(() => logger.error(message, fields)),
+      info: (message, fields) => attempt(() => write(logger, 'info', message, fields)),
+      warn: (message, fields) => attempt(() => write(logger, 'warn', message, fields)),
+      error: (message, fields) => attempt(() => write(logger, 'error', message, fields)),
     },
     telemetry: { count: (metric, value) => attempt(() => telemetry.count(metric, value)) },
   }
+}
+
+/** pino and bunyan fit the type `Logger`, but drop fields that come second. They and winston print an error as `{}`. */
+function write(logger: Logger, level: keyof Logger, message: string, fields: Record<string, unknown>): unknown {
+  const isPino = typeof memberOf(memberOf(logger, 'levels'), 'values') === 'object'
+  const isBunyan = Array.isArray(memberOf(logger, 'streams'))
+  const isWinston = Array.isArray(memberOf(logger, 'transports'))
+  if (isPino || isBunyan) return Reflect.apply(logger[level], logger, [withVisibleErrors(fields), message])
+  return logger[level](message, isWinston ? (withVisibleErrors(fields) as typeof fields) : fields)
+}
+
+/** Gives errors a `toJSON`. They stay errors, because formats and serializers look for them. */
+function withVisibleErrors(value: unknown, depth = 4): unknown {
+  if (typeof value !== 'object' || value === null || 'toJSON' in value) return value
+  if (isError(value)) {
+    const { name, message, stack } = value
+    const members = mapMembers({ name, message, stack, toJSON: () => describeThrown(value) }, (value) => ({ value }))
+    return Object.create(value, members)
+  }
+  if (depth === 0) return value
+  const visible = (member: unknown): unknown => withVisibleErrors(member, depth - 1)
+  if (Array.isArray(value)) return value.map(visible)
+  return Object.getPrototypeOf(value) === Object.prototype ? { ...value, ...mapMembers(value, visible) } : value
 }
 
 /**

@@ -7,7 +7,7 @@ type ErrorFacts = {
   readonly message: string
   /** Such as `ECONNREFUSED`, or an HTTP status. */
   readonly code?: string
-  /** The top of the stack: `function (file:line:column)`. */
+  /** Where it was thrown, and the frames of the user's code: `function (file:line:column)`. */
   readonly frames: readonly string[]
 }
 
@@ -15,6 +15,8 @@ type ErrorFacts = {
 export type Thrown = ErrorFacts & { readonly causes: readonly ErrorFacts[] }
 
 const MAX_FRAMES = 5
+/** If the AWS SDK is bundled, its frames look like the user's, and fill most of the ten that Node keeps. */
+const MAX_SDK_FRAMES = 10
 const MAX_FRAME_LENGTH = 200
 const MAX_CAUSES = 3
 
@@ -22,7 +24,12 @@ const MAX_CAUSES = 3
 export function describeThrown(error: unknown): Thrown {
   const all = causesOf(error)
   const causes = all.filter((_, n) => n < MAX_CAUSES - 1 || n === all.length - 1)
-  return { ...factsOf(error, MAX_FRAMES), causes: causes.map((cause) => factsOf(cause, 1)) }
+  return { ...factsOf(error, mainFrames(error)), causes: causes.map((cause) => factsOf(cause, causeFrame(cause))) }
+}
+
+/** Also true for an error of another realm, as in Jest. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]'
 }
 
 /** What a log may say about a thrown value: names, codes and frames, but no messages. */
@@ -35,9 +42,39 @@ export function thrownFields(error: unknown): Record<string, unknown> {
   }
 }
 
-function factsOf(error: unknown, maxFrames: number): ErrorFacts {
-  const frames = framesOf(error).slice(0, maxFrames)
-  return { name: errorName(error), message: thrownMessage(error), ...given({ code: codeOf(error) }), frames }
+function factsOf(error: unknown, whole: readonly string[]): ErrorFacts {
+  const frames = whole.map((frame) => frame.slice(-MAX_FRAME_LENGTH).toWellFormed())
+  return { name: className(error), message: thrownMessage(error), ...given({ code: codeOf(error) }), frames }
+}
+
+const BUILT_IN = /^(Aggregate|Eval|Range|Reference|Syntax|Type|URI)?Error$/
+/** A minifier leaves names of one or two characters, which say less than `Error`. */
+const CLASS_NAME = /^[\w$]{3,128}$/
+
+/** A class that extends `Error` inherits its name, unless it sets one. */
+function className(error: unknown): string {
+  const name = errorName(error)
+  if (!BUILT_IN.test(name)) return name
+  try {
+    const own: unknown = isError(error) && !Object.hasOwn(error, 'name') && error.constructor.name
+    return typeof own === 'string' && CLASS_NAME.test(own) ? own : name
+  } catch {
+    return name
+  }
+}
+
+const isUsers = (frame: string): boolean => !/[/\\]node_modules[/\\]|(^|[( ])node:/.test(frame)
+
+/** The top frame, and then those of the user's code. A library can have many frames between them. */
+function mainFrames(error: unknown): readonly string[] {
+  const all = framesOf(error)
+  const chosen = all.some(isUsers) ? all.filter((frame, n) => n === 0 || isUsers(frame)) : all
+  return chosen.slice(0, memberOf(error, '$metadata') === undefined ? MAX_FRAMES : MAX_SDK_FRAMES)
+}
+
+function causeFrame(cause: unknown): readonly string[] {
+  const all = framesOf(cause)
+  return (all.some(isUsers) ? all.filter(isUsers) : all).slice(0, 1)
 }
 
 /** A word or a short number. Text in another form could be data. */
@@ -60,5 +97,4 @@ function framesOf(error: unknown): readonly string[] {
     .slice(1)
     .flatMap((line) => /^ {4}at (\P{Cc}+:\d+:\d+\)?)$/u.exec(line)?.[1] ?? [])
     .filter((frame) => !frame.includes('node:internal/'))
-    .map((frame) => frame.slice(-MAX_FRAME_LENGTH).toWellFormed())
 }
