@@ -44,11 +44,7 @@ export async function startDevConsumer(
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
   const journal = createJournal(ledger, print)
   const nodeArgs = loaderOf(file)
-  const onOutput = (text: string, requestId?: string): void => {
-    journal.addOutput(text, requestId)
-    print(text)
-  }
-  const code = processFunction({ module: resolve(file), env, nodeArgs, onOutput })
+  const code = processFunction({ module: resolve(file), env, nodeArgs, onOutput: journal.addOutput })
   const runner = reloadingRunner(() => runnerOf<SqsEvent>(code, aws))
   const observed = { ...runner, prepare: async () => journal.observe(await runner.prepare()) }
   const consumer = { ...code, createRunner: <Event>() => observed as Runner<Event> }

@@ -14,6 +14,15 @@ import { withHint } from './hints.ts'
 const MAX_REQUESTS = 2000
 const MAX_OUTPUT = 50_000
 
+/** The lines of the default logger that say how a handler has ended. */
+const RESULT =
+  /^\{"level":"\w+","message":"(?:handler failed|event became a dead letter|event waits; no attempt is used up)","eventId":(".*?"),"handler":.*\n$/
+
+/** The journal prints the results of an invocation's own event itself, in words. */
+function isResult(line: string, eventId: string | undefined): boolean {
+  return eventId !== undefined && RESULT.exec(line)?.[1] === JSON.stringify(eventId)
+}
+
 type Request = HandlerRun & {
   readonly eventId: string
   /** The latest one of an event can make its message visible again. */
@@ -23,6 +32,7 @@ type Request = HandlerRun & {
 export type Journal = {
   /** Wraps a run of the function, so that it is recorded. */
   readonly observe: (run: Run<SqsEvent>) => Run<SqsEvent>
+  /** Records and prints the output of the function. */
   readonly addOutput: (text: string, requestId?: string) => void
   /** The latest first. Leaves out invocations in which no handler ran, because the event had to wait. */
   readonly runs: (id: string) => readonly HandlerRun[]
@@ -85,6 +95,9 @@ export function createJournal(ledger: LedgerTable, print: (text: string) => void
       change(requestId, { ms, handlers })
       for (const { name, text, failure, thrown } of handlers) {
         print(`${eventId.slice(0, 8)} ${name} (${ms} ms): ${text}${failure === undefined ? '' : `: ${failure}`}\n`)
+        // The stored reason does not name a class that only extends `Error`.
+        const { name: kind = 'Error' } = thrown ?? {}
+        if (!/^(Outbox)?Error$/.test(kind) && !failure?.startsWith(kind)) print(`  thrown as ${kind}\n`)
         for (const line of stackOf(thrown)) print(`  ${line}\n`)
       }
     }
@@ -92,8 +105,11 @@ export function createJournal(ledger: LedgerTable, print: (text: string) => void
 
   return {
     observe,
-    addOutput: (text, requestId = '') =>
-      change(requestId, { output: `${requests.get(requestId)?.output}${text}`.slice(-MAX_OUTPUT) }),
+    addOutput: (text, requestId = '') => {
+      change(requestId, { output: `${requests.get(requestId)?.output}${text}`.slice(-MAX_OUTPUT) })
+      const lines = text.split(/(?<=\n)/).filter((line) => !isResult(line, requests.get(requestId)?.eventId))
+      if (lines.length > 0) print(lines.join(''))
+    },
     runs: (id) => requestsOf(id).filter(({ handlers, error }) => handlers.length > 0 || error !== undefined),
     receiptHandle: (id) => requestsOf(id)[0]?.receiptHandle,
     crashed: () => {

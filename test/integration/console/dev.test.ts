@@ -25,6 +25,7 @@ const consumer = (handle: string) => `import { createConsumer, on } from ${sourc
   export const handler = createConsumer({ name: 'shipping', handlers: [ship] })`
 const SAVE = `(_, { commit }) => commit([{ Put: { TableName: 'shipments', Item: { id: '1' } } }])`
 const FAIL = `() => { throw new Error('full') }`
+const FAIL_AS_CLASS = `() => { console.log('own line'); throw new (class OutOfStock extends Error {})('no tea') }`
 const FAIL_ONCE = `(_, { attempt }) => { if (attempt === 1) throw new Error('full') }`
 const FAIL_LATER = `() => void setTimeout(() => { throw new Error('late') }, 300)`
 const FAIL_AFTER_COMMIT = `async (_, { commit }) => { await commit([]); throw new Error('late') }`
@@ -37,6 +38,11 @@ it.each([
   ['a missing await', consumer(FAIL_LATER), 'Is an await missing in your handler?'],
   ['a crash', consumer('() => process.exit(3)'), 'its process crashed, will be retried'],
   ['a last attempt', consumer(FAIL), 'gave up after 2 attempts: Error: full'],
+  [
+    'the class of an error',
+    consumer(FAIL_AS_CLASS),
+    'gave up after 2 attempts: Error: no tea\n  thrown as OutOfStock\n',
+  ],
   ['a success without an earlier error', consumer(FAIL_ONCE), 'ms): done\n'],
   ['an error after a commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
 ])('dev reports %s', { timeout: 60_000 }, async (_, code, message) => {
@@ -52,6 +58,9 @@ it.each([
     await dev.stop()
   }
   expect(existsSync(called)).toBe(false)
+  // Each failure is printed once, in words. What the handler prints stays.
+  expect(printed.join('')).not.toMatch(/"handler failed"|"event became a dead letter"|no attempt is used up/)
+  expect(printed.join('').includes('own line')).toBe(code.includes('own line'))
 })
 
 it('does not load changed code after the end', async () => {
