@@ -69,8 +69,10 @@ export async function giveUp(session: Session, failed: Failed, { pace, reason }:
   return pace === 'refused' ? unavailable(session, failed, reason) : { status: 'busy', reason, cause: failed.error }
 }
 
-async function unavailable(session: Session, { call, error: cause }: Failed, reason: string): Promise<CommitOutcome> {
-  const advice = await explainRefusal(cause, { session, tables: tablesOf(call) })
+async function unavailable(session: Session, failed: Failed, reason: string): Promise<CommitOutcome> {
+  const { call, attempt, error: cause } = failed
+  const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
+  const advice = await explainRefusal(cause, { session, tables: tablesOf(call), checksNumber })
   return { status: 'unavailable', reason, advice, cause }
 }
 

@@ -3,24 +3,43 @@ import { DEV_VARIABLE } from '../../settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 
-type Around = { readonly session: Pick<Session, 'region' | 'readRows'>; readonly tables: readonly string[] }
+type Around = {
+  readonly session: Pick<Session, 'region' | 'readRows'>
+  readonly tables: readonly string[]
+  /** The transaction checks that the `auto` number of another day is free. */
+  readonly checksNumber?: boolean
+}
 
 /**
  * Says what to do if AWS refused a call, or if the call never reached AWS. Names tables, Region and endpoint, but no
  * data.
  */
-export async function explainRefusal(error: unknown, { session, tables }: Around): Promise<string> {
+export async function explainRefusal(error: unknown, { session, tables, checksNumber }: Around): Promise<string> {
   const name = errorName(error)
   if (name === 'ResourceNotFoundException') return explainMissing(await findMissing(tables, session), session)
   const table = describe(tables)
   if (name === 'CredentialsProviderError')
     return 'No AWS credentials were found. Log in (`aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
   if (CREDENTIALS.has(name)) return `AWS does not accept the credentials (${name}). Renew them, then try again.`
-  if (name === 'AccessDeniedException')
-    return `AWS denied access to ${table}. Add the missing permission: error.cause.message names it.`
+  if (name === 'AccessDeniedException') return `AWS denied access to ${table}. ${explainDenial(error, checksNumber)}`
   const address = addressOf(error)
   if (address !== undefined) return noConnection(address)
   return `DynamoDB refused a call to ${table} (${name}). For the reason, see error.cause.`
+}
+
+/** The permission that AWS has denied, such as `dynamodb:PutItem`, if its error names one. */
+export function deniedAction(error: unknown): string | undefined {
+  const message = memberOf(error, 'message')
+  return typeof message === 'string' ? /\bperform: ((?:dynamodb|kms):\w{1,64})\b/.exec(message)?.[1] : undefined
+}
+
+const CHECK = 'dynamodb:ConditionCheckItem'
+
+function explainDenial(error: unknown, checksNumber = false): string {
+  const action = deniedAction(error)
+  if (checksNumber && (action ?? CHECK) === CHECK)
+    return `Allow ${CHECK} on the outbox table: around midnight UTC, events with a group need it to keep their order.`
+  return action === undefined ? 'Add the missing permission: error.cause.message names it.' : `Allow ${action}.`
 }
 
 function describe(tables: readonly string[]): string {
