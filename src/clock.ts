@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { setImmediate } from 'node:timers'
 
 /** Time, random numbers and ids. All code gets them from a clock, so that tests can control them. */
 export type Clock = {
@@ -36,6 +37,14 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
     }
     signal?.addEventListener('abort', abort, { once: true })
   })
+}
+
+/** Taken at import, because the fake timers of a test runner would replace it, and never call back. */
+const REAL = { setImmediate }
+
+/** Resolves in the next turn of the event loop, also under fake timers. */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => REAL.setImmediate(resolve))
 }
 
 /** Calls `tick` every `ms` of real time until it returns false. It does not keep the process alive. For sockets only. */

@@ -1,5 +1,5 @@
 import { jitter } from '../backoff.ts'
-import type { Clock } from '../clock.ts'
+import { type Clock, nextTurn } from '../clock.ts'
 import { errorName } from '../errors.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
 import type { OutgoingMessage, Publisher, PublishOutcome } from './destinations.ts'
@@ -61,7 +61,7 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
   let answered = false
 
   const schedule = (): void => {
-    if (!scheduled) setImmediate(flush)
+    if (!scheduled) void nextTurn().then(flush)
     scheduled = true
   }
   const flush = (): void => {

@@ -1,5 +1,6 @@
-import { type Clock, systemClock } from '../clock.ts'
-import { checkOptions, invalidSetting } from '../options.ts'
+import { type Clock, nextTurn, systemClock } from '../clock.ts'
+import { checkOptionsLeniently } from '../lenient-options.ts'
+import { invalidSetting } from '../options.ts'
 
 /** A clock that moves only when you call `advance`. */
 export type ManualClock = Clock & {
@@ -48,11 +49,11 @@ export function createManualClock(start = 1_700_000_000_000): ManualClock {
       }),
     advance: async (ms) => {
       const end = now + ms
-      await settle()
+      await nextTurn()
       for (let sleeper = next(); sleeper !== undefined && sleeper.at <= end; sleeper = next()) {
         now = Math.max(now, sleeper.at)
         sleeper.wake()
-        await settle()
+        await nextTurn()
       }
       now = end
     },
@@ -61,11 +62,6 @@ export function createManualClock(start = 1_700_000_000_000): ManualClock {
 
 function earlier(first: Sleeper | undefined, second: Sleeper): Sleeper {
   return first === undefined || second.at < first.at ? second : first
-}
-
-/** Lets pending promise callbacks run, and one turn of the event loop. */
-function settle(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }
 
 /** The settings of a faster clock. Processes with the same settings have the same time. */
@@ -81,7 +77,7 @@ export type TimeScale = {
  * are exact to about 1 ms of real time, which is `speed` ms of this clock.
  */
 export function scaledClock(scale: TimeScale): Clock {
-  checkOptions('scale', scale, { speed: true, origin: true } satisfies Record<keyof TimeScale, true>)
+  checkOptionsLeniently('scale', scale, { speed: true, origin: true } satisfies Record<keyof TimeScale, true>)
   const { speed, origin } = scale
   if (!(speed > 0 && Number.isFinite(speed))) throw invalidSetting('speed', 'must be a number greater than 0')
   if (speed === 1) return systemClock

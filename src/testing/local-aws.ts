@@ -2,13 +2,15 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../clock.ts'
 import { OutboxError } from '../errors.ts'
-import { checkOptions, invalidSetting } from '../options.ts'
+import type { Event } from '../event/event.ts'
+import { checkOptions, given, invalidSetting } from '../options.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../relay/run.ts'
 import { sweepTimers } from '../relay/sweep/sweep-timers.ts'
 import { createTables } from '../table/dynamo-create-tables.ts'
 import { WAITING } from '../table/row.ts'
 import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from './clocks.ts'
 import { type AppTables, createAppTables, tableVariables } from './dynamodb/app-tables.ts'
+import { checkPartiQl } from './dynamodb/check-partiql.ts'
 import { type Engine, startDynamoEngine } from './dynamodb/dynamo-engine.ts'
 import { describeFailingHandlers } from './failing-handlers.ts'
 import { type Connections, createConnections } from './lambda/connect-sources.ts'
@@ -21,10 +23,12 @@ import {
 } from './lambda/connection.ts'
 import { describeFailure } from './lambda/function.ts'
 import { createEmptyProfile } from './profiles.ts'
+import { withRealTimers } from './real-time.ts'
 import { createQueue, type LocalQueue, type LocalQueueInfo, type LocalQueueOptions } from './sqs/local-queue.ts'
 import { type SqsServer, startSqsServer } from './sqs/sqs-server.ts'
 import { createStarters, readDues, type Starters } from './start-parts.ts'
 import { type Source, type WaitOptions, waitFor, waitUntilIdle } from './wait.ts'
+import { readWrittenEvents } from './written-events.ts'
 
 export type LocalAwsOptions = {
   /**
@@ -64,6 +68,11 @@ export type LocalAws = AsyncDisposable &
     readonly createQueue: (name: string, options?: LocalQueueOptions) => Promise<LocalQueueInfo>
     /** Finds a queue by its URL or name, for example to read its depth. */
     readonly queue: (urlOrName: string) => LocalQueue
+    /**
+     * All events that were written to the outbox table so far, the oldest first, as a handler would get them. It includes
+     * events for later, also canceled ones. It needs no relay and no consumer.
+     */
+    readonly events: () => Promise<readonly Event[]>
     /** While true, SQS answers every request with 503, and consumers get no messages. */
     readonly setSqsOutage: (down: boolean) => void
     /**
@@ -96,7 +105,7 @@ const OPTIONS = {
 export async function startLocalAws(options: LocalAwsOptions = {}): Promise<LocalAws> {
   checkOptions('startLocalAws', options, OPTIONS)
   const scale = { speed: options.speed ?? 1, origin: systemClock.now() }
-  const clock = skippingClock(scaledClock(scale))
+  const clock = skippingClock(withRealTimers(scaledClock(scale), scale.speed))
   const engine = await startDynamoEngine(options.dynamoEndpoint)
   let sqsServer: SqsServer | undefined
   try {
@@ -129,6 +138,10 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     createQueue(sqs, DEAD_LETTER_QUEUE),
   ])
 
+  // Only a warning, because tests of a producer work without PartiQL.
+  const lack = engine.external ? await checkPartiQl(dynamo, tables.ledgerTable) : undefined
+  if (lack !== undefined) console.warn(lack)
+
   const sources: Source[] = []
   let activity = 0
   let stopped: Promise<void> | undefined
@@ -151,7 +164,8 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     onError: options.onFunctionError ?? reportFailure,
     keep,
   })
-  const explain = () => describeFailingHandlers({ client: dynamo, tableName: tables.ledgerTable, clock })
+  const explain = async () =>
+    lack === undefined ? describeFailingHandlers({ client: dynamo, tableName: tables.ledgerTable, clock }) : [lack]
   const idle = (wait?: WaitOptions): Promise<void> =>
     waitUntilIdle({ sources: () => sources, activity: () => activity, explain }, wait)
   let relay: RelayOptions | undefined
@@ -167,7 +181,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
       const run = { ...beginRun(deps, SENDING_MS * scale.speed), end: next }
       return (await sweepTimers(run)).unread === 0 && (await nextDue()) > next
     }
-    await waitFor(isSent, { ...wait, describe: () => 'the next event to be sent' })
+    await waitFor(isSent, { ...given({ timeoutMs: wait?.timeoutMs }), describe: () => 'the next event to be sent' })
     await idle(wait)
     return true
   }
@@ -196,6 +210,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     ...createStarters(connection, {
       ...connections,
       keep,
+      lack,
       hasSkipped: clock.hasSkipped,
       onRelay: (options) => {
         relay = options
@@ -203,6 +218,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     }),
     createQueue: (name, settings) => createQueue(sqs, name, settings),
     queue,
+    events: () => readWrittenEvents(connection),
     setSqsOutage: sqsServer.setOutage,
     idle,
     skipToNextEvent,

@@ -4,9 +4,11 @@ import type { Handler } from '../consumer/handler.ts'
 import type { Committed } from '../consumer/local-report.ts'
 import { createSqsQueue } from '../consumer/sqs-queue.ts'
 import { RELAY, SWEEPER } from '../deployed-settings.ts'
+import { OutboxError } from '../errors.ts'
 import { decodeBody } from '../event/codec.ts'
 import type { Event } from '../event/event.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
+import { checkOptionsLeniently } from '../lenient-options.ts'
 import { checkOptions, invalidSetting } from '../options.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
 import { nativeClient } from '../outbox/dynamo-session.ts'
@@ -104,6 +106,8 @@ export function relayFilter(wakeUps: boolean): FilterPattern {
 
 type StarterDependencies = Connections & {
   readonly keep: (source: Source) => void
+  /** Why no handler can run on this DynamoDB, if that is so. */
+  readonly lack: string | undefined
   /** Whether the clock has jumped forward. */
   readonly hasSkipped: () => boolean
   /** Gets the options of the relay when it starts. */
@@ -113,7 +117,7 @@ type StarterDependencies = Connections & {
 /** The functions that start relay, sweeper and consumer with the same settings as in AWS. */
 export function createStarters(
   connection: LocalAwsConnection,
-  { keep, hasSkipped, onRelay, ...aws }: StarterDependencies,
+  { keep, lack, hasSkipped, onRelay, ...aws }: StarterDependencies,
 ): Starters {
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = connection
 
@@ -206,9 +210,12 @@ export function createStarters(
     },
     unhandled: () =>
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
-    runHandler: (handler, event) => runOneHandler(connection, handler, event),
+    runHandler: async (handler, event) => {
+      if (lack !== undefined) throw new OutboxError('ENGINE_MISSING', lack)
+      return runOneHandler(connection, handler, event)
+    },
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
-      checkOptions('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
+      checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
       if (handler !== undefined) return connectRelay(handler, false, mapping)
       const options = relayOptions(destinations)
       onRelay({ ...options, hints: {} })
@@ -216,7 +223,7 @@ export function createStarters(
       return connectRelay(createRelay(options), options.hints.wakeUp !== undefined, mapping)
     },
     startSweeper: ({ handler, everyMs = SWEEP_MS, timeoutMs = SWEEPER_TIMEOUT_MS, ...destinations } = {}) => {
-      checkOptions('startSweeper', destinations, {
+      checkFor(handler)('startSweeper', destinations, {
         ...RELAY_OPTIONS,
         queue: true,
         handler: true,
@@ -232,7 +239,12 @@ export function createStarters(
     },
     startConsumer: (given) => {
       if (!given?.queue) throw invalidSetting('queue', 'must be a queue that createQueue has returned')
-      checkOptions('startConsumer', given, { ...CONSUMER_OPTIONS, consumer: true, mapping: true, documentClient: true })
+      checkFor(given.consumer)('startConsumer', given, {
+        ...CONSUMER_OPTIONS,
+        consumer: true,
+        mapping: true,
+        documentClient: true,
+      })
       const { queue, mapping, consumer, ...options } = given
       return aws.connectQueue({
         name: 'consumer',
@@ -245,6 +257,11 @@ export function createStarters(
     },
   }
   return starters
+}
+
+/** Beside the user's own function, released versions ignored all other options. */
+function checkFor(own: unknown): typeof checkOptions {
+  return own === undefined ? checkOptions : checkOptionsLeniently
 }
 
 /** Lets `idle` also wait for pending rows, because the relay can leave some to the sweeper. */

@@ -1,6 +1,8 @@
-import { setTimeout as delay } from 'node:timers/promises'
+import { performance } from 'node:perf_hooks'
 import { isOutboxError, OutboxError } from '../errors.ts'
-import { checkOptions } from '../options.ts'
+import { checkOptionsLeniently } from '../lenient-options.ts'
+import { given } from '../options.ts'
+import { realSleep } from './real-time.ts'
 
 export type WaitOptions = {
   /** In ms of real time. Default: 10,000. */
@@ -29,7 +31,7 @@ export async function waitFor<Value>(
   probe: () => Promise<Value | false | undefined> | Value | false | undefined,
   options: WaitOptions & { readonly describe?: () => string } = {},
 ): Promise<Value> {
-  checkOptions('waitFor', options, { ...OPTIONS, describe: true })
+  checkOptionsLeniently('waitFor', options, { ...OPTIONS, describe: true })
   const { timeoutMs = 10_000, describe = () => 'the condition' } = options
   const end = performance.now() + timeoutMs
   for (;;) {
@@ -37,7 +39,7 @@ export async function waitFor<Value>(
     if (value !== false && value !== undefined) return value
     if (performance.now() > end)
       throw new OutboxError('TIMED_OUT', `Still waiting after ${timeoutMs} ms for ${describe()}.`)
-    await delay(POLL_MS)
+    await realSleep(POLL_MS)
   }
 }
 
@@ -46,7 +48,7 @@ export async function waitFor<Value>(
  * If something happens during this check, it starts again. So it also waits for follow-up events.
  */
 export async function waitUntilIdle({ sources, activity, explain }: Watched, options: WaitOptions = {}): Promise<void> {
-  checkOptions('idle', options, OPTIONS)
+  checkOptionsLeniently('idle', options, OPTIONS)
   const pending = (): string[] => sources().flatMap((source) => source.pending())
   let remaining: string[] = []
   const isIdle = async (): Promise<boolean> => {
@@ -55,12 +57,12 @@ export async function waitUntilIdle({ sources, activity, explain }: Watched, opt
     await Promise.all(sources().map((source) => source.catchUp()))
     if (pending().length > 0 || activity() !== before) return false
     remaining = (await Promise.all(sources().map(async (source) => (await source.remaining?.()) ?? []))).flat()
-    if (remaining.length > 0) await delay(LOOK_MS)
+    if (remaining.length > 0) await realSleep(LOOK_MS)
     return remaining.length === 0 && pending().length === 0 && activity() === before
   }
   const describe = (): string => [...pending(), ...remaining].join(', ') || 'the stream to be read'
   try {
-    await waitFor(isIdle, { ...options, describe })
+    await waitFor(isIdle, { ...given({ timeoutMs: options.timeoutMs }), describe })
   } catch (error) {
     if (!isOutboxError(error, 'TIMED_OUT')) throw error
     const reasons = (await explain?.().catch(() => undefined)) ?? []

@@ -1,0 +1,24 @@
+import { readBody } from '../event/codec.ts'
+import type { Event } from '../event/event.ts'
+import { bodyOf } from '../table/read-row.ts'
+import { type LocalAwsConnection, streamArnOf } from './lambda/connection.ts'
+import { openStream } from './lambda/stream-source.ts'
+
+/** Reads the stream of the outbox table, because only the stream knows the order in which its rows were written. */
+export async function readWrittenEvents({
+  address,
+  dynamo,
+  outboxTable,
+}: LocalAwsConnection): Promise<readonly Event[]> {
+  const streamArn = (await streamArnOf(dynamo, outboxTable)) ?? ''
+  const stream = await openStream({ endpoint: address.dynamoEndpoint, streamArn, startingPosition: 'TRIM_HORIZON' })
+  const events = new Map<string, Event>()
+  for (let records = await stream.read(); records.length > 0; records = await stream.read()) {
+    for (const { dynamodb } of records) {
+      const content = readBody(bodyOf(dynamodb.NewImage?.['body']) ?? '')
+      // Each later change of a row has its event again.
+      if (content.ok) events.set(`${content.event.source} ${content.event.id}`, content.event)
+    }
+  }
+  return [...events.values()]
+}
