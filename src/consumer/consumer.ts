@@ -1,5 +1,6 @@
 import { type Clock, systemClock } from '../clock.ts'
 import { currentParts } from '../deprecated/ledger.ts'
+import { warnOfText } from '../event/number-warning.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../options.ts'
@@ -124,6 +125,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const begun = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments.logger)
     const messages = records.map((record) => readMessage(withTextBody(record), options))
+    for (const { content, hasNumberAsText } of messages)
+      if (hasNumberAsText) warnOfText(instruments.logger, options.logger, content)
     const kept = await runBatch({ ...dependencies, ...instruments, report }, messages, invocation)
     invocation.end()
     return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }

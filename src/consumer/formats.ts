@@ -1,7 +1,7 @@
 import { unescape as unescapeQuery } from 'node:querystring'
-import { type DecodedBody, decodeEvent } from '../event/codec.ts'
+import { type DecodedBody, decodeEvent, timeText } from '../event/codec.ts'
 import { type Event, sha256 } from '../event/event.ts'
-import { type LargeNumbers, NOT_JSON, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
+import { NOT_JSON, type NumberReading, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
 import { isText } from '../options.ts'
 import type { SqsRecord } from './queue.ts'
 
@@ -39,10 +39,10 @@ export type Envelope = {
 type Opened = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }
 
 type Reader = {
-  /** The user's `decode`. Undefined: it does not know this text. */
-  readonly decode?: (text: string) => DecodedBody | undefined
+  /** The user's `decode`. Undefined: it does not know this text. `isPlain`: it is a text from SNS that is not JSON. */
+  readonly decode?: (text: string, isPlain: boolean) => DecodedBody | undefined
   readonly decodeFirst?: boolean | undefined
-  readonly largeNumbers?: LargeNumbers | undefined
+  readonly largeNumbers?: NumberReading | undefined
 }
 
 /**
@@ -61,15 +61,15 @@ export function openBody(body: string, reader: Reader = {}): Opened {
 }
 
 /** Reads a CloudEvent or an EventBridge event, and asks `decode` before or after that. */
-function openText(text: string, json: ReadJson, reader: Reader): Opened | undefined {
+function openText(text: string, json: ReadJson, reader: Reader, isPlain = false): Opened | undefined {
   const known = json.ok ? openEvent(json.value, reader.largeNumbers) : undefined
   if (known?.content.ok && !reader.decodeFirst) return known
-  const content = reader.decode?.(withoutByteOrderMark(text))
+  const content = reader.decode?.(withoutByteOrderMark(text), isPlain)
   return content === undefined ? known : { ...known, content }
 }
 
 /** Reads a CloudEvent, an EventBridge event, or a CloudEvent inside an EventBridge event. */
-function openEvent(value: unknown, largeNumbers?: LargeNumbers): Opened | undefined {
+function openEvent(value: unknown, largeNumbers?: NumberReading): Opened | undefined {
   if (isCloudEvent(value)) return { cloudEvent: value, content: decodeEvent(value, largeNumbers) }
   const eventBridge = Object(value)
   const { id, source, 'detail-type': type, detail, time, resources } = eventBridge
@@ -101,7 +101,7 @@ function openNotification(value: unknown, reader: Reader): Opened | undefined {
   const { Type, MessageId: id, TopicArn: source, Message: text, Timestamp: time } = sns
   if (Type !== 'Notification' || !isText(id) || !isText(source) || !isText(text)) return undefined
   const json = readJson(text, reader.largeNumbers)
-  const inner = openText(text, json, reader)
+  const inner = openText(text, json, reader, json === NOT_JSON)
   if (inner !== undefined) return { ...inner, sns }
   if (!json.ok && json !== NOT_JSON) return { sns, content: json }
   // Any text can be published. If it is not JSON, the text itself is the data. The name of the topic is the type.
@@ -140,7 +140,18 @@ function readS3Notification(value: unknown): DecodedBody | undefined {
 
 /** Checks an event that does not come from this package. */
 export function eventOf(event: ForeignEvent): DecodedBody {
-  const { id, source, type, data, time, headers } = event
-  if (![id, source, type].every(isText)) return { ok: false, reason: 'decode returned no id, source or type' }
-  return { ok: true, event: { ...event, data: data ?? null, time: isText(time) ? time : '', headers: headers ?? {} } }
+  const { source, type, data, time, headers } = event
+  const given: unknown = event.id
+  const id = Number.isSafeInteger(given) || typeof given === 'bigint' ? String(given) : event.id
+  const names = { id, source, type }
+  if (![id, source, type].every(isText)) return { ok: false, reason: explainNames(names) }
+  return { ok: true, event: { ...event, id, data: data ?? null, time: timeText(time), headers: headers ?? {} } }
+}
+
+function explainNames(names: Members): string {
+  const [name, value] = Object.entries(names).find(([, value]) => typeof (value ?? '') !== 'string') ?? []
+  if (name === undefined) return 'decode returned no id, source or type'
+  if (name === 'id' && typeof value === 'number')
+    return 'decode returned an id that is a fraction, or a number that JavaScript has rounded; return its digits as text'
+  return `decode returned ${typeof value === 'object' ? 'an object' : `a ${typeof value}`} as ${name}; return text`
 }

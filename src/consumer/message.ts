@@ -1,9 +1,11 @@
-import { thrownReason } from '../errors.ts'
-import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
+import { errorName, thrownReason } from '../errors.ts'
+import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun, withTime } from '../event/codec.ts'
 import { type Event, sourcedId, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
+import { watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { given, invalidSetting, isText } from '../options.ts'
+import { parseTime } from '../time.ts'
 import { type Envelope, eventOf, type ForeignEvent, openBody } from './formats.ts'
 import type { SqsAttribute, SqsRecord } from './queue.ts'
 
@@ -32,6 +34,8 @@ export type Message = {
   /** An event, or the reason why there is none. Then the message becomes a dead letter with this reason. */
   readonly content: DecodedBody
   readonly envelope: Envelope
+  /** A number has become text, and `largeNumbers` is not set. */
+  readonly hasNumberAsText?: true
 }
 
 export type { ForeignEvent }
@@ -41,7 +45,7 @@ export type { ForeignEvent }
  * published. `record` is the whole message from SQS.
  *
  * Return undefined for a message that you do not know: the consumer then reads it if it can. If you throw, the message
- * becomes a dead letter with your error.
+ * becomes a dead letter with your error. Only a `SyntaxError` for a text from SNS that is not JSON counts as undefined.
  */
 export type Decode = (body: string, record: SqsRecord) => ForeignEvent | undefined
 
@@ -56,7 +60,7 @@ export type ReadingOptions = {
   readonly decodeFirst?: boolean
   /**
    * What a handler gets for a number that JavaScript would round, such as a 64-bit id: its digits as a `'string'`, a
-   * `'bigint'`, or with `'round'` the nearest number. Default: `'string'`.
+   * `'bigint'`, or with `'round'` the nearest number. Default: `'string'`, with one warning in each process.
    */
   readonly largeNumbers?: LargeNumbers
 }
@@ -77,18 +81,27 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
   const queueArn = textOf(record?.eventSourceARN)
   const attributes = usableAttributes(record?.messageAttributes)
   const rerun = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '')
-  const decodeOwn = (text: string): DecodedBody | undefined => {
+  const numbers = watchNumbers(largeNumbers)
+  const decodeOwn = (text: string, isPlain: boolean): DecodedBody | undefined => {
     try {
       const event = decode?.(text, record)
-      return event ? eventOf(event) : undefined
+      if (event instanceof Promise) return refusePromise(event)
+      if (!event) return undefined
+      // `decode` has read the numbers itself.
+      numbers.gaveText = false
+      return eventOf(event)
     } catch (error) {
+      // Any text can be published to a topic, but most `decode` functions begin with `JSON.parse`.
+      if (isPlain && errorName(error) === 'SyntaxError') return undefined
       return { ok: false, reason: `decode failed: ${thrownReason(error)}` }
     }
   }
-  const { content, ...wrappers } =
+  const { content: opened, ...wrappers } =
     rerun === undefined || isValidRerun(rerun)
-      ? openBody(body, { decode: decodeOwn, decodeFirst, largeNumbers })
+      ? openBody(body, { decode: decodeOwn, decodeFirst, largeNumbers: numbers.reading })
       : { content: BAD_RERUN }
+  const sentAt = Number(record?.attributes?.SentTimestamp) || 0
+  const content = opened.ok && opened.event.time === '' ? withTime(opened, firstSent(wrappers, sentAt)) : opened
   const id = content.ok ? ledgerId(content.event, rerun) : messageId
   const groupId = textOf(record?.attributes?.MessageGroupId) || messageId
   return {
@@ -101,12 +114,24 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     group: queueArn.endsWith('.fifo') ? groupId : id,
     groupId,
     receiveCount: Math.max(1, Number(record?.attributes?.ApproximateReceiveCount) || 1),
-    sentAt: Number(record?.attributes?.SentTimestamp) || 0,
+    sentAt,
     round: roundFrom(content.ok ? content.event.life : undefined, rerun?.round ?? 0),
     content,
     envelope: { sqs: record, ...wrappers },
     ...given({ rerun }),
+    ...(numbers.gaveText && { hasNumberAsText: true }),
   }
+}
+
+function refusePromise(promise: Promise<unknown>): DecodedBody {
+  // Its rejection must not end the process.
+  promise.catch(() => {})
+  return { ok: false, reason: 'decode returned a promise; it must not be async' }
+}
+
+/** The times of a bus and of a topic are part of the body, so a redrive does not change them. */
+function firstSent({ eventBridge, sns }: Omit<Envelope, 'sqs'>, sentAt: number): number {
+  return parseTime(eventBridge?.time ?? sns?.Timestamp)?.at ?? sentAt
 }
 
 /** A dead letter keeps its id, even if the event of another source that had the usual one has expired. */

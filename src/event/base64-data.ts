@@ -1,4 +1,4 @@
-import { type LargeNumbers, type ReadJson, readJson } from './read-json.ts'
+import { type NumberReading, type ReadJson, readJson } from './read-json.ts'
 
 const BASE64 = /^[\w+/-]*={0,2}$/
 const JSON_TYPE = /^[^;]*[/+]json\s*(?:;|$)/i
@@ -9,7 +9,7 @@ const CHARSET = /;\s*charset="?([\w.:-]+)/i
  * Reads `data_base64` of a CloudEvent by its content type: JSON becomes a value, text a string, and everything else a
  * `Uint8Array`. Never throws.
  */
-export function readBase64Data(encoded: unknown, contentType: unknown, largeNumbers?: LargeNumbers): ReadJson {
+export function readBase64Data(encoded: unknown, contentType: unknown, largeNumbers?: NumberReading): ReadJson {
   // Some encoders break lines.
   if (typeof encoded !== 'string' || !BASE64.test(encoded.replace(/\r?\n/g, '')))
     return { ok: false, reason: 'data_base64 is not base64 text' }

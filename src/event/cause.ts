@@ -1,6 +1,7 @@
 import { given } from '../options.ts'
 import type { Event, NewEvent } from './event.ts'
-import { isAttributeText } from './validate.ts'
+import { INHERITED, TRACEPARENT } from './inherited-headers.ts'
+import { isAttributeText, isExtension, isHeader } from './validate.ts'
 
 /** Where an event stands in a chain of events. The ids are those of the ledger. */
 type Cause = {
@@ -21,8 +22,15 @@ export function causeOf({ headers }: Pick<Event, 'headers'>): Cause {
 /**
  * Marks an event as caused by the one that is being handled. A header of the writer wins, unless it was only copied
  * from the handled event: `headers: event.headers` must not hide a loop.
+ *
+ * The event inherits the trace. Copied headers never make it invalid, because the handler cannot control what other
+ * programs send. `onDropped` gets the name of each one that CloudEvents does not allow, or that is reserved.
  */
-export function causedBy(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent): NewEvent {
+export function causedBy(
+  handled: Pick<Event, 'id' | 'headers'>,
+  event: NewEvent,
+  onDropped?: (name: string) => void,
+): NewEvent {
   const own = event?.headers === undefined ? {} : event.headers
   // The outbox refuses these, and says why.
   if (!isRecord(event) || !isRecord(own)) return event
@@ -31,7 +39,20 @@ export function causedBy(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent
   const added = Object.entries({ causationid: handled.id, correlationid: first, causationdepth })
     .filter(([name]) => own[name] === undefined || own[name] === handled.headers[name])
     .filter(([, value]) => typeof value === 'string' && isAttributeText(value))
-  return { ...event, headers: { ...own, ...Object.fromEntries(added) } }
+  const headers = { ...own, ...Object.fromEntries(added) }
+  const inherited = traceOf(handled)
+  for (const [name, value] of Object.entries(headers)) {
+    if (value === undefined || value !== handled.headers[name] || isHeader(name, value)) continue
+    delete headers[name]
+    if (isExtension(name, value)) inherited[name] = value
+    else onDropped?.(name)
+  }
+  return { ...event, headers, ...(Object.keys(inherited).length > 0 && { [INHERITED]: inherited }) }
+}
+
+function traceOf({ headers: { traceparent = '', tracestate = '' } }: Pick<Event, 'headers'>): Record<string, string> {
+  if (!isHeader('traceparent', traceparent) || !TRACEPARENT.test(traceparent)) return {}
+  return tracestate !== '' && isHeader('tracestate', tracestate) ? { traceparent, tracestate } : { traceparent }
 }
 
 function isRecord(value: unknown): boolean {

@@ -1,9 +1,10 @@
 import { withHidden } from '../deprecated/hidden.ts'
 import { isText } from '../options.ts'
+import { parseTime } from '../time.ts'
 import { readBase64Data } from './base64-data.ts'
 import { type Event, formatSequence, uniqueId } from './event.ts'
 import { withLife } from './hashed-id.ts'
-import { type LargeNumbers, type ReadJson, readJson } from './read-json.ts'
+import { type NumberReading, type ReadJson, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
 
 /** The parts of a body. They are checked already, so nothing can fail here. */
@@ -54,7 +55,7 @@ export type DecodedBody =
 
 /**
  * Reads a CloudEvents 1.0 event in JSON, also of another program. Never throws: if the text is not such an event, it
- * returns the reason.
+ * returns the reason. If the text has no `time`, that of the event is empty.
  */
 export function decodeBody(text: string): DecodedBody {
   const decoded = readBody(text)
@@ -62,13 +63,13 @@ export function decodeBody(text: string): DecodedBody {
 }
 
 /** Like {@link decodeBody}, with a choice for numbers that JavaScript would round. */
-export function readBody(text: string, largeNumbers?: LargeNumbers): DecodedBody {
+export function readBody(text: string, largeNumbers?: NumberReading): DecodedBody {
   const json = readJson(text, largeNumbers)
   return json.ok ? decodeEvent(json.value, largeNumbers) : json
 }
 
 /** Like {@link decodeBody}, for JSON that is parsed already. */
-export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumbers): DecodedBody {
+export function decodeEvent(parsed: unknown, largeNumbers?: NumberReading): DecodedBody {
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
     return { ok: false, reason: 'the body is not a JSON object' }
   const body = parsed as Readonly<Record<string, unknown>>
@@ -94,15 +95,28 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumbers): Decod
     ...(isText(subject) ? { key: subject } : {}),
     ...(isOrdered ? { group: partitionkey, sequence: Number(sequence) } : {}),
     ...(isText(timer) ? { timer } : {}),
-    time: isText(time) ? time : '',
+    time: timeText(time),
     data: data.value,
     headers: Object.fromEntries(headers.map(([name, value]) => [name, String(value)])),
   }
   return { ok: true, event: withLife(event) }
 }
 
+/** Gives an event without a `time` this one, in ms since 1970: when its message was sent, or its row was written. */
+export function withTime(content: DecodedBody, at: number | undefined): DecodedBody {
+  if (!content.ok || content.event.time !== '') return content
+  return { ok: true, event: { ...content.event, time: timeText(at) } }
+}
+
+/** The time of another program's event. Its text stays as it is. Empty if there is none. */
+export function timeText(time: unknown): string {
+  if (typeof time === 'string') return time
+  const parsed = parseTime(time)
+  return parsed === undefined ? '' : new Date(parsed.at).toISOString()
+}
+
 /** Some programs write a member that they do not use as null. */
-function dataOf(body: Readonly<Record<string, unknown>>, largeNumbers?: LargeNumbers): ReadJson {
+function dataOf(body: Readonly<Record<string, unknown>>, largeNumbers?: NumberReading): ReadJson {
   const { data = null, data_base64: encoded = null, datacontenttype } = body
   if (data !== null || encoded === null) return { ok: true, value: data }
   return readBase64Data(encoded, datacontenttype, largeNumbers)

@@ -63,7 +63,7 @@ export type Event<Data = unknown, Type extends string = string> = {
   readonly sequence?: number
   /** The timer that the event was written with, if it has one. */
   readonly timer?: string
-  /** RFC 3339. */
+  /** RFC 3339. If another program gave none: when its message was sent. A text that it gave is not checked. */
   readonly time: string
   readonly data: Data
   /** All CloudEvents extension attributes except those of this package. `traceparent` is one of them. */

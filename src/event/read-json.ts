@@ -6,6 +6,9 @@ import { invalidSetting } from '../options.ts'
  */
 export type LargeNumbers = 'string' | 'bigint' | 'round'
 
+/** One of {@link LargeNumbers}, or a function that makes the value from the digits. */
+export type NumberReading = LargeNumbers | ((digits: string) => unknown)
+
 /** Throws `INVALID_SETTING` if this is not a value of the option `largeNumbers`. */
 export function checkLargeNumbers(value: LargeNumbers = 'string'): void {
   if (!['string', 'bigint', 'round'].includes(value))
@@ -30,7 +33,7 @@ const LONG_NUMBER = /(?:^|[:,[\s])-?(?:[\d.]{16}|[\d.]{1,15}e[+-]?\d{3})/i
 const OWN_LAYOUT = /"time\\?": ?\\?"[^"]{20,36}", ?\\?"datacontenttype\\?"/
 
 /** Parses JSON of any program, without losing digits. Never throws. */
-export function readJson(given: string, largeNumbers: LargeNumbers = 'string'): ReadJson {
+export function readJson(given: string, largeNumbers: NumberReading = 'string'): ReadJson {
   const text = withoutByteOrderMark(given)
   let value: unknown
   try {
@@ -45,6 +48,7 @@ export function readJson(given: string, largeNumbers: LargeNumbers = 'string'): 
     if (typeof parsed !== 'number' || fitsNumber(source, parsed)) return parsed
     // A number that was given to `transact`, such as 1e18, must arrive as that number.
     if (isOwn && String(parsed) === source) return parsed
+    if (typeof largeNumbers === 'function') return largeNumbers(source)
     return largeNumbers === 'bigint' && /^-?\d+$/.test(source) ? BigInt(source) : source
   }
   return { ok: true, value: JSON.parse(text, exact) }

@@ -71,9 +71,23 @@ function checkHeaders(path: string, headers: unknown): Readonly<Record<string, s
   return Object.fromEntries(checked)
 }
 
+/** Returns whether a header of another program can be passed on. CloudEvents only recommends names of up to 20 characters. */
+export function isExtension(name: string, value: unknown): boolean {
+  return /^[a-z0-9]+$/.test(name) && !isReserved(name) && typeof value === 'string' && isAttributeText(value)
+}
+
+/** Returns whether a writer may set this header. */
+export function isHeader(name: string, value: unknown): boolean {
+  return HEADER_NAME.test(name) && isExtension(name, value)
+}
+
+function isReserved(name: string): boolean {
+  return STANDARD_ATTRIBUTES.has(name) || OWN_EXTENSIONS.has(name) || name === TIMER_EXTENSION
+}
+
 function checkHeader(path: string, name: string, value: unknown): void {
   if (!HEADER_NAME.test(name)) throw invalidEvent(path, 'must have a name of 1–20 lower-case letters and digits')
-  if (STANDARD_ATTRIBUTES.has(name) || OWN_EXTENSIONS.has(name) || name === TIMER_EXTENSION)
+  if (isReserved(name))
     throw invalidEvent(path, `must not be named "${name}", because the event already has this attribute`)
   if (typeof value === 'string' && isAttributeText(value)) return
   const got = typeof value === 'string' ? 'text that has some' : describe(value)

@@ -3,6 +3,7 @@ import type { Clock } from '../clock.ts'
 import { OutboxError } from '../errors.ts'
 import { type StandardSchema, schemaOf, validateData } from '../event/define-event.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
+import { headersOf, TRACEPARENT } from '../event/inherited-headers.ts'
 import { canonicalJson, jsonText } from '../event/json.ts'
 import { checkCancel, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
 import { checkOptions, invalidSetting, isText } from '../options.ts'
@@ -129,8 +130,6 @@ function currentTrace(outbox: CommitDeps['outbox']): string | undefined {
   }
 }
 
-const TRACEPARENT = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}/
-
 /** An event of a call, checked and ready to be stored. Only the number of an `auto` event is still missing. */
 export type Draft = {
   readonly event: ValidEvent
@@ -184,7 +183,7 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
 function draftEvent(given: NewEvent, path: string, { traceparent, newId, now }: Around): Draft {
   const valid = validateEvent(given, path)
   const dataText = jsonText(valid.data, `${path}.data`)
-  const headers = traceparent === undefined ? valid.headers : { traceparent, ...valid.headers }
+  const headers = headersOf(given, valid.headers, traceparent)
   const deliverAt = valid.deliverAt === undefined ? now : Date.parse(valid.deliverAt)
   if (deliverAt > now + MAX_AHEAD_MS) throw invalidEvent(`${path}.deliverAt`, 'must be at most a year ahead')
   const later = deliverAt > now ? { deliverAt } : {}

@@ -3,7 +3,7 @@ import { runHandler } from '../consumer/attempt/run-handler.ts'
 import type { Registry } from '../consumer/handler.ts'
 import { beginInvocation } from '../consumer/invocation.ts'
 import { HANDLER_MISSING_MS, planJobs } from '../consumer/jobs.ts'
-import { decodeRerun, readBody } from '../event/codec.ts'
+import { decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
 import { nameEvent } from '../ledger/ledger-row.ts'
@@ -22,7 +22,7 @@ const LEDGER_MS = 30_000
 
 export type Handling = WorkerTable & {
   readonly registry: Registry
-  /** Aborts when no more events may start. */
+  /** Aborts when no more handlers may start. */
   readonly stop: AbortSignal
 }
 
@@ -49,7 +49,7 @@ export function createHandling(handling: Handling): Destination {
     paused: () => false,
     send: async (row) => {
       if (stop.aborted) return { status: 'unsent' }
-      const content = readBody(row.body, handling.largeNumbers)
+      const content = handling.contentOf(row)
       const event = content.ok ? content.event : undefined
       const id = event === undefined ? row.id : uniqueId(event)
       const rerun = decodeRerun(row.note ?? '')
@@ -80,9 +80,9 @@ export function createHandling(handling: Handling): Destination {
       const open = jobs.filter(({ name }) => !ends.has(name))
       const alone = decisions.some(({ status }) => status === 'suspect')
       const run = async (): Promise<void> => {
-        if (stop.aborted) return
         for (const job of open) {
-          if (!(await handling.isCurrent(row))) return
+          // After a stop, the next worker runs the other handlers. The stop can also come during the read.
+          if (stop.aborted || !(await handling.isCurrent(row)) || stop.aborted) return
           ends.set(job.name, await runJob(handling, task, job, alone))
         }
       }

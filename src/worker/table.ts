@@ -1,7 +1,9 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { type Clock, systemClock } from '../clock.ts'
+import { type Clock, nextTurn, systemClock } from '../clock.ts'
 import type { RunDependencies } from '../consumer/attempt/run-handler.ts'
 import { errorName } from '../errors.ts'
+import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
+import { warnOfText, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { isName } from '../event/validate.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
@@ -68,6 +70,8 @@ export const TABLE_OPTIONS = {
 export type WorkerTable = RunDependencies & {
   readonly leaseMs: number
   readonly largeNumbers: LargeNumbers | undefined
+  /** The event of a row. */
+  readonly contentOf: (row: PendingRow) => DecodedBody
   /** Starts the relay's engine with one destination. It starts no more rows when `isOver` returns true. */
   readonly begin: (destination: Destination, isOver: () => boolean) => Promise<RelayRun>
   /** Returns work that is due, in random order: several workers rarely take the same, and a backlog has no advantage. */
@@ -128,6 +132,12 @@ export function openTable(options: TableOptions): WorkerTable {
     telemetry,
     leaseMs,
     largeNumbers,
+    contentOf: ({ body, created = clock.now() }) => {
+      const numbers = watchNumbers(largeNumbers)
+      const content = readBody(body, numbers.reading)
+      if (numbers.gaveText) warnOfText(logger, options.logger, content)
+      return withTime(content, created)
+    },
     begin: async (destination, isOver) => {
       const regions = new Set([region ?? (await client.config.region())])
       const routing = { publishers: [], destinationsOf: () => [HERE] }
@@ -136,7 +146,7 @@ export function openTable(options: TableOptions): WorkerTable {
       const run = beginRun(deps, Number.POSITIVE_INFINITY)
       const mark: RelayRun['marker']['mark'] = (row) => {
         // Marks rows soon, together with others, because this run never ends.
-        setImmediate(() => void run.marker.flush())
+        void nextTurn().then(() => run.marker.flush())
         run.marker.mark(row)
       }
       return {

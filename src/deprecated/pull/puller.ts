@@ -1,7 +1,7 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { type Backoff, retryBackoff } from '../../backoff.ts'
 import { failureReason } from '../../errors.ts'
-import { decodeBody } from '../../event/codec.ts'
+import { decodeBody, withTime } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
 import { checkBackoff, checkOptions, checkShortName, given, inRange, RANGES } from '../../options.ts'
@@ -118,7 +118,9 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     }
     const { claims = 0, note } = readPulledRow(image, key)
     const content =
-      reading.kind === 'pending' ? decodeBody(reading.row.body) : { ok: false as const, reason: reading.reason }
+      reading.kind === 'pending'
+        ? withTime(decodeBody(reading.row.body), reading.row.created ?? clock.now())
+        : { ok: false as const, reason: reading.reason }
     if (reading.kind === 'pending' && reading.row.forgotten) await changeRow(table, row, toRelayed())
     else if (!content.ok) await markDead(row, `malformed: ${content.reason}`)
     else if (claims >= maxClaims) await markDead(row, `claimed ${claims} times, and the last lease has ended`)

@@ -130,11 +130,11 @@ describe('reading a message', () => {
     }
     expect(read({ kind: 'paid', total: 7 }, decode)).toMatchObject({
       id: 'old-shop/m1',
-      content: { ok: true, event: { id: 'm1', type: 'paid', data: { total: 7 }, time: '', headers: {} } },
+      content: { ok: true, event: { id: 'm1', type: 'paid', data: { total: 7 }, headers: {} } },
     })
     const reason = (body: string) => readMessage(sqsRecord({ body }), decode).content
     expect(reason('{')).toMatchObject({ ok: false, reason: expect.stringMatching(/^decode failed: SyntaxError: /) })
-    expect(reason('{"kind":7}')).toEqual({ ok: false, reason: 'decode returned no id, source or type' })
+    expect(reason('{"kind":""}')).toEqual({ ok: false, reason: 'decode returned no id, source or type' })
     expect(reason('{}')).toEqual({ ok: false, reason: 'the body is not a CloudEvents 1.0 event' })
   })
 

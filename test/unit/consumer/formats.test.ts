@@ -123,8 +123,8 @@ describe('a message', () => {
 
 describe('decode', () => {
   it('that throws for an SNS message gives a dead letter with its error', () => {
-    expect(dataOf(fromTopic('<xml/>'), { decode: (text) => JSON.parse(text) })).toMatch(
-      /^dead: decode failed: SyntaxError/,
+    expect(dataOf(fromTopic('<xml/>'), { decode: (text) => new URL(text) as never })).toMatch(
+      /^dead: decode failed: TypeError/,
     )
   })
 
