@@ -1,6 +1,7 @@
 import type { Backoff } from '../backoff.ts'
 import { type Clock, systemClock } from '../clock.ts'
 import { currentLedger } from '../deprecated/ledger.ts'
+import { readVariables } from '../first-use.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, isText, RANGES } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
@@ -114,6 +115,7 @@ export async function processOnce<Result>(
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (typeof fn !== 'function') throw invalidSetting('fn', 'must be a function')
   const { consumer, handler, eventId, life = 0, round = life, alone = true, outbox, eventsAgain } = options
+  readVariables(ledger, outbox)
   const { clock = systemClock } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
   if (!isText(eventId) || Buffer.byteLength(eventId) > MAX_ID_BYTES) {

@@ -1,6 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../clock.ts'
 import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../options.ts'
+import { logPatterns, patternsInRoutes } from '../patterns.ts'
 import { createPool } from '../pool.ts'
 import { type PendingRow, type RowImage, type RowReading, readRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
@@ -88,6 +89,7 @@ export function wireRelay(
     clock,
     ...unfailing(options),
   }
+  logPatterns(wiring.logger, patternsInRoutes(routes))
   return async () => {
     const { region = await client.config.region() } = options
     return { ...wiring, region, regions: new Set([region, ...takeOverRegions]) }

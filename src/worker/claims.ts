@@ -3,11 +3,14 @@ import { failureReason } from '../errors.ts'
 import { readBody } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
+import { readVariables, withVariable } from '../first-use.ts'
 import { type Claim, failureOf, type LedgerWriteOutcome } from '../ledger/ledger.ts'
 import { nameEvent } from '../ledger/ledger-row.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../options.ts'
+import { logPatterns, patternsInRoutes } from '../patterns.ts'
 import { openLane, relayRows } from '../relay/relay-rows.ts'
 import type { Answer, RelayRun } from '../relay/run.ts'
+import { VARIABLES } from '../settings.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { isOrderedKey } from '../table/row.ts'
@@ -63,18 +66,22 @@ export type Claimer = {
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
 
+const TABLE = { option: 'tableName', variable: VARIABLES.outboxTable, example: 'outbox-table' }
 const CLAIM_OPTIONS = { limit: true } as const
 const LIMIT = { min: 1, max: 100, default: 10, unit: 'events' }
 
 /** Creates a claimer for your own loop. It works like {@link runWorker}. Throws `INVALID_SETTING` for wrong options. */
 export function createClaimer(options: ClaimerOptions): Claimer {
   checkOptions('createClaimer', options, OPTIONS)
+  if (options.tableName === undefined)
+    return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))
   const { consumer, handler } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
   const maxAttempts = inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
   const backoff = checkBackoff(options.backoff)
   const table = openTable(options)
   const { clock, ledger, leaseMs } = table
+  logPatterns(table.logger, patternsInRoutes([options]))
   /** The tokens of unfinished claims, and when their leases end. */
   const open = new Map<string, number>()
   /** The token of an event that must run alone. */
@@ -174,6 +181,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     claim: async (claimOptions = {}) => {
       checkOptions('claim', claimOptions, CLAIM_OPTIONS)
       const limit = inRange('limit', claimOptions.limit, LIMIT)
+      readVariables(ledger)
       const found: Found[] = []
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)
       const isFull = (): boolean =>

@@ -1,8 +1,10 @@
 import { type Around, checkRegistry, type Handler } from '../consumer/handler.ts'
 import { errorName } from '../errors.ts'
+import { readVariables } from '../first-use.ts'
 import { checkOptions, inRange, invalidSetting } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { pagesOf } from '../pages.ts'
+import { logPatterns, patternsInHandlers, patternsInRoutes } from '../patterns.ts'
 import { createPool } from '../pool.ts'
 import { openLane, relayRows } from '../relay/relay-rows.ts'
 import { isOrderedKey } from '../table/row.ts'
@@ -85,6 +87,8 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const table = openTable(options)
   const { clock, logger } = table
   checkRegistry(options, table.ledger, outbox)
+  readVariables(table.ledger, outbox)
+  logPatterns(logger, [...patternsInRoutes([options]), ...patternsInHandlers(options)])
   const holding = options.handlers.findIndex(({ onDeadLetter }) => onDeadLetter === 'hold')
   if (holding !== -1)
     throw invalidSetting(
