@@ -65,8 +65,8 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
   const time = skippingClock(createManualClock())
   const skip = (ms: number): void => time.skipTo(time.now() + Math.ceil(ms))
   const skipping: Clock = { ...time, sleep: async (ms) => skip(ms) }
-  // A sleep with a signal is a time limit, and must not make the time pass.
-  const clock: Clock = { ...time, sleep: (ms, signal) => (signal ? time : skipping).sleep(ms, signal) }
+  // A long sleep with a signal is a time limit, and must not make the time pass.
+  const clock: Clock = { ...time, sleep: (ms, signal) => (signal && ms > 1000 ? time : skipping).sleep(ms, signal) }
   const fake = createFakeDynamo({ clock })
   const service = createSqsService({ clock: skipping, endpoint: 'http://sqs.invalid', refuseRequest: () => undefined })
   const [dynamo, sqs] = [fastClient(fake), fastSqs(service)]
@@ -179,7 +179,7 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
     sqs,
     outboxTable,
     consumers: parts.map(({ name, ledgerTable, urls }) => ({ name, ledgerTable, ...urls })),
-    clock: skipping,
+    clock,
   }
 
   const shop = {

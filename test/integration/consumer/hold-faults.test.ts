@@ -1,6 +1,17 @@
 import { describe, expect, it } from 'vitest'
-import { redrive } from '../../../src/ops/index.ts'
-import { ANN, HOUR, openWiredShop } from '../../support/wired-shop.ts'
+import { discard, forget, redrive, replay } from '../../../src/ops/index.ts'
+import { asks, atEachRequest, followedBy, precededBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import {
+  ANN,
+  DAY,
+  entriesRefused,
+  fail,
+  HOUR,
+  MINUTE,
+  openWiredShop,
+  WHY,
+  type WiredShop,
+} from '../../support/wired-shop.ts'
 
 const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 
@@ -20,4 +31,182 @@ describe('the duplicate of a dead event', () => {
       expect(shop.done).toEqual(['pay 2', 'pay 3'])
     },
   )
+})
+
+const ALL = { ...ANN, select: { all: true } } as const
+
+/** Event 1 of the group `g` is dead, and the others are parked. The handler is fixed. */
+async function held(keys = [1, 2, 3], options: Parameters<typeof openWiredShop>[0] = {}) {
+  const shop = openWiredShop({ ...HOLDING, ...options })
+  const ids = await shop.order(keys, 'g')
+  shop.fix()
+  shop.runs.length = 0
+  return Object.assign(shop, { ids, head: { ...WHY, select: { ids: [ids[0]] } } })
+}
+
+const TROUBLES: [string, (shop: WiredShop) => Trouble][] = [
+  ['fails', () => refused()],
+  ['is denied', () => refused('AccessDeniedException')],
+  ['loses its answer', () => unanswered],
+  ['is the last of its process', (shop) => followedBy(shop.crash)],
+]
+
+describe.each(TROUBLES)('if any one request of the consumer %s', (_, trouble) => {
+  it('no event passes the dead letter, and all are stored', () =>
+    atEachRequest(
+      async () => {
+        const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
+        shop.handle = (run) => run.event.key === '1' && fail(run)
+        for (const key of ['1', '2']) await shop.write({ key, group: 'g' })
+        return shop
+      },
+      (shop) => shop.consumer,
+      (shop) => shop.run(HOUR),
+      async (shop, match, where) => {
+        shop.consumer.once(match, trouble(shop))
+        await shop.run(2 * HOUR)
+        expect([shop.done, await shop.listed()], where).toEqual([[], ['1 dead', '2 parked']])
+        expect(shop.deadLetters.depth().visible, where).toBeGreaterThan(0)
+      },
+    ))
+
+  it('the parked events run in order after the redrive, and none stays behind', () =>
+    atEachRequest(
+      async () => {
+        const shop = await held([1, 2], { handler: { onDeadLetter: 'hold', maxAttempts: 1 } })
+        await redrive(shop.system, shop.head)
+        await shop.write({ key: '3', group: 'g' })
+        return shop
+      },
+      (shop) => shop.consumer,
+      (shop) => shop.run(HOUR),
+      async (shop, match, where) => {
+        shop.consumer.once(match, trouble(shop))
+        await shop.run(2 * HOUR)
+        expect([...new Set(shop.done)], where).toEqual(['pay 1', 'pay 2', 'pay 3'])
+        expect(shop.done, where).toEqual(shop.done.toSorted())
+        expect([await shop.listed(), shop.search('secret-2')], where).toEqual([[], ['outbox']])
+      },
+    ))
+})
+
+it('a message stays in the queue if the time is up before its hold is empty', async () => {
+  const shop = await held([1, 2, 3, 4])
+  shop.handle = () => shop.skip(25_000)
+  await redrive(shop.system, shop.head)
+  await shop.deliver()
+  expect(shop.done.length).toBeLessThan(4)
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
+})
+
+it('a hold, its positions and its letters never expire', async () => {
+  const shop = await held()
+  const now = shop.clock.now() / 1000
+  for (const { pk, sk, expires } of shop.rows.items())
+    if (Number(expires?.N) < now + 3650 * 86_400) shop.rows.delete(pk?.S ?? '', sk?.S)
+  await shop.order([4], 'g')
+  await redrive(shop.system, shop.head)
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
+})
+
+it('the duplicate of a parked event takes no second place, also in another message group', async () => {
+  const shop = await held()
+  const row = shop.outboxRows.items().find(({ id, body }) => id?.S === shop.ids[1] && body !== undefined)
+  shop.duplicate(shop.ids[1])
+  shop.send(row?.['body']?.S ?? '', 'another group')
+  await shop.run(MINUTE)
+  expect([shop.runs, shop.queue.depth()]).toMatchObject([[], { visible: 0, invisible: 0 }])
+  await redrive(shop.system, shop.head)
+  await shop.run(HOUR)
+  expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
+})
+
+it('a parked event that is forgotten while it is being parked is not stored', async () => {
+  const shop = await held([1])
+  const erase = () => forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
+  shop.consumer.once(asks('TransactWriteItems', '! letter'), precededBy(erase))
+  await shop.order([2, 3], 'g')
+  expect([shop.inTables('secret-2'), await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
+})
+
+it('a head whose row is gone keeps holding its group', async () => {
+  const shop = await held([1, 2])
+  shop.rows.delete(shop.ids[0], 'c/pay')
+  await shop.order([3], 'g')
+  await shop.run(HOUR)
+  expect([shop.runs, await shop.listed()]).toEqual([[], ['1 unknown', '2 parked', '3 parked']])
+})
+
+describe('the copy of a head', () => {
+  const copiesAfter = async (shop: WiredShop, ms: number, key: number): Promise<number> => {
+    shop.deadLetters.purge()
+    shop.skip(ms)
+    await shop.order([key], 'g')
+    return shop.deadLetters.depth().visible
+  }
+
+  it('is sent again once a week, and no more often', async () => {
+    const shop = await held([1])
+    const counts = []
+    for (const [n, days] of [6, 2, 6, 2].entries()) counts.push(await copiesAfter(shop, days * DAY, n + 2))
+    expect(counts).toEqual([0, 1, 0, 1])
+  })
+
+  it('is sent by the next event if SQS has refused it', async () => {
+    const shop = await held([1])
+    const end = shop.consumer.always(asks('SendMessage'), refused())
+    expect(await copiesAfter(shop, 8 * DAY, 2)).toBe(0)
+    end()
+    expect(await copiesAfter(shop, MINUTE, 3)).toBe(1)
+  })
+})
+
+describe('after a discard of the head', () => {
+  it('each held group goes on', async () => {
+    const shop = openWiredShop(HOLDING)
+    await shop.order(['a1', 'a2'], 'a')
+    await shop.order(['b1', 'b2'], 'b')
+    shop.fix()
+    await discard(shop.system, { ...ALL, ...WHY })
+    await shop.run()
+    expect(shop.done.sort()).toEqual(['pay a2', 'pay b2'])
+  })
+
+  it('and of the event behind it, the third one runs', async () => {
+    const shop = await held()
+    await discard(shop.system, { ...WHY, select: { ids: shop.ids.slice(0, 2) } })
+    await shop.run()
+    expect([shop.runs, await shop.listed()]).toEqual([['pay 3'], []])
+  })
+
+  it.each([
+    ['its entry', entriesRefused],
+    ['the request', refused()],
+  ])('the command fails if SQS refuses %s for the next event, which stays listed', async (_, trouble) => {
+    const shop = await held()
+    shop.operator.once(asks('SendMessage'), trouble)
+    await expect(discard(shop.system, shop.head)).rejects.toThrow()
+    expect(await shop.listed()).toEqual(['2 parked', '3 parked'])
+  })
+
+  it('in a dry run, nothing is sent', async () => {
+    const shop = await held()
+    await discard(shop.system, { ...shop.head, dryRun: true })
+    expect([shop.queue.depth().visible, await shop.listed()]).toEqual([0, ['1 dead', '2 parked', '3 parked']])
+  })
+})
+
+it('a discard of a parked event does not run the dead one before it', async () => {
+  const shop = await held()
+  await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
+  await shop.run(HOUR)
+  expect([shop.runs, await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
+})
+
+it('a replay with `missing` leaves dead and parked events to the redrive', async () => {
+  const shop = await held()
+  const options = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], missing: true }
+  expect(await replay(shop.system, options)).toMatchObject({ replayed: 0, left: 3 })
 })

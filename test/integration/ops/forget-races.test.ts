@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { type ForgetReport, forget } from '../../../src/ops/index.ts'
-import { asks, atEachRequest, followedBy, precededBy, refused, unanswered } from '../../support/wire.ts'
+import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../support/wire.ts'
 import { ANN, contains, fail, HOUR, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
@@ -33,6 +33,21 @@ describe.each([
         if (!isComplete(report)) expect(isComplete(await forget(shop.system, K, ANN)), where).toBe(true)
         expect(shop.search('secret'), where).toEqual([])
       },
+      readsIndex,
+    ))
+
+  it('after a `forget` that has returned, although one of its requests failed, leaves nothing', () =>
+    atEachRequest(
+      queued(options),
+      (shop) => shop.operator,
+      (shop) => forget(shop.system, K, ANN),
+      async (shop, match, where) => {
+        shop.operator.once(match, refused())
+        await forget(shop.system, K, ANN).catch(() => forget(shop.system, K, ANN))
+        await shop.run(HOUR)
+        expect(shop.search('secret'), where).toEqual([])
+      },
+      readsIndex,
     ))
 
   it('and is forgotten during any request of the consumer leaves nothing in the tables', () =>

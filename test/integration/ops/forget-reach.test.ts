@@ -344,6 +344,13 @@ describe('effects', () => {
     expect((await forget(shop.system, K, RELATED)).remains).toMatchObject([{ where: 'outbox', name: 'outbox' }])
   })
 
+  it('of every event of a group are found', async () => {
+    const shop = await withChain()
+    await shop.order(['ab', 'cd'], 'g')
+    expect((await forget(shop.system, G, RELATED)).events).toHaveLength(4)
+    expect(shop.inTables('secret-cd')).toEqual([])
+  })
+
   it('of every handler and consumer are found', async () => {
     const shop = openWiredShop({ consumers: ['c', 'd'], names: ['mail', 'pay'] })
     shop.handle = (run) =>

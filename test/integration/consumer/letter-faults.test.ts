@@ -1,0 +1,250 @@
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../src/consumer/index.ts'
+import { listRetries, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
+import { asks, atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
+
+const ALL = { ...ANN, select: { all: true } } as const
+const followUp = ({ event, ctx }: Run) =>
+  event.key === undefined || ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: 'effect' }] })
+const effects = ({ outboxRows }: WiredShop) =>
+  outboxRows.items().filter(({ body }) => body?.S?.includes('effect')).length
+const expiresInDays = (shop: WiredShop, id: string) =>
+  Math.round((Number(shop.rows.get(id, 'c/pay')?.['expires']?.N) * 1000 - shop.clock.now()) / DAY)
+
+describe.each<[string, (shop: WiredShop) => Trouble]>([
+  ['fails', () => refused()],
+  ['is throttled', () => refused('ThrottlingException')],
+  ['loses its answer', () => unanswered],
+  ['is the last of its process', (shop) => followedBy(shop.crash)],
+])('if any one request of the consumer %s', (_, trouble) => {
+  const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
+    atEachRequest(
+      open,
+      (shop) => shop.consumer,
+      (shop) => shop.run(HOUR),
+      async (shop, match, where) => {
+        shop.consumer.once(match, trouble(shop))
+        await shop.run(2 * HOUR)
+        expect(shop.queue.depth(), where).toMatchObject({ visible: 0, invisible: 0 })
+        await check(shop, where)
+      },
+    )
+
+  it('a failing event ends as a stored letter with a copy, and its group goes on', () =>
+    story(
+      async () => {
+        const shop = openWiredShop({ handler: { maxAttempts: 2 } })
+        shop.handle = (run) => run.event.key === '1' && fail(run)
+        for (const key of ['1', '2']) await shop.write({ key, group: 'g' })
+        return shop
+      },
+      async (shop, where) => {
+        expect(shop.runs, where).toEqual(shop.runs.toSorted())
+        expect(shop.done, where).toContain('pay 2')
+        expect(shop.deadLetters.depth().visible, where).toBeGreaterThan(0)
+        shop.deadLetters.purge()
+        expect(await shop.listed(), where).toEqual(['1 dead'])
+      },
+    ))
+
+  it('a redriven event commits once, and its letter is emptied', () =>
+    story(
+      async () => {
+        const shop = openWiredShop()
+        await shop.order([1])
+        shop.handle = followUp
+        await redrive(shop.system, ALL)
+        return shop
+      },
+      async (shop, where) => {
+        expect([effects(shop), await shop.listed(), shop.search('secret-1')], where).toEqual([
+          1,
+          [],
+          // The error of its first round stays, unless the event is forgotten.
+          ['outbox', 'ledger-c'],
+        ])
+        expect(
+          shop.rows.items().filter(({ data, openShard }) => data ?? openShard),
+          where,
+        ).toEqual([])
+        expect(Math.max(...shop.rows.items().map(({ expires }) => Number(expires?.N ?? 0))) * 1000, where).toBeLessThan(
+          shop.clock.now() + 40 * DAY,
+        )
+      },
+    ))
+
+  it('the letter of an event that had no handler is closed after a redrive in the AWS console', () =>
+    story(
+      async () => {
+        const shop = openWiredShop()
+        await shop.write({ key: '1', type: 'order.paid' })
+        await shop.run(HOUR)
+        shop.deploy({ ignore: ['order.paid'] })
+        shop.moveCopies()
+        return shop
+      },
+      async (shop, where) => expect(await shop.listed(), where).toEqual([]),
+    ))
+
+  it('a handler that only asks to wait uses up no attempt', () =>
+    story(
+      async () => {
+        const shop = openWiredShop()
+        shop.handle = () => shop.runs.length > 2 || Promise.reject(retryLater({ seconds: 30, all: true }))
+        await shop.write({ key: '1' })
+        return shop
+      },
+      async (shop, where) => expect([shop.done.at(-1), await shop.listed()], where).toEqual(['pay 1', []]),
+    ))
+})
+
+describe('a row that has a letter does not expire', () => {
+  it.each([
+    ['is retried', fail],
+    ['waits for ten days', () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))],
+    ['has crashed', undefined],
+  ])('while its redrive %s', async (_, handle) => {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1])
+    shop.deploy({ handler: { maxAttempts: 8 } })
+    shop.handle = handle ?? shop.crash
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect([shop.runs.length, expiresInDays(shop, id) > 3650]).toEqual([2, true])
+  })
+})
+
+it('a row is listed after a crash, from the claim that takes over', async () => {
+  const shop = openWiredShop({ handler: { maxAttempts: 8 } })
+  shop.handle = shop.crash
+  await shop.order([1])
+  await shop.run(70_000)
+  expect([shop.runs.length, (await listRetries(shop.system)).items.length]).toEqual([2, 1])
+})
+
+describe('a replay writes follow-up events', () => {
+  const REPLAY = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], again: true }
+
+  it('only once, also if it fails, dies and is redriven', async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: 2 } })
+    shop.handle = followUp
+    await shop.order([1], 'g')
+    shop.handle = fail
+    await replay(shop.system, REPLAY)
+    await shop.run(HOUR)
+    shop.handle = followUp
+    await redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    expect([shop.done.filter((run) => run === 'pay 1').length, effects(shop)]).toEqual([2, 1])
+  })
+
+  it('again on request, also after a redrive', async () => {
+    const shop = openWiredShop()
+    shop.handle = followUp
+    await shop.order([1], 'g')
+    shop.handle = fail
+    await replay(shop.system, { ...REPLAY, withEvents: true })
+    await shop.run(HOUR)
+    shop.handle = followUp
+    await redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    expect(effects(shop)).toBe(2)
+  })
+
+  it('of a handler that has never finished the event', async () => {
+    const shop = openWiredShop()
+    await shop.order([1], 'g')
+    shop.handle = followUp
+    await replay(shop.system, REPLAY)
+    await shop.run(HOUR)
+    expect(effects(shop)).toBe(1)
+  })
+})
+
+it('the idempotency key is the same in each attempt, redrive and replay, and differs by handler', async () => {
+  const shop = openWiredShop({ names: ['mail', 'pay'], handler: { maxAttempts: 2 } })
+  const keys = new Set<string>()
+  shop.handle = (run) => keys.add(run.ctx.idempotencyKey) && (run.ctx.redriven || fail(run))
+  await shop.order([1], 'g')
+  await shop.run(HOUR)
+  await redrive(shop.system, ALL)
+  await shop.run(HOUR)
+  await replay(shop.system, { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'] })
+  await shop.run(HOUR)
+  expect([shop.runs.length, keys.size]).toEqual([7, 2])
+})
+
+describe('a pause', () => {
+  const PAY = { ...ANN, name: 'c/pay' }
+  const readsPauses = asks('BatchGetItem', '"pause"')
+  const waitOnce = (shop: WiredShop, seconds: number) => {
+    shop.handle = () => shop.runs.length > 1 || Promise.reject(retryLater({ seconds, all: true }))
+  }
+
+  it('reaches a running process within 10 seconds, and uses up no attempt', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.order([1])
+    await pause(shop.system, PAY)
+    shop.skip(10_000)
+    await shop.order([2])
+    await shop.run(HOUR)
+    expect(shop.runs).toEqual(['pay 1'])
+    await resume(shop.system, { name: PAY.name })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('stops the next event of a batch that takes long', async () => {
+    const shop = openWiredShop()
+    shop.handle = () => shop.runs.length > 1 || pause(shop.direct, PAY).then(() => shop.skip(11_000))
+    await shop.order([1, 2], 'g')
+    await shop.run(HOUR)
+    expect([shop.runs, await shop.listed()]).toEqual([['pay 1'], []])
+    await resume(shop.system, { name: PAY.name })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('that another process has made longer is read again at its end', async () => {
+    const shop = openWiredShop()
+    waitOnce(shop, 4)
+    await shop.order([1])
+    await pause(shop.system, PAY)
+    await shop.run(HOUR)
+    expect(shop.runs).toEqual(['pay 1'])
+  })
+
+  it('of the handler holds in its process if it cannot be stored', async () => {
+    const shop = openWiredShop()
+    waitOnce(shop, 600)
+    shop.consumer.once(asks('UpdateItem', '"pause"'), refused())
+    await shop.order([1])
+    await shop.order([2])
+    expect(shop.runs).toEqual(['pay 1'])
+    await shop.run(HOUR)
+    expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('of the handler is not shortened by another event', async () => {
+    const shop = openWiredShop()
+    shop.handle = async ({ event }) => {
+      if (event.key === 'short') await new Promise((resolve) => setImmediate(resolve))
+      throw retryLater({ seconds: event.key === 'long' ? 3600 : 1, all: true })
+    }
+    await shop.order(['long', 'short'])
+    shop.deploy()
+    await shop.run(30 * MINUTE)
+    expect(shop.runs).toHaveLength(2)
+  })
+
+  it('holds while it cannot be read', async () => {
+    const shop = openWiredShop()
+    await pause(shop.system, PAY)
+    await shop.order([1])
+    shop.consumer.always(readsPauses, refused())
+    await shop.run(HOUR)
+    expect(shop.runs).toEqual([])
+  })
+})
