@@ -1,5 +1,4 @@
 import {
-  BatchExecuteStatementCommand,
   type BatchExecuteStatementCommandInput,
   type BatchStatementResponse,
   type DynamoDBClient,
@@ -10,6 +9,8 @@ import {
   type UpdateItemCommandInput,
 } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../aws/batch-read.ts'
+import { executeStatements } from '../aws/execute-statements.ts'
+import { refusalReason } from '../aws/refused-statement.ts'
 import type { Clock } from '../clock.ts'
 import { errorName } from '../errors.ts'
 import { type Change, type ExpectedRow, guardedUpdate } from '../table/guard.ts'
@@ -18,7 +19,7 @@ import { countQuery, groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ON
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
 import { restoreUpdate } from '../table/replaced-row.ts'
 import { itemKey } from '../table/row.ts'
-import type { MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
+import type { Explain, MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
 import { fireStatements, markStatements, toDeadLetter, toProgress, toSchedule } from '../table/transitions.ts'
 
 type DynamoRowStoreOptions = {
@@ -42,9 +43,18 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
   }
   const update = (guard: ExpectedRow, change: Change, signal: AbortSignal): Promise<WriteResult> =>
     write(guardedUpdate(tableName, guard, change), signal)
-  const execute = async (input: BatchExecuteStatementCommandInput, signal: AbortSignal): Promise<MarkAnswer[]> => {
-    const { Responses } = await client.send(new BatchExecuteStatementCommand(input), { abortSignal: signal })
-    return (input.Statements ?? []).map((_, n) => markAnswer(Responses?.[n]))
+  const execute = async (
+    { Statements = [] }: BatchExecuteStatementCommandInput,
+    signal: AbortSignal,
+    explain?: Explain,
+  ): Promise<MarkAnswer[]> => {
+    const responses = await executeStatements(client, Statements, { abortSignal: signal })
+    return responses.map((response, n) => {
+      const answer = markAnswer(response)
+      if (answer !== 'written' && answer !== 'stale')
+        explain?.(n, response?.Error === undefined ? 'NoAnswer' : refusalReason(response.Error, Statements[n]))
+      return answer
+    })
   }
 
   return {
@@ -66,11 +76,11 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
         throw error
       }
     },
-    markRelayed: (marks, signal) => execute(markStatements(tableName, marks), signal),
+    markRelayed: (marks, signal, explain) => execute(markStatements(tableName, marks), signal, explain),
     addProgress: (guard, progress, signal) => update(guard, toProgress(progress), signal),
     deadLetter: (guard, change, signal) => update(guard, toDeadLetter(guard, change), signal),
     schedule: (guard, due, signal) => update(guard, toSchedule(due), signal),
-    fire: (rows, at, signal) => execute(fireStatements(tableName, rows, at), signal),
+    fire: (rows, at, signal, explain) => execute(fireStatements(tableName, rows, at), signal, explain),
     restore: (row, at, signal) => write(restoreUpdate(tableName, row, at), signal),
     readIndex: async (range, signal) => {
       const { Items, LastEvaluatedKey } = await client.send(new QueryCommand(indexQuery(tableName, range)), {

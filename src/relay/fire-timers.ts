@@ -62,17 +62,15 @@ function dueTimer({ regions, clock }: RelayRun, image: RowImage): Timer | undefi
 async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Promise<void> {
   await untilDue(run, Math.max(...timers.map(({ due }) => due)))
   const at = run.clock.now()
-  let reason = 'the table did not accept the write'
+  const reasons = new Set<string>()
   const answers = await writeBatch(
     run.clock,
     timers,
-    (open) => run.ask((store, signal) => store.fire(open, at, signal)),
-    (error) => {
-      reason = errorName(error)
-    },
+    (open, explain) => run.ask((store, signal) => store.fire(open, at, signal, explain)),
+    (reason) => reasons.add(reason),
   )
   const failed = [...answers.values()].filter((answer) => answer !== 'written' && answer !== 'stale')
-  if (failed.length > 0) warn(run, failed.length, reason)
+  if (failed.length > 0) warn(run, failed.length, [...reasons].join('; '))
   // Only a foreign row can have both a time and a group. The sweeper sends it in its turn.
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))
   const readings = fired.map((timer) => run.read({ ...timer.image, ...pendingFrom(timer, at) }))

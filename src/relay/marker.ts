@@ -1,10 +1,9 @@
 import type { Clock } from '../clock.ts'
-import { errorName } from '../errors.ts'
 import { createPool } from '../pool.ts'
 import { type ExpectedRow, expectedOf } from '../table/guard.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
-import type { MarkAnswer, RowStore } from '../table/row-store.ts'
+import type { Explain, MarkAnswer, RowStore } from '../table/row-store.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
 import type { TimeBudget } from './time-budget.ts'
 import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
@@ -52,17 +51,17 @@ export function createMarker({ store, clock, budget, telemetry, logger, keepSeco
   let outlasts = false
 
   /** The sweeper reads from `expires` when a row was marked. So each try has its own time. */
-  const write = (rows: readonly ExpectedRow[]): Promise<readonly MarkAnswer[]> => {
+  const write = (rows: readonly ExpectedRow[], explain: Explain): Promise<readonly MarkAnswer[]> => {
     const expires = Math.floor(clock.now() / 1000) + keepSeconds
     const marks = rows.map((row) => ({ ...row, expires }))
-    return budget.call((signal) => store.markRelayed(marks, signal))
+    return budget.call((signal) => store.markRelayed(marks, signal, explain))
   }
   const send = async (marks: Map<string, ExpectedRow>, outlast: () => boolean): Promise<void> => {
     const answers = await writeBatch(
       clock,
       [...marks.values()],
       write,
-      (error, count) => logger.warn('rows could not be marked as relayed', { marks: count, reason: errorName(error) }),
+      (reason, count) => logger.warn('rows could not be marked as relayed', { marks: count, reason }),
       outlast,
     )
     let written = 0

@@ -1,7 +1,7 @@
 import { jitter } from '../backoff.ts'
 import type { Clock } from '../clock.ts'
 import { errorName } from '../errors.ts'
-import type { MarkAnswer } from '../table/row-store.ts'
+import type { Explain, MarkAnswer } from '../table/row-store.ts'
 
 /** The most statements in one `BatchExecuteStatement`. */
 export const ROWS_PER_WRITE = 25
@@ -20,32 +20,38 @@ const THROTTLING: ReadonlySet<string> = new Set([
 /**
  * Changes up to 25 rows, and tries again those that were busy or throttled. Returns the last answer for each row. Never
  * rejects: a request that fails is reported and repeated. The condition makes this safe, even if only the answer was lost.
+ * DynamoDB refuses single statements without an error. Each reason for that is reported once, if it was a row's last answer.
  *
  * `outlast` is called after each try that was throttled. If it returns true, that try does not count.
  */
 export async function writeBatch<Row>(
   clock: Clock,
   rows: readonly Row[],
-  write: (rows: readonly Row[]) => Promise<readonly MarkAnswer[]>,
-  report: (error: unknown, rows: number) => void,
+  write: (rows: readonly Row[], explain: Explain) => Promise<readonly MarkAnswer[]>,
+  report: (reason: string, rows: number) => void,
   outlast: () => boolean = () => false,
 ): Promise<ReadonlyMap<Row, MarkAnswer>> {
   const results = new Map<Row, MarkAnswer>()
+  const reasons = new Map<Row | undefined, string>()
   let open = rows
   let isReported = false
   const answersTo = (error: unknown): readonly MarkAnswer[] => {
     const isThrottled = THROTTLING.has(errorName(error))
     // Throttling can last for hundreds of tries.
-    if (!(isThrottled && isReported)) report(error, open.length)
+    if (!(isThrottled && isReported)) report(errorName(error), open.length)
     isReported ||= isThrottled
     return open.map(() => (isThrottled ? 'throttled' : 'busy'))
   }
   for (let tries = 0, counted = 0; open.length > 0 && counted < TRIES; tries += 1) {
     if (tries > 0) await clock.sleep(jitter(tries, clock.random, { capMs: LONGEST_PAUSE_MS }))
-    const answers = await write(open).catch(answersTo)
+    const tried = open
+    for (const row of tried) reasons.delete(row)
+    const answers = await write(tried, (n, reason) => reasons.set(tried[n], reason)).catch(answersTo)
     for (const [n, row] of open.entries()) results.set(row, answers[n] ?? 'busy')
     open = open.filter((row) => results.get(row) === 'busy' || results.get(row) === 'throttled')
     if (!(answers.includes('throttled') && outlast())) counted += 1
   }
+  const all = [...reasons.values()]
+  for (const reason of new Set(all)) report(reason, all.filter((other) => other === reason).length)
   return results
 }

@@ -1,4 +1,5 @@
 import type { AttributeValue, BatchStatementRequest, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import { updateClauses } from '../aws/execute-statements.ts'
 import { itemKey, type RowKey } from './row.ts'
 
 /**
@@ -103,15 +104,14 @@ export function guardedStatement(
 ): BatchStatementRequest {
   const Parameters = [...Object.values(set), { S: row.pk }, { S: row.sk }]
   const test = (name: string, value: AttributeValue | null): string => {
-    if (value === null) return `"${name}" IS MISSING`
+    if (value === null) return `attribute_not_exists("${name}")`
     Parameters.push(value)
     return `"${name}" = ?`
   }
   const tests = requirements(row).map(([name, allowed]) => anyOf(allowed.map((value) => test(name, value))))
   const assigned = Object.keys(set).map((name) => `"${name}" = ?`)
-  const changes = [`SET ${assigned.join(', ')}`, ...remove.map((name) => `REMOVE "${name}"`)].join(' ')
   return {
-    Statement: `UPDATE "${tableName}" ${changes} WHERE "pk" = ? AND "sk" = ? AND ${tests.join(' AND ')}`,
+    Statement: `UPDATE "${tableName}" ${updateClauses(assigned, remove)} WHERE "pk" = ? AND "sk" = ? AND ${tests.join(' AND ')}`,
     Parameters,
   }
 }

@@ -32,7 +32,11 @@ export type RowStore = {
    */
   readonly readBefore: (pair: PairKeys, signal: AbortSignal) => Promise<'absent' | 'present' | 'busy'>
   /** Pending → relayed. Returns one answer for each mark, in order. At most 25 marks, and only one for each row. */
-  readonly markRelayed: (marks: readonly Mark[], signal: AbortSignal) => Promise<readonly MarkAnswer[]>
+  readonly markRelayed: (
+    marks: readonly Mark[],
+    signal: AbortSignal,
+    explain?: Explain,
+  ) => Promise<readonly MarkAnswer[]>
   /** Stores what destinations have done, while the row is pending. */
   readonly addProgress: (guard: ExpectedRow, progress: Progress, signal: AbortSignal) => Promise<WriteResult>
   /** Pending → dead. */
@@ -40,7 +44,12 @@ export type RowStore = {
   /** Sets when the sweeper, or a worker, may take a row. */
   readonly schedule: (guard: ExpectedRow, due: number, signal: AbortSignal) => Promise<WriteResult>
   /** Waiting → pending, `at` this time in ms. It has the limits and answers of `markRelayed`. */
-  readonly fire: (rows: readonly ExpectedRow[], at: number, signal: AbortSignal) => Promise<readonly MarkAnswer[]>
+  readonly fire: (
+    rows: readonly ExpectedRow[],
+    at: number,
+    signal: AbortSignal,
+    explain?: Explain,
+  ) => Promise<readonly MarkAnswer[]>
   /** Stores a row again that another Region has replaced. `stale`: that was done before. */
   readonly restore: (row: ReplacedRow, at: number, signal: AbortSignal) => Promise<WriteResult>
   /** Reads entries of a shard by `due`, the earliest first unless the range says otherwise. Eventually consistent. */
@@ -59,5 +68,8 @@ export type WriteResult = 'written' | 'stale'
 
 /** `busy`, `throttled`: it may succeed if you try again. `failed`: it was refused for another reason. */
 export type MarkAnswer = WriteResult | 'busy' | 'throttled' | 'failed'
+
+/** Gets the reason for each answer that is not a `WriteResult`, with its index. A reason contains no data. */
+export type Explain = (index: number, reason: string) => void
 
 type IndexPage = { readonly entries: readonly IndexEntry[]; readonly more: boolean }

@@ -11,7 +11,7 @@ import { watchStore } from './watched-store.ts'
 const MARK_FAULTS: Readonly<Record<'busy' | 'throttled' | 'failed' | 'ok', PartFault | undefined>> = {
   busy: { code: 'TransactionConflict' },
   throttled: { code: 'ThrottlingError' },
-  failed: { code: 'AccessDenied' },
+  failed: { code: 'AccessDenied', message: 'not authorized for K#shop/secret' },
   ok: undefined,
 }
 

@@ -61,6 +61,7 @@ export function createExpressions(bindings: Bindings) {
     },
     boundTo: (token) => {
       if (token === '?') return Parameters[parameters++] ?? fail('a value in Parameters is missing')
+      if (isStatement && token.toUpperCase() === 'NULL') return { NULL: true }
       return token.startsWith(':') ? bound(values, token) : undefined
     },
   }

@@ -1,0 +1,67 @@
+import {
+  BatchExecuteStatementCommand,
+  type BatchStatementRequest,
+  type BatchStatementResponse,
+  type DynamoDBClient,
+} from '@aws-sdk/client-dynamodb'
+
+/*
+ * Statements are written in the forms that DynamoDB is known to accept: `attribute_not_exists`, and a SET for each
+ * assignment before a REMOVE. The local engine dynoxide cannot parse these two, and has its own forms for them.
+ */
+
+/** The clients whose engine has refused a statement, and has taken its local form. */
+const localClients = new WeakSet<DynamoDBClient>()
+
+/** The part of an UPDATE between the table and WHERE. An assignment is a text such as `"due" = ?`. */
+export function updateClauses(assignments: readonly string[], removed: readonly string[]): string {
+  const set = `SET ${assignments.join(removed.length === 0 ? ', ' : ' SET ')}`
+  return [set, ...removed.map((name) => `REMOVE "${name}"`)].join(' ')
+}
+
+/** The same statement for dynoxide. Values are parameters, so the text contains only names. */
+export function localForm(statement: string): string {
+  return statement
+    .replace(/attribute_not_exists\(("\w+")\)/g, '$1 IS MISSING')
+    .replace(/(?<== (?:\?|NULL)) SET /g, ', ')
+}
+
+/**
+ * Sends up to 25 statements, and returns a response for each: undefined if DynamoDB gave none. A statement that the engine
+ * cannot parse has changed nothing, and is sent again in its local form. Rejects if a request fails. Then each statement
+ * may have been applied or not.
+ */
+export async function executeStatements(
+  client: DynamoDBClient,
+  statements: readonly BatchStatementRequest[],
+  options?: { readonly abortSignal: AbortSignal },
+): Promise<readonly (BatchStatementResponse | undefined)[]> {
+  const send = async (Statements: readonly BatchStatementRequest[]) => {
+    const command = new BatchExecuteStatementCommand({ Statements: [...Statements] })
+    const { Responses } = await client.send(command, options)
+    return Statements.map((_, n) => Responses?.[n])
+  }
+  if (localClients.has(client)) return send(statements.map(toLocal))
+  const responses = await send(statements)
+  const unparsed = statements.filter(
+    (statement, n) => isInvalid(responses[n]) && toLocal(statement).Statement !== statement.Statement,
+  )
+  if (unparsed.length === 0) return responses
+  const again = await send(unparsed.map(toLocal))
+  if (again.some(wasParsed)) localClients.add(client)
+  return statements.map((statement, n) =>
+    unparsed.includes(statement) ? again[unparsed.indexOf(statement)] : responses[n],
+  )
+}
+
+function toLocal(statement: BatchStatementRequest): BatchStatementRequest {
+  return { ...statement, Statement: localForm(statement.Statement ?? '') }
+}
+
+function isInvalid(response: BatchStatementResponse | undefined): boolean {
+  return response?.Error?.Code === 'ValidationError'
+}
+
+function wasParsed(response: BatchStatementResponse | undefined): boolean {
+  return response !== undefined && [undefined, 'ConditionalCheckFailed'].includes(response.Error?.Code)
+}

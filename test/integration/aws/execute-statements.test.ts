@@ -1,0 +1,59 @@
+import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
+import { expect, it } from 'vitest'
+import { executeStatements, localForm, updateClauses } from '../../../src/aws/execute-statements.ts'
+import { guardedStatement } from '../../../src/table/guard.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+
+const row = (pk: string) => ({ pk, sk: '-', shard: 'p#00', redrives: 0, redrivesStored: false })
+const mark = (pk: string) => guardedStatement('outbox', row(pk), { set: { expires: { N: '1' } }, remove: ['shard'] })
+const fire = (pk: string) => guardedStatement('outbox', { pk, sk: '-', shard: 'p#00' }, { set: { due: { N: '1' } } })
+
+/** `codeFor` decides which statements the engine refuses. */
+function engine(codeFor: (text: string) => string | undefined = () => undefined) {
+  const fake = createFakeDynamo({
+    failPart: (_action, _part, statement) => {
+      const code = codeFor(statement?.Statement ?? '')
+      return code === undefined ? undefined : { code }
+    },
+  })
+  for (const pk of ['a', 'b', 'c']) fake.table('outbox').put({ pk: { S: pk }, sk: { S: '-' }, shard: { S: 'p#00' } })
+  const run = async (...statements: ReturnType<typeof mark>[]) =>
+    (await executeStatements(fake.client, statements)).map((response) => response?.Error?.Code ?? 'applied')
+  const sent = () =>
+    fake.requests.map(({ input }) =>
+      (input as BatchExecuteStatementInput).Statements?.map(({ Statement = '' }) =>
+        Statement.includes('IS MISSING') ? 'local' : 'known',
+      ).join(),
+    )
+  return { run, sent }
+}
+
+it('statements have the forms that DynamoDB is known to accept, and each has a local form', () => {
+  const clauses = updateClauses(['"a" = ?', '"b" = NULL', '"c" = ?'], ['d'])
+  expect(clauses).toBe('SET "a" = ? SET "b" = NULL SET "c" = ? REMOVE "d"')
+  expect(localForm(clauses)).toBe('SET "a" = ?, "b" = NULL, "c" = ? REMOVE "d"')
+  expect(updateClauses(['"a" = ?', '"b" = ?'], [])).toBe('SET "a" = ?, "b" = ?')
+  expect(mark('a').Statement).toMatch(/ AND attribute_not_exists\("redrives"\)$/)
+})
+
+it('an engine that takes them gets one request, also if a condition fails', async () => {
+  const { run, sent } = engine()
+  expect(await run(mark('a'), mark('missing'))).toEqual(['applied', 'ConditionalCheckFailed'])
+  expect(sent()).toEqual(['known,known'])
+})
+
+it('only a statement that the engine cannot parse is sent again, and later ones have the local form at once', async () => {
+  const { run, sent } = engine((text) => (text.includes('attribute_not_exists') ? 'ValidationError' : undefined))
+  expect(await run(fire('a'), mark('missing'), mark('b'))).toEqual(['applied', 'ConditionalCheckFailed', 'applied'])
+  expect(await run(mark('c'))).toEqual(['applied'])
+  expect(sent()).toEqual(['known,known,known', 'local,local', 'local'])
+})
+
+it.each([
+  ['ValidationError', ['known,known', 'local', 'known', 'local']],
+  ['AccessDenied', ['known,known', 'known']],
+])('%s for both forms does not change the form of later statements', async (code, expected) => {
+  const { run, sent } = engine(() => code)
+  expect([await run(mark('a'), fire('b')), await run(mark('c'))]).toEqual([[code, code], [code]])
+  expect(sent()).toEqual(expected)
+})
