@@ -7,7 +7,7 @@ import type { Ledger } from '../ledger/ledger.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, RANGES } from '../options.ts'
 import type { CommitResult, Committer } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
-import type { Logger } from '../telemetry.ts'
+import type { HandlerLogger } from './attempt/handler-logger.ts'
 import type { Envelope } from './formats.ts'
 
 /** One handler of a consumer, made by {@link on}. */
@@ -134,8 +134,8 @@ export type HandlerContext = {
    * attempt is used up.
    */
   readonly commit: Commit
-  /** Writes log lines with the id of the event and the name of the handler. */
-  readonly logger: Logger
+  /** Writes log lines with the id of the event and the name of the handler. After the message, pass fields or an error. */
+  readonly logger: HandlerLogger
   /** The SQS record, and the other wrappers that the event came in. Workers and `processOnce` have none. */
   readonly envelope?: Envelope
 }

@@ -1,3 +1,5 @@
+import { nextTurn } from '../clock.ts'
+
 type CoalesceOptions<Job, Answer> = {
   /** The most jobs in one request. */
   readonly maxJobs: number
@@ -30,7 +32,7 @@ export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (j
     busy = true
     do {
       // Wait for the other calls of this turn of the event loop.
-      await new Promise((resolve) => setImmediate(resolve))
+      await nextTurn()
       const next = new Map<string, Waiting<Job, Answer>>()
       const later: Waiting<Job, Answer>[] = []
       for (const call of waiting) {

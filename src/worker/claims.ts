@@ -1,6 +1,6 @@
 import { type Backoff, retryBackoff } from '../backoff.ts'
+import { nextTurn } from '../clock.ts'
 import { failureReason } from '../errors.ts'
-import { readBody } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
 import { readVariables, withVariable } from '../first-use.ts'
@@ -90,7 +90,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   let suspect: IndexEntry | undefined
 
   const claimRow = async (row: PendingRow, found: Found[]): Promise<Answer> => {
-    const content = readBody(row.body, table.largeNumbers)
+    const content = table.contentOf(row)
     if (!content.ok) return { status: 'refused', reason: content.reason }
     const alone = open.size === 0
     const lease = clock.now() + leaseMs
@@ -152,7 +152,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         if (!isDone) return false
         run.marker.mark(row)
         // The table sends it together with other marks of this turn of the event loop.
-        await new Promise((resolve) => setImmediate(resolve))
+        await nextTurn()
         await run.marker.flush()
         return true
       },

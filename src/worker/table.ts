@@ -69,7 +69,6 @@ export const TABLE_OPTIONS = {
 /** The rows of one source that wait for workers. */
 export type WorkerTable = RunDependencies & {
   readonly leaseMs: number
-  readonly largeNumbers: LargeNumbers | undefined
   /** The event of a row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
   /** Starts the relay's engine with one destination. It starts no more rows when `isOver` returns true. */
@@ -131,7 +130,6 @@ export function openTable(options: TableOptions): WorkerTable {
     logger,
     telemetry,
     leaseMs,
-    largeNumbers,
     contentOf: ({ body, created = clock.now() }) => {
       const numbers = watchNumbers(largeNumbers)
       const content = readBody(body, numbers.reading)

@@ -1,7 +1,8 @@
+import { nextTurn } from '../../clock.ts'
 import { alsoAsList } from '../../deprecated/hidden.ts'
 import { type ErrorDetails, errorName, memberOf, OutboxError } from '../../errors.ts'
 import { causedBy } from '../../event/cause.ts'
-import type { Event } from '../../event/event.ts'
+import type { Event, NewEvent } from '../../event/event.ts'
 import { checkCancel } from '../../event/validate.ts'
 import type { Claim, Ledger } from '../../ledger/ledger.ts'
 import { parseDetails } from '../../ledger/ledger-row.ts'
@@ -95,7 +96,7 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
   /** A commit finishes the event. So it is not sent if the writes of another one were lost without notice. */
   const checkOthers = async (): Promise<void> => {
     await Promise.resolve()
-    if (answers.length > 1) await new Promise((resolve) => setImmediate(resolve))
+    if (answers.length > 1) await nextTurn()
     const lost = unnoticed()
     if (lost !== undefined) throw lost.error
   }
@@ -180,7 +181,7 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
 type CommitOptions = NonNullable<Parameters<Commit>[1]>
 
 function planRequest(
-  { claim, ledger, outbox, deadline, event }: CommitContextOptions,
+  { claim, ledger, outbox, deadline, event, logger }: CommitContextOptions,
   writes: readonly ClientWrite[],
   { events = [], cancels = [] }: CommitOptions,
 ): CommitRequest {
@@ -201,10 +202,21 @@ function planRequest(
   const handled = { id: claim.id, headers: event?.headers ?? {} }
   return {
     ...request,
-    events: events.map((one) => causedBy(handled, snapshotEvent(one))),
+    events: events.map((one) => followUp(handled, one, logger)),
     ...(event?.timer === undefined ? {} : { handled: event }),
     guardsFor: (written, lastDeliverAt) => [ledger.completion(claim, written, lastDeliverAt)],
   }
+}
+
+function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logger: Logger): NewEvent {
+  const dropped: string[] = []
+  const copy = snapshotEvent(event)
+  // Only names that look like code are logged. Others could be data.
+  const caused = causedBy(handled, copy, (name) => dropped.push(/^[\w-]{1,40}$/.test(name) ? name : '…'))
+  if (dropped.length > 0)
+    logger.warn('copied headers are left out, because a new event cannot have them', { headers: dropped.slice(0, 10) })
+  // Headers of another program may have been the reason why the event could not be copied.
+  return copy === event ? snapshotEvent(caused) : caused
 }
 
 /** Returns the result for the events that a replay has left out. */

@@ -1,5 +1,5 @@
 import { retryBackoff, waitSeconds } from '../../backoff.ts'
-import { type ErrorCode, failureReason, isOutboxError, thrownReason } from '../../errors.ts'
+import { type ErrorCode, failureReason, isOutboxError, memberOf, thrownReason } from '../../errors.ts'
 import {
   type Claim,
   type Failure,
@@ -8,6 +8,8 @@ import {
   type Unavailable,
   unavailable,
 } from '../../ledger/ledger.ts'
+import { given } from '../../options.ts'
+import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 import type { MetricKey } from '../../telemetry.ts'
 import { describeThrown, thrownFields } from '../../thrown.ts'
 import type { CommitState } from './commit-context.ts'
@@ -135,11 +137,14 @@ function allowedTexts(texts: Texts, { status }: Tombstone | Unavailable): Texts 
 /** A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause. */
 const PASSING: readonly ErrorCode[] = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN']
 
-/** Returns the reason of a temporary error, and its table if it is known. Undefined for other errors. */
-function troubleOf(error: unknown): { readonly reason: string; readonly table?: string } | undefined {
+type Trouble = { readonly reason: string; readonly table?: string; readonly action?: string }
+
+/** Returns the reason of a temporary error, with its table and the denied permission if they are known. Undefined for other errors. */
+function troubleOf(error: unknown): Trouble | undefined {
   if (!isOutboxError(error) || !PASSING.some((code) => isOutboxError(error, code))) return undefined
   // Any code can throw an error that looks like ours. So only text that can be a name is logged.
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w.:/, -]{1,300}$/.test(value)
   const { reason, table } = error.details ?? {}
-  return { reason: isName(reason) ? reason : error.code, ...(isName(table) ? { table } : {}) }
+  const known = given({ table: isName(table) ? table : undefined, action: deniedAction(memberOf(error, 'cause')) })
+  return { reason: isName(reason) ? reason : error.code, ...known }
 }

@@ -18,6 +18,7 @@ import type { Logger } from '../../telemetry.ts'
 import { refusing } from '../jobs.ts'
 import { createCommitContext } from './commit-context.ts'
 import { decideResult, type Ended, errorFields, type Tombstone } from './decide-result.ts'
+import { createHandlerLogger } from './handler-logger.ts'
 import { lookUnderLongId } from './long-id.ts'
 import { spread } from './retry-later.ts'
 import type { HandlerRun, RunDependencies, RunOutcome } from './run.ts'
@@ -162,7 +163,7 @@ async function runClaimed(
   const { ledger, outbox, telemetry, report } = dependencies
   const { job, id, event, eventsAgain, deadline, signal, redriven } = run
   const attempt = claim.attempts + 1
-  const logger = withFields(dependencies.logger, { eventId: id, handler: job.name, attempt })
+  const logger = createHandlerLogger(dependencies.logger, { eventId: id, handler: job.name, attempt })
   const commits = createCommitContext({ claim, ledger, outbox, deadline, logger, event, eventsAgain, report })
   // The key does not contain the round. So after a replay, other services recognize what they have already done.
   const idempotencyKey = sha256(`${knownAs} ${job.name}`)
@@ -193,14 +194,6 @@ async function runClaimed(
   if (written.status !== 'written') return notWritten(dependencies, { ...run, claim }, written)
   for (const metric of counts) telemetry.count(metric)
   return outcome
-}
-
-function withFields(logger: Logger, fields: Readonly<Record<string, unknown>>): Logger {
-  return {
-    info: (message, more) => logger.info(message, { ...fields, ...more }),
-    warn: (message, more) => logger.warn(message, { ...fields, ...more }),
-    error: (message, more) => logger.error(message, { ...fields, ...more }),
-  }
 }
 
 /** Returns what to do with an event whose handler may not run now. */
@@ -291,6 +284,9 @@ export function waitForLedger(
   { reason }: Unavailable,
 ): Extract<RunOutcome, { status: 'retry' }> {
   telemetry.count('ledgerUnavailable')
-  logger.warn('ledger unavailable', { eventId: id, handler: claim.name, reason, table: ledger.tableName })
+  const hint = reason === 'SyntaxError' && {
+    hint: 'the answer is not JSON; moto, for example, lacks the PartiQL of the ledger',
+  }
+  logger.warn('ledger unavailable', { eventId: id, handler: claim.name, reason, table: ledger.tableName, ...hint })
   return { status: 'retry', due: Math.max(clock.now() + waitSeconds(receiveCount) * 1000, claim.lease ?? 0) }
 }

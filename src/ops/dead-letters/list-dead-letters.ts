@@ -1,5 +1,6 @@
 import type { LedgerTable } from '../../ledger/items.ts'
-import { checkOptions, given } from '../../options.ts'
+import { checkOptionsLeniently } from '../../lenient-options.ts'
+import { given } from '../../options.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'
 import { openEntries } from '../ledger/open-lists.ts'
@@ -57,7 +58,7 @@ const DEFAULT_PAGE = 100
  */
 export async function listDeadLetters(system: OutboxSystem, options: DeadLetterOptions = {}): Promise<DeadLetters> {
   const checked = checkSystem('listDeadLetters', system)
-  checkOptions('listDeadLetters', options, OPTIONS)
+  checkOptionsLeniently('listDeadLetters', options, OPTIONS)
   const { select = { all: true }, limit, after, signal, onProgress } = options
   checkSelection('listDeadLetters.select', select)
   let seen = 0

@@ -156,6 +156,7 @@ const REFUSAL = {
 /** A released version accepted unknown options here, so they only get a warning. A number is an index in `ARGUMENTS`. */
 const WARNS = [
   'createPublisher',
+  'listDeadLetters',
   'connectLocalAws',
   'processFunction',
   'scaledClock',

@@ -1,0 +1,55 @@
+import { expect, it } from 'vitest'
+import { createLedger, processOnce } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+
+const events = [{ source: 'shop', type: 'order.placed', group: 'ann', data: {} }]
+const NAMED =
+  'User: arn:aws:iam::123456789012:role/writer is not authorized to perform: dynamodb:ConditionCheckItem on resource'
+
+/** A writer whose role allows everything except `denied`. */
+function start(time: string, message: string, denied = 'ConditionCheck') {
+  const clock = createManualClock(Date.parse(time))
+  const dynamo = createFakeDynamo({ clock })
+  const send = (command: { input: { TransactItems?: object[] } }) => {
+    if (!command.input.TransactItems?.some((item) => denied in item)) return dynamo.client.send(command as never)
+    const denial = { name: 'AccessDeniedException', $metadata: { httpStatusCode: 400 } }
+    return Promise.reject(Object.assign(new Error(message), denial))
+  }
+  const table = { client: { send, config: dynamo.client.config } as unknown as typeof dynamo.client, clock }
+  const outbox = createOutbox({ ...table, tableName: dynamo.outboxTable })
+  return { clock, outbox, ledger: createLedger({ ...table, tableName: dynamo.ledgerTable }) }
+}
+
+it.each([NAMED, 'Access denied'])(
+  'a writer that is denied only around midnight is told the action (%s)',
+  async (said) => {
+    await start('2027-01-15T12:00Z', said).outbox.transact({ events })
+    await expect(start('2027-01-15T23:58Z', said).outbox.transact({ events })).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining('Allow dynamodb:ConditionCheckItem on the outbox table: around midnight UTC'),
+    })
+  },
+)
+
+it('another action that AWS names is not blamed on midnight', async () => {
+  const { outbox } = start('2027-01-15T23:58Z', NAMED.replace('ConditionCheckItem', 'PutItem'), 'Put')
+  await expect(outbox.transact({ events })).rejects.toThrow(/outbox\. Allow dynamodb:PutItem\.$/)
+})
+
+it('the log of a handler whose commit is denied names the action too', async () => {
+  const { clock, outbox, ledger } = start('2027-01-15T23:58Z', NAMED)
+  const lines: object[] = []
+  const log = (_: string, fields: object) => void lines.push(fields)
+  const options = {
+    consumer: 'c',
+    handler: 'h',
+    eventId: 'e',
+    clock,
+    outbox,
+    logger: { info: log, warn: log, error: log },
+  }
+  await processOnce(ledger, options, ({ commit }) => commit([], { events }))
+  expect(lines).toMatchObject([{ reason: 'AccessDeniedException', action: 'dynamodb:ConditionCheckItem' }])
+})

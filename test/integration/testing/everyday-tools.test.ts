@@ -1,0 +1,122 @@
+import { createServer } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
+
+afterEach(() => {
+  vi.useRealTimers()
+  vi.restoreAllMocks()
+})
+
+const order = (data: unknown, more: object = {}) => ({ source: 'shop', type: 'order.placed', data, ...more })
+const outboxOf = (aws: LocalAws) => createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+
+describe('under fake timers', () => {
+  it('runHandler ends, and the handler sees the fake time', async () => {
+    vi.useFakeTimers({ now: Date.UTC(2031, 0) })
+    await using aws = await startLocalAws({ tables: { days: ['day'] } })
+    const ship = on('order.placed', 'ship', async (_, { commit }) => {
+      const Put = { TableName: 'days', Item: { day: new Date().toISOString() } }
+      await commit([{ Put: { ...Put, ConditionExpression: 'attribute_exists(nothing)' } }]).catch(() => {})
+      await commit([{ Put }])
+    })
+    const { items } = await aws.runHandler(ship, { data: {} })
+    expect(items).toMatchObject([{ Put: { Item: { day: '2031-01-01T00:00:00.000Z' } } }])
+    await expect(
+      aws.runHandler(
+        on('t', 'fail', () => BigInt(0.5)),
+        { data: {} },
+      ),
+    ).rejects.toThrow(RangeError)
+  })
+
+  it('events are delivered, a retry comes when the test moves the time, and a wait times out', async () => {
+    await using aws = await startLocalAws()
+    const queue = await aws.createQueue('shop', { deadLetter: true })
+    vi.useFakeTimers()
+    const attempts: number[] = []
+    const fail = (_: unknown, { attempt }: { attempt: number }) => attempts.push(attempt) === 1 && BigInt(0.5)
+    const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+    const handlers = [on('order.placed', 'ship', fail, { backoff: { firstSeconds: 600 } })]
+    await aws.startRelay({ queue })
+    const consumer = aws.startConsumer({ queue, name: 'shop', handlers, logger })
+    await outboxOf(aws).transact({ events: [order(1)] })
+    await waitFor(() => attempts.length === 1 && consumer.function.running() === 0)
+    await expect(aws.idle({ timeoutMs: 100 })).rejects.toMatchObject({ code: 'TIMED_OUT' })
+    vi.advanceTimersByTime(601_000)
+    await aws.idle()
+    expect(attempts).toEqual([1, 2])
+  })
+})
+
+it('events returns what a producer wrote, in order and each once, with or without a relay', async () => {
+  await using aws = await startLocalAws()
+  expect(await aws.events()).toEqual([])
+  const { transact } = outboxOf(aws)
+  const events = [
+    order('z', { key: 'z', group: 'ann', headers: { tenant: 'blue' } }),
+    order('large '.repeat(2000)),
+    order('a', { key: 'a' }),
+  ]
+  const written = await transact({ events })
+  await transact({ events: events.slice(0, 1) })
+  await transact({ events: [order('later', { timer: 't', deliverAt: Date.now() + 3_600_000 })] })
+  await transact({ cancels: [{ source: 'shop', key: 'unwritten' }] })
+  const all = [...events.map((event, n) => ({ ...event, id: written.events[n]?.id })), { data: 'later', timer: 't' }]
+  expect(await aws.events()).toMatchObject(all)
+  await aws.startRelay({ queue: await aws.createQueue('shop') })
+  await aws.idle()
+  expect(await aws.events()).toMatchObject(all)
+})
+
+describe('a DynamoDB that is already running', () => {
+  /** Passes requests on to an engine, but answers PartiQL itself if `answer` is set. */
+  async function startBehind(answer?: readonly [status: number, body: string]) {
+    const engine = await startLocalAws()
+    const server = createServer(async (request, response) => {
+      const body = await text(request)
+      const { host, connection, ...headers } = request.headers as Record<string, string>
+      const pass = () => fetch(engine.address.dynamoEndpoint, { method: 'POST', headers, body })
+      const isPartiQl = answer && headers['x-amz-target']?.endsWith('Statement')
+      const result = isPartiQl ? new Response(answer[1], { status: answer[0] }) : await pass()
+      response.writeHead(result.status).end(await result.text())
+    })
+    const warn = vi.spyOn(console, 'warn').mockReturnValue()
+    const aws = await startLocalAws({ dynamoEndpoint: `http://127.0.0.1:${await listen(server)}` })
+    onTestFinished(async () => {
+      await aws.stop()
+      server.close().closeAllConnections()
+      await engine.stop()
+    })
+    return { aws, warn }
+  }
+  const ship = on('order.placed', 'ship', () => {})
+
+  it.each([
+    ['fails with an HTML page, as moto 5.2 does', [500, '<!doctype html>']],
+    ['lets a second INSERT succeed', [200, '{"Responses":[{}]}']],
+  ] as const)('is reported if its PartiQL %s, and still serves a producer', async (_, answer) => {
+    const { aws, warn } = await startBehind(answer)
+    const lack = expect.stringMatching(/lacks the PartiQL.*moto.*Use dynoxide/)
+    expect(warn.mock.calls).toEqual([[lack]])
+    await expect(aws.runHandler(ship, { data: {} })).rejects.toMatchObject({ code: 'ENGINE_MISSING', message: lack })
+    await outboxOf(aws).transact({ events: [order(1)] })
+    expect(await aws.events()).toMatchObject([{ data: 1 }])
+  })
+
+  it('is named in the log of a ledger that gets an HTML page', async () => {
+    const { aws, warn } = await startBehind([500, '<!doctype html>'])
+    const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
+    await processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e-1' }, () => {})
+    expect(warn).toHaveBeenLastCalledWith(expect.stringMatching(/ledger unavailable.*moto.*PartiQL/))
+  })
+
+  it('is used without a word if it has PartiQL', async () => {
+    const { aws, warn } = await startBehind()
+    await aws.runHandler(ship, { data: {} })
+    expect(warn).not.toHaveBeenCalled()
+  })
+})
