@@ -41,6 +41,14 @@ export type ConsumerQueue = {
     queueArn: string,
     entries: readonly VisibilityEntry[],
   ) => Promise<readonly VisibilityOutcome[]>
+  /**
+   * Deletes finished messages of a slow batch, so that their groups can go on. Gets at most 10 receipt handles. Returns
+   * one outcome for each, in the same order. Without it, these groups wait until the whole batch has ended.
+   */
+  readonly deleteMessages?: (
+    queueArn: string,
+    receiptHandles: readonly string[],
+  ) => Promise<readonly VisibilityOutcome[]>
   /** Puts a copy into the dead-letter queue. */
   readonly deadLetter: (copy: DeadLetterCopy) => Promise<DeadLetterOutcome>
 }

@@ -1,6 +1,7 @@
 import {
   type BatchResultErrorEntry,
   ChangeMessageVisibilityBatchCommand,
+  DeleteMessageBatchCommand,
   type MessageAttributeValue,
   SendMessageCommand,
   type SQSClient,
@@ -25,6 +26,8 @@ export type SqsQueueOptions = {
 
 const OPTIONS = { client: true, deadLetterQueueUrl: true, queueUrl: true } satisfies Record<keyof SqsQueueOptions, true>
 
+type BatchInput<Entry> = { readonly QueueUrl: string; readonly Entries: (Entry & { readonly Id: string })[] }
+
 /** Connects a consumer to its SQS queue and its dead-letter queue. */
 export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   checkOptions('createSqsQueue', options, OPTIONS)
@@ -36,23 +39,37 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   if (queueUrl !== undefined) checkQueuePair({ queueUrl, deadLetterQueueUrl })
   const fifo = isFifo(deadLetterQueueUrl)
 
+  const change = async <Entry>(
+    queueArn: string,
+    entries: readonly Entry[],
+    send: (input: BatchInput<Entry>) => Promise<{ readonly Failed: BatchResultErrorEntry[] | undefined }>,
+  ): Promise<readonly VisibilityOutcome[]> => {
+    if (entries.length === 0) return []
+    // Use the index as the entry id. SQS would refuse some other ids here.
+    const Entries = entries.map((entry, n) => ({ Id: String(n), ...entry }))
+    try {
+      const { Failed = [] } = await send({ QueueUrl: queueUrl ?? urlBeside(deadLetterQueueUrl, queueArn), Entries })
+      const failed = new Map(Failed.map((entry) => [entry.Id, entry]))
+      return entries.map((_, n) => outcomeOf(failed.get(String(n))))
+    } catch {
+      // An outage or a missing permission does not mean that the messages are lost.
+      return entries.map(() => 'failed')
+    }
+  }
+
   return {
-    setVisibility: async (queueArn, entries) => {
-      if (entries.length === 0) return []
-      // Use the index as the entry id. SQS would refuse some other ids here.
-      const Entries = entries.map(({ receiptHandle, seconds }, n) => {
-        return { Id: String(n), ReceiptHandle: receiptHandle, VisibilityTimeout: seconds }
-      })
-      try {
-        const QueueUrl = queueUrl ?? urlBeside(deadLetterQueueUrl, queueArn)
-        const { Failed = [] } = await client.send(new ChangeMessageVisibilityBatchCommand({ QueueUrl, Entries }))
-        const failed = new Map(Failed.map((entry) => [entry.Id, entry]))
-        return entries.map((_, n) => outcomeOf(failed.get(String(n))))
-      } catch {
-        // An outage or a missing permission does not mean that the messages are lost.
-        return entries.map(() => 'failed')
-      }
-    },
+    setVisibility: (queueArn, entries) =>
+      change(
+        queueArn,
+        entries.map(({ receiptHandle, seconds }) => ({ ReceiptHandle: receiptHandle, VisibilityTimeout: seconds })),
+        (input) => client.send(new ChangeMessageVisibilityBatchCommand(input)),
+      ),
+    deleteMessages: (queueArn, receiptHandles) =>
+      change(
+        queueArn,
+        receiptHandles.map((ReceiptHandle) => ({ ReceiptHandle })),
+        (input) => client.send(new DeleteMessageBatchCommand(input)),
+      ),
     deadLetter: async ({ body, groupId, deduplicationId, attributes }) => {
       try {
         await client.send(

@@ -1,0 +1,134 @@
+import { describe, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
+import { createConsumerKit, type KitOptions, type TestEvent } from '../../support/consumer-kit.ts'
+
+type Script = { readonly ms?: number; readonly fails?: boolean }
+
+const event = (group: string | undefined, n: number, script: Script = {}): TestEvent => ({
+  ...(group === undefined ? {} : { group }),
+  n,
+  data: { name: `${group ?? 'k'}${n}`, ...script },
+})
+const SLOW = event('a', 1, { ms: 20_000 })
+
+function setUp(options: Omit<KitOptions, 'handlers'> = {}) {
+  const started: string[] = []
+  const handler = on('order.placed', 'h', async ({ data }, { attempt }) => {
+    const { name, ms, fails } = data as Script & { name: string }
+    started.push(name)
+    if (ms !== undefined) await kit.clock.sleep(ms)
+    if (fails && attempt === 1) throw new Error('no')
+  })
+  const kit: ReturnType<typeof createConsumerKit> = createConsumerKit({ handlers: [handler], ...options })
+  return {
+    ...kit,
+    started,
+    /** Starts a batch with these events. `end` waits for it. */
+    begin: async (events: readonly TestEvent[], consumer = kit.consumer) => {
+      await kit.send(...events)
+      const invoked = kit.invoke(10, consumer)
+      return { end: () => kit.pass(29_000).then(() => invoked) }
+    },
+    asked: (action: string) => kit.sqs.requests.filter((request) => request.action === action).length,
+  }
+}
+
+describe('beside a slow group of its batch', () => {
+  it('a finished group goes on after a second, and the slow one stays locked', async () => {
+    const kit = setUp()
+    const batch = await kit.begin([SLOW, event('b', 1), event('c', 1)])
+    await kit.send(event('a', 2), event('b', 2))
+    await kit.pass(1500)
+    expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+    expect(kit.started).toEqual(['a1', 'b1', 'c1', 'b2'])
+    expect(await batch.end()).toMatchObject({ received: 3, kept: 0 })
+    await kit.drain()
+    expect([kit.started.slice(4), kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([['a2'], 0, 1])
+  })
+
+  it('a failed event is retried in time, before the later ones of its group', async () => {
+    const kit = setUp()
+    const batch = await kit.begin([SLOW, event('b', 1), event('b', 2, { fails: true }), event('b', 3)])
+    await kit.send(event('b', 4))
+    await kit.pass(4000)
+    expect(await kit.invoke()).toMatchObject({ received: 0 })
+    await kit.pass(3000)
+    expect(await kit.invoke()).toMatchObject({ received: 3, kept: 0 })
+    expect(kit.started).toEqual(['a1', 'b1', 'b2', 'b2', 'b3', 'b4'])
+    const asked = kit.asked('ChangeMessageVisibilityBatch')
+    expect(await batch.end()).toMatchObject({ kept: 2 })
+    expect([kit.left(), kit.asked('ChangeMessageVisibilityBatch')]).toEqual([0, asked])
+  })
+
+  it('nothing is deleted of a group that is still running', async () => {
+    const kit = setUp()
+    const batch = await kit.begin([SLOW, event('b', 1), event('b', 2, { ms: 5000 })])
+    await kit.pass(4000)
+    expect(kit.left()).toBe(3)
+    await kit.pass(2000)
+    expect(kit.left()).toBe(1)
+    await batch.end()
+  })
+
+  it('a request that fails is logged once, and repeated', async () => {
+    let isDown = true
+    const failRequest = (action: string) =>
+      isDown && action === 'DeleteMessageBatch' ? fault('InternalError', 'try again', false) : undefined
+    const kit = setUp({ sqs: { failRequest } })
+    const batch = await kit.begin([SLOW, event('b', 1)])
+    await kit.pass(4000)
+    expect([kit.left(), kit.lines.map(({ fields }) => fields)]).toEqual([2, [{ messages: 1 }]])
+    isDown = false
+    await kit.pass(11_000)
+    expect(kit.left()).toBe(1)
+    expect(await batch.end()).toMatchObject({ kept: 0 })
+  })
+
+  it('a message that could not be given back early is given back at the end', async () => {
+    let isDown = false
+    const kit = setUp({ sqs: { failRequest: () => (isDown ? fault('InternalError', 'try again', false) : undefined) } })
+    const batch = await kit.begin([SLOW, event('b', 1, { fails: true })])
+    await kit.pass(500)
+    isDown = true
+    await kit.pass(19_000)
+    isDown = false
+    await kit.pass(1500)
+    expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+    expect(await batch.end()).toMatchObject({ kept: 1 })
+  })
+
+  it.each([
+    ['never answers', { deleteMessages: () => new Promise<never>(() => {}) }],
+    ['throws', { deleteMessages: () => Promise.reject(new Error('no')) }],
+    ['cannot delete', {}],
+  ])('the batch ends as usual with a queue that %s', async (_, deleting) => {
+    const kit = setUp()
+    const { setVisibility, deadLetter } = kit.options.queue
+    const consumer = kit.consumerWith({ queue: { setVisibility, deadLetter, ...deleting } })
+    const batch = await kit.begin([SLOW, event('b', 1)], consumer)
+    expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
+    expect(kit.left()).toBe(0)
+  })
+
+  it('nothing is deleted after the time of the invocation', async () => {
+    const kit = setUp()
+    const batch = await kit.begin([event('a', 1, { ms: 31_000 }), event('b', 1, { ms: 29_500 })])
+    await kit.pass(30_500)
+    await batch.end()
+    expect(kit.asked('DeleteMessageBatch')).toBe(0)
+  })
+})
+
+it.each<[string, TestEvent[], string?]>([
+  ['a fast batch', [event('a', 1, { ms: 800 }), event('b', 1)]],
+  ['slow groups that end together', [event('a', 1, { ms: 2000 }), event('b', 1, { ms: 2000 })]],
+  ['events without a group', [event(undefined, 1, { ms: 20_000 }), event(undefined, 2)]],
+  ['a standard queue', [SLOW, event('b', 1)], 'queue'],
+])('there is no extra request for %s', async (_, events, queueName = 'queue.fifo') => {
+  const kit = setUp({ sqs: { queueName } })
+  const batch = await kit.begin(events)
+  await kit.pass(1000)
+  expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
+  expect([kit.asked('DeleteMessageBatch'), kit.asked('ChangeMessageVisibilityBatch')]).toEqual([0, 1])
+})
