@@ -7,7 +7,8 @@ import { EventSourceMapping, type IFunction, MetricType } from 'aws-cdk-lib/aws-
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { Construct } from 'constructs'
 import { type ConsumerDeclaration, type ConsumerOutline, handledTypes, handlerNames } from '../../src/declaration.ts'
-import { checkOptions, given, invalidSetting } from '../../src/options.ts'
+import { checkOptionsLeniently } from '../../src/lenient-options.ts'
+import { given, invalidSetting } from '../../src/options.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
@@ -277,7 +278,7 @@ const QUEUE_SETTINGS = ['fifo', 'queueName', 'retentionPeriod', 'visibilityTimeo
 
 function check(scope: OutboxConsumer, props: OutboxConsumerProps): void {
   const { handler, queue, deadLetterQueue, retentionPeriod, visibilityTimeout, ledgerRetention } = props
-  checkOptions(scope.node.path, props, OPTIONS)
+  checkOptionsLeniently(scope.node.path, props, OPTIONS)
   const stack = Stack.of(scope)
   const tables = { outbox: props.outbox?.table, ledgerTable: props.ledgerTable }
   const visibility = visibilityTimeout ?? (queue === undefined ? visibilityFor(handler) : undefined)

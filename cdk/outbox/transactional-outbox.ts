@@ -7,7 +7,8 @@ import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
 import { deriveRoutes } from '../../src/declaration.ts'
 import { RELAY, SWEEPER } from '../../src/deployed-settings.ts'
-import { checkOptions, given } from '../../src/options.ts'
+import { checkOptionsLeniently } from '../../src/lenient-options.ts'
+import { given } from '../../src/options.ts'
 import { patternsInRoutes } from '../../src/patterns.ts'
 import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
@@ -159,7 +160,7 @@ export class TransactionalOutbox extends OutboxBase {
    * name or ARN. If it has a customer-managed key, import the table with its `encryptionKey`.
    */
   static fromOutboxAttributes(scope: Construct, id: string, attributes: { readonly table: ITable }): OutboxBase {
-    checkOptions('fromOutboxAttributes', attributes, { table: true })
+    checkOptionsLeniently('fromOutboxAttributes', attributes, { table: true })
     return new ImportedOutbox(scope, id, attributes.table)
   }
 
@@ -332,7 +333,7 @@ function canUseHints({ vpc, role, reservedConcurrency = CONCURRENCY_FOR_HINTS }:
 
 function check(scope: TransactionalOutbox, props: TransactionalOutboxProps): void {
   const { table, keepRelayed, takeOverRegions = [] } = props
-  checkOptions(scope.node.path, props, OPTIONS)
+  checkOptionsLeniently(scope.node.path, props, OPTIONS)
   checkRules(
     scope,
     {

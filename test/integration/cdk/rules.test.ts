@@ -205,16 +205,9 @@ describe('TransactionalOutbox refuses', () => {
     expect(() => new TransactionalOutbox(elsewhere, 'Near', near)).toThrow(/fromTableAttributes/)
   })
 
-  it('misspelled properties', () => {
-    const stack = newStack()
-    const [queue, handler] = [newQueue(stack, 'Queue'), someFunction(stack)]
-    const misspelled: readonly [string, () => unknown][] = [
-      ['keepRelayd', () => new TransactionalOutbox(stack, 'A', { keepRelayd: 1 } as object)],
-      ['batchsize', () => new TransactionalOutbox(stack, 'D').addConsumer('E', { handler, batchsize: 1 } as never)],
-      ['named', () => new SqsDestination(queue, { named: 'n' } as object)],
-    ]
-    for (const [name, construct] of misspelled)
-      expect(construct).toThrow(new RegExp(`"${name}" is not an option; allowed are`))
+  it('misspelled properties of a destination', () => {
+    const queue = newQueue(newStack(), 'Queue')
+    expect(() => new SqsDestination(queue, { named: 'n' } as object)).toThrow('"named" is not an option; allowed are')
   })
 
   it('to be synthesized without a route', () => {

@@ -139,7 +139,7 @@ const METHODS: [name: string, call: (...args: never[]) => unknown, ...args: unkn
   ['aws.startConsumer with handlers', aws.startConsumer, { queue, name: 'c', handlers: [], ...odd }],
   ['addRoute', construct.addRoute.bind(construct), { to: [], ...odd }],
   ['addConsumer', construct.addConsumer.bind(construct), 'E', { handler: someFunction(stack, 'Second'), ...odd }],
-  ['fromOutboxAttributes', TransactionalOutbox.fromOutboxAttributes, stack, 'F', odd],
+  ['fromOutboxAttributes', TransactionalOutbox.fromOutboxAttributes, stack, 'F', { table: construct.table, ...odd }],
 ]
 
 const [{ entry }] = build as unknown as [{ entry: Record<string, string> }]
@@ -170,7 +170,11 @@ const WARNS = [
   'aws.startConsumer',
   'addRoute',
   'OutboxDashboard',
+  'TransactionalOutbox',
   'TransactionalOutbox 1',
+  'OutboxConsumer',
+  'addConsumer',
+  'fromOutboxAttributes',
 ]
 
 const CALLS = [

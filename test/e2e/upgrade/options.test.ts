@@ -1,0 +1,36 @@
+import { Stack } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { createApp, someFunction } from '../../support/cdk.ts'
+import { load } from '../../support/released.ts'
+import { createWorld } from './world.ts'
+
+/** Each program also runs on the release itself. That shows that the release accepted the further member. */
+
+const config = { stage: 'blue' }
+
+beforeEach(() => void vi.spyOn(console, 'warn').mockReturnValue())
+afterEach(() => void vi.restoreAllMocks())
+
+it.each(['cf28da9', 'main'] as const)('constructs take props with a further member, on %s', async (version) => {
+  const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+  const stack = new Stack(createApp(), 'Stack')
+  const to = { ...config, name: 'orders', queue: new Queue(stack, 'Queue', { fifo: true }) }
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { ...config, alarms: config, routes: [{ ...config, to }] })
+  outbox.addConsumer('Ship', { ...config, alarms: config, handler: someFunction(stack) })
+  TransactionalOutbox.fromOutboxAttributes(stack, 'Imported', { ...config, table: outbox.table })
+  expect(JSON.stringify(Template.fromStack(stack).toJSON())).not.toContain('blue')
+})
+
+describe.each(['a141603', 'main'] as const)('options with a further member, on %s', (version) => {
+  it('work in a publisher, a listing and the test kit, but not in a redrive', async () => {
+    const { deploy, system } = await createWorld(version)
+    const { api } = await deploy(version)
+    const { waitFor, sqsRecord } = await load(version, 'src/testing/index.ts')
+    expect(api.createPublisher({ ...config, name: 'hook', send: () => {} })).toMatchObject({ name: 'hook' })
+    expect(await api.listDeadLetters(system, config)).toMatchObject({ items: [] })
+    expect(await waitFor(() => sqsRecord({ ...config, body: 'a' }).body, config)).toBe('a')
+    await expect(api.redrive(system, { select: { all: true }, by: 'bob', dryrun: true })).rejects.toThrow('"dryrun"')
+  })
+})
