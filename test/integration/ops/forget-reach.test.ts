@@ -42,7 +42,7 @@ describe.each([
         // Messages that the first run has received come back.
         shop.skip(3 * MINUTE)
         if (!isComplete(first)) expect(isComplete(await forget(shop.system, ref, options)), where).toBe(true)
-        expect(shop.search('secret'), where).toEqual([])
+        expect([shop.search('secret'), shop.inTables('"hash"')], where).toEqual([[], []])
       },
       readsIndex,
     )
@@ -211,11 +211,10 @@ describe('the data goes', () => {
     }
   })
 
-  it('from every part of a large letter, and with a copy that has no room for the id', async () => {
-    const shop = openWiredShop()
-    const head = cloudEvent('crm', '7', 'secret')
-    const noise = randomBytes(800_000).toString('base64')
-    shop.send(cloudEvent('crm', '7', `secret${noise.slice(0, 1_048_576 - head.length)}`))
+  it.each([true, false])('from each part of a large letter, and with its copy (FIFO: %s)', async (fifo) => {
+    const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
+    // The copy has no room for the attribute that names its event.
+    shop.send(`secret ${randomBytes(800_000).toString('base64')}`.slice(0, 1_048_576))
     await shop.run()
     expect(await forget(shop.system, { id: 'crm/7' }, { ...ANN, onEstimate: () => true })).toEqual({
       row: 'not-found',
@@ -238,6 +237,17 @@ describe('the data goes', () => {
     if ('withoutLetters' in options) for (const { pk, sk } of shop.rows.items()) shop.rows.delete(pk?.S ?? '', sk?.S)
     expect((await forget(shop.system, G, ANN)).events).toHaveLength(1)
     expect(shop.search('secret')).toEqual([])
+  })
+
+  it('from both ids of an event, if only one handler has seen another source with its id first', async () => {
+    const shop = openWiredShop({ names: ['pay'] })
+    const id = await shop.write({ key: 'k', group: 'g' })
+    shop.send(cloudEvent('crm', id, 'of-crm'))
+    await shop.deliver()
+    shop.deploy({ names: ['mail', 'pay'] })
+    await shop.run()
+    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 2, messages: 2 })
+    expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
   })
 
   it('from an event that has a longer id, because another source had its id first', async () => {
@@ -264,15 +274,15 @@ describe('nothing else goes:', () => {
 
   it('a dry run changes no table and no queue', async () => {
     const shop = openWiredShop()
-    await shop.order(['k'], 'g')
+    await shop.order(['k', 2], 'g')
     const before = stored(shop)
     for (const ref of [K, G])
       expect(await forget(shop.system, ref, { ...RELATED, dryRun: true })).toMatchObject({
         row: 'forgotten',
         entries: 0,
-        events: [{ key: 'k' }],
+        events: ref === K ? [{ key: 'k' }] : [{ key: 'k' }, { key: '2' }],
       })
-    expect([stored(shop), shop.deadLetters.depth().visible]).toEqual([before, 1])
+    expect([stored(shop), shop.deadLetters.depth().visible]).toEqual([before, 2])
   })
 
   it('a new event that takes the key while `forget` runs keeps its data', async () => {
@@ -291,7 +301,7 @@ describe('nothing else goes:', () => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'], 'g')
     expireOutbox(shop)
-    await shop.write({ key: 'k', data: 'of-new' })
+    await shop.write({ key: 'k', group: 'g2', data: 'of-new' })
     await forget(shop.system, { id }, ANN)
     expect(shop.outboxRows.get('K#shop/k', '-')).toHaveProperty('hash')
   })

@@ -1,0 +1,56 @@
+import { expect, it } from 'vitest'
+import { discard, forget, redrive } from '../../../src/ops/index.ts'
+import { asks, type Request, readsIndex, type Trouble } from '../../support/wire.ts'
+import { ANN, HOUR, openWiredShop, WHY } from '../../support/wired-shop.ts'
+
+const isRead = (request: Request): boolean => /Get|Query/.test(request.action) && !readsIndex(request)
+
+it('consumer and commands read rows, letters, holds and tombstones consistently', async () => {
+  const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
+  const ids = await shop.order([1, 2, 3, 4], 'g')
+  await shop.run(HOUR)
+  await discard(shop.system, { ...WHY, select: { ids: [ids[0]] } })
+  await shop.run(HOUR)
+  await forget(shop.system, { id: ids[1] }, ANN)
+  await shop.run(HOUR)
+  shop.fix()
+  await redrive(shop.system, { ...ANN, select: { all: true } })
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 3', 'pay 4'])
+  const reads = [...shop.consumer.requests, ...shop.operator.requests].filter(isRead)
+  const own = reads.filter(({ text }) => [...ids, 'hold ', 'pause'].some((key) => text.includes(key)))
+  expect(own.length).toBeGreaterThan(20)
+  expect(own.filter(({ text }) => !text.includes('"ConsistentRead":true'))).toEqual([])
+})
+
+/** DynamoDB answers with success, and leaves all keys unread. */
+const throttled: Trouble = async (_, { input }) => ({ Responses: {}, UnprocessedKeys: Object(input).RequestItems })
+
+it('a hold that DynamoDB leaves unread does not count as empty', async () => {
+  const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+  await shop.order([1], 'g')
+  shop.fix()
+  const end = shop.consumer.always(asks('BatchGetItem', '! hold'), throttled)
+  await shop.order([2], 'g')
+  end()
+  await shop.run(HOUR)
+  expect([shop.done, await shop.listed()]).toEqual([[], ['1 dead', '2 parked']])
+})
+
+it('a tombstone that DynamoDB leaves unread does not count as missing', async () => {
+  const shop = openWiredShop({ handler: { maxAttempts: 8 } })
+  await shop.write({ key: 'k' })
+  await shop.relayPending()
+  await forget(shop.system, { source: 'shop', key: 'k' }, ANN)
+  shop.consumer.always((request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request), throttled)
+  await shop.deliver()
+  expect([shop.runs, shop.inTables('secret')]).toEqual([['pay k'], []])
+})
+
+it('commands read every page of an event and of a group', async () => {
+  const shop = openWiredShop({ names: ['mail', 'pay'] })
+  await shop.order([1, 2, 3], 'g')
+  shop.operator.always(asks('Query'), (_, { input }) => shop.fake.execute('Query', { ...input, Limit: 1 }))
+  expect(await forget(shop.system, { source: 'shop', group: 'g' }, ANN)).toMatchObject({ entries: 6, messages: 6 })
+  expect(shop.search('secret')).toEqual([])
+})

@@ -1,0 +1,73 @@
+import { describe, expect, it } from 'vitest'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { asks, atEachRequest, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { HOUR, openWiredShop } from '../../support/wired-shop.ts'
+
+const TIMER = { source: 'shop', timer: 'reminder' }
+
+/** The timer waits for hour 1. `writer` goes through the operator's wire. */
+async function withTimer() {
+  const shop = openWiredShop()
+  const start = shop.clock.now()
+  const at = (hours: number) => ({
+    events: [{ ...TIMER, type: 'order.placed', data: hours, deliverAt: new Date(start + hours * HOUR) }],
+  })
+  const writer = createOutbox({ client: shop.system.dynamo, tableName: shop.direct.outboxTable, clock: shop.clock })
+  await shop.outbox.transact(at(1))
+  const waiting = (): number[] =>
+    shop.outboxRows
+      .items()
+      .flatMap(({ shard, due }) => (shard?.S?.startsWith('t#') ? (Number(due?.N) - start) / HOUR : []))
+  return Object.assign(shop, { at, waiting, writer })
+}
+
+describe.each<[string, Trouble]>([
+  ['fails', refused()],
+  ['is denied', refused('AccessDeniedException')],
+  ['loses its answer', unanswered],
+])('if any one request %s', (_, trouble) => {
+  it.each([
+    ['moves', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact(shop.at(2)), [2]],
+    ['clears', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact({ cancels: [TIMER] }), []],
+  ])('a call that %s a timer does all of it, or fails and does nothing', (_, call, waiting) =>
+    atEachRequest(
+      withTimer,
+      (shop) => shop.operator,
+      call,
+      async (shop, match, where) => {
+        shop.operator.once(match, trouble)
+        const expected = await call(shop).then(
+          () => waiting,
+          () => [1],
+        )
+        expect(shop.waiting(), where).toEqual(expected)
+      },
+    ),
+  )
+})
+
+it('a timer and its event are read in transactions, which never show one without the other', async () => {
+  const shop = await withTimer()
+  await shop.writer.transact(shop.at(2))
+  expect(shop.operator.requests.filter((request) => !asks('Transact')(request))).toEqual([])
+})
+
+describe('a handler that sets its own timer again', () => {
+  it.each([
+    ['nothing', undefined, [5]],
+    ['a clear', { cancels: [TIMER] }, []],
+    ['a move', 3, [3]],
+  ])('gives way to what has happened since it fired: %s', async (_, meanwhile, waiting) => {
+    const shop = await withTimer()
+    const row = shop.outboxRows.items().find(({ shard }) => shard !== undefined)
+    shop.skip(HOUR)
+    shop.outboxRows.put({ ...row, shard: { S: 'p#00' } })
+    shop.handle = async ({ ctx }) => {
+      if (meanwhile !== undefined)
+        await shop.writer.transact(typeof meanwhile === 'number' ? shop.at(meanwhile) : meanwhile)
+      await ctx.commit([], shop.at(5))
+    }
+    await shop.run()
+    expect([shop.done.length, shop.waiting()]).toEqual([1, waiting])
+  })
+})

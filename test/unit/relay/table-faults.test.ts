@@ -1,0 +1,237 @@
+import { describe, expect, it } from 'vitest'
+import type { RowImage } from '../../../src/table/read-row.ts'
+import type { RowStore } from '../../../src/table/row-store.ts'
+import { arrivals, createFakeQueue, type FakeQueue } from '../../support/fake-queue.ts'
+import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld, numbered, type RelayWorld, records } from '../../support/relay-world.ts'
+
+const rows = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => orderedRow('g', from + n))
+const DOWN = new Error('the table does not answer')
+
+type Hint = { body: string; deduplicationId?: string }
+
+function withHints() {
+  const hints = { sent: [] as Hint[], refuses: false }
+  const send = async (hint: Hint): Promise<void> => {
+    if (hints.refuses) throw new Error('refused')
+    hints.sent.push(hint)
+  }
+  const world = createRelayWorld({ hints: { handOver: send, wakeUp: send } })
+  const timer = (key: string, inMs: number) => unorderedRow(key, { due: world.clock.now() + inMs, shard: 't#3' })
+  return { ...world, hints, timer, deliver: () => world.relayRecords(hints.sent.splice(0)) }
+}
+
+/** Wraps the calls of one method of the store. Returns a function that ends this. */
+function around(
+  { store }: RelayWorld,
+  method: keyof RowStore,
+  wrap: (call: () => Promise<unknown>, input: never) => Promise<unknown>,
+) {
+  const real = store[method] as (...given: never[]) => Promise<unknown>
+  Object.assign(store, { [method]: (...given: never[]) => wrap(() => real(...given), given[0] as never) })
+  return (): void => void Object.assign(store, { [method]: real })
+}
+
+const sweepLater = async (world: RelayWorld): Promise<void> => {
+  await world.clock.advance(125_000)
+  await world.sweep()
+}
+
+describe('a timer that changes between the read and the write that fires it is not sent:', () => {
+  it.each<[string, (row: RowImage) => RowImage]>([
+    ['it is canceled', (row) => ({ ...relayedRow(row), canceled: { S: 'call' } })],
+    ['a later event takes its key', (row) => ({ ...row, id: { S: 'another' }, due: { N: '1800000000000' } })],
+  ])('%s', async (_, change) => {
+    const world = withHints()
+    const timer = world.timer('a', 0)
+    await world.relay([timer, world.timer('beside', 0)])
+    around(world, 'fire', (call) => {
+      world.store.put(change(timer))
+      return call()
+    })
+    await world.deliver()
+    expect([world.queue.accepted.length, world.store.get(keyOfRow(timer))]).toEqual([1, change(timer)])
+  })
+})
+
+describe('the sweeper sends a timer once, and its wake-up sends nothing, if', () => {
+  const statements = (answer: 'failed' | 'busy') => (world: RelayWorld) =>
+    around(world, 'fire', (call) => {
+      world.store.disturbMarks(answer)
+      return call()
+    })
+
+  it.each<[string, (world: RelayWorld) => () => void]>([
+    ['it cannot be read', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
+    ['it cannot be fired', (world) => around(world, 'fire', () => Promise.reject(DOWN))],
+    ['its statement is refused', statements('failed')],
+    ['its statement stays busy', statements('busy')],
+    ['the answer is lost', (world) => around(world, 'fire', (call) => call().then(() => Promise.reject(DOWN)))],
+  ])('%s', async (_, disturb) => {
+    const world = withHints()
+    await world.relay([world.timer('a', 0)])
+    const end = disturb(world)
+    expect([await world.deliver(), world.queue.accepted]).toEqual([[], []])
+    end()
+    await sweepLater(world)
+    expect(world.queue.accepted).toHaveLength(1)
+  })
+})
+
+describe('hints', () => {
+  it('are sent again 30 seconds after their queue has refused one, and the other queue is used meanwhile', async () => {
+    const world = withHints()
+    world.hints.refuses = true
+    await world.relay([world.timer('a', 60_000)])
+    world.hints.refuses = false
+    await world.clock.advance(29_000)
+    await world.relay([world.timer('b', 60_000), ...rows(1, 26)])
+    await world.clock.advance(1000)
+    await world.relay([world.timer('c', 60_000)])
+    expect(world.hints.sent.map(({ body }) => body)).toEqual([
+      expect.stringContaining('hand-over'),
+      expect.stringContaining('K#shop/c'),
+    ])
+  })
+
+  it('of one group have different deduplication ids, and one that comes twice sends nothing', async () => {
+    const world = withHints()
+    await world.relay(rows(1, 26))
+    await world.relay(rows(27, 27))
+    const sent = [...world.hints.sent]
+    expect(new Set(sent.map(({ deduplicationId }) => deduplicationId)).size).toBe(2)
+    await world.deliver()
+    await world.relayRecords(sent)
+    expect([world.queue.accepted.length, world.hints.sent]).toEqual([27, []])
+  })
+
+  it('do not come again if the group cannot be read, and the sweeper sends it', async () => {
+    const world = withHints()
+    await world.relay(rows(1, 26))
+    world.store.fail('readGroup')
+    expect([await world.deliver(), world.hints.sent, world.counts.get('leftToSweeper')]).toEqual([[], [], 26])
+    world.store.fix()
+    await sweepLater(world)
+    expect(world.queue.accepted).toHaveLength(26)
+  })
+})
+
+describe('no row passes an earlier one', () => {
+  it('if the state of that one cannot be read', async () => {
+    const world = createRelayWorld()
+    world.store.put(orderedRow('g', 1))
+    world.store.fail('readRows')
+    await world.relay(rows(2, 2))
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2])
+  })
+
+  it('if the check of a gap fails', async () => {
+    const world = createRelayWorld()
+    for (const row of rows(1, 2)) world.store.put(row)
+    world.store.tear(keyOfRow(orderedRow('g', 1)), 10_000)
+    world.store.fail('readBefore')
+    expect([await world.relayRecords(records(rows(2, 2))), world.queue.accepted]).toEqual([[numbered(1)], []])
+  })
+
+  it('if the search for the first pending row fails', async () => {
+    const world = createRelayWorld()
+    for (const row of rows(1, 4)) world.store.put(row)
+    around(world, 'readGroup', (call, { descending }: { descending?: boolean }) =>
+      descending ? Promise.reject(DOWN) : call(),
+    )
+    expect([await world.relay(rows(5, 5)), world.queue.accepted]).toEqual([[numbered(1)], []])
+  })
+})
+
+describe('with two destinations', () => {
+  function withTwo() {
+    let other = undefined as unknown as FakeQueue
+    const world = createRelayWorld({
+      routes: (queue, clock) => {
+        other = createFakeQueue('other', clock)
+        return [{ to: queue }, { to: other }]
+      },
+    })
+    return { ...world, other }
+  }
+
+  it('one does not get an event again because its row could not be marked as dead', async () => {
+    const world = withTwo()
+    world.other.refuses = () => 'no'
+    world.store.fail('deadLetter')
+    await world.relay(rows(1, 1))
+    world.store.fix()
+    await sweepLater(world)
+    expect([world.queue.accepted.length, stateOf(world.store.get(keyOfRow(orderedRow('g', 1))))]).toEqual([1, 'dead'])
+  })
+
+  it.each([
+    ['becomes dead', undefined],
+    ['stays pending', 'down'],
+  ])('the refusal of a row that %s is not stored if the event is forgotten meanwhile', async (_, outage) => {
+    const world = withTwo()
+    const { body: _body, ...erased } = orderedRow('g', 1)
+    world.other.outage = outage
+    world.queue.refuses = () => {
+      world.store.put({ ...erased, forgotten: { N: '1' } })
+      return 'secret'
+    }
+    await world.relay(rows(1, 1))
+    expect(JSON.stringify(world.store.all())).not.toContain('secret')
+    await sweepLater(world)
+    expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
+  })
+})
+
+describe('a sweep fails and writes no heartbeat, but sends the rest, if it cannot read', () => {
+  const shard = (start: string) => (call: () => Promise<unknown>, range: { shard: string }) =>
+    range.shard.startsWith(start) ? Promise.reject(DOWN) : call()
+
+  it.each<[string, keyof RowStore, Parameters<typeof around>[2], number]>([
+    ['the pending rows', 'readIndex', shard('p#'), 0],
+    ['the timers', 'readIndex', shard('t#'), 2],
+    ['a group', 'readGroup', () => Promise.reject(DOWN), 1],
+    ['a row', 'readRows', () => Promise.reject(DOWN), 1],
+  ])('%s', async (_, method, wrap, sent) => {
+    const world = createRelayWorld()
+    for (const row of [orderedRow('g', 1, { due: 1 }), unorderedRow('k', { due: 1 })]) world.store.put(row)
+    around(world, method, wrap)
+    await expect(world.sweep()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    expect([world.queue.accepted.length, world.store.all().length]).toEqual([sent, 2])
+  })
+})
+
+describe('a row that another Region has replaced', () => {
+  const ours = orderedRow('g', 1)
+  const theirs = orderedRow('g', 1, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })
+  const change = (OldImage: RowImage) => [
+    { eventName: 'MODIFY', dynamodb: { OldImage, NewImage: theirs, SequenceNumber: '7' } },
+  ]
+
+  it('is not marked in place of the one that was sent', async () => {
+    const world = createRelayWorld()
+    world.queue.before = async () => world.store.put(theirs)
+    await world.relay([ours])
+    expect(world.store.all()).toEqual([theirs])
+  })
+
+  it('comes again until it is stored, and is then sent once', async () => {
+    const world = createRelayWorld()
+    world.store.fail('restore')
+    expect([await world.relayRecords(change(ours)), world.counts.get('replacedRows')]).toEqual([['7'], 1])
+    world.store.fix()
+    for (const _ of [1, 2]) {
+      expect(await world.relayRecords(change(ours))).toEqual([])
+      await sweepLater(world)
+    }
+    expect(world.queue.accepted).toHaveLength(1)
+  })
+
+  it.each([
+    ['relayed', relayedRow(ours)],
+    ['forgotten', { ...ours, forgotten: { N: '1' } }],
+  ])('is not restored if it was %s', async (_, old) => {
+    const world = createRelayWorld()
+    expect([await world.relayRecords(change(old)), world.store.all()]).toEqual([[], []])
+  })
+})
