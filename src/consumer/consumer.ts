@@ -1,13 +1,15 @@
 import { type Clock, systemClock } from '../clock.ts'
 import { currentParts } from '../deprecated/ledger.ts'
 import { warnOfText } from '../event/number-warning.ts'
+import { lacksVariable, readVariables } from '../first-use.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { createOutbox } from '../outbox/create-outbox.ts'
+import { logPatterns, patternsInHandlers } from '../patterns.ts'
 import { isLocal, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
-import type { Logger, Telemetry } from '../telemetry.ts'
+import { type Logger, type Telemetry, unfailing } from '../telemetry.ts'
 import { runBatch } from './batch.ts'
 import { type Around, checkRegistry, type Handler } from './handler.ts'
 import { beginInvocation } from './invocation.ts'
@@ -95,13 +97,43 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  * Creates a Lambda handler for an SQS queue, which runs your handlers. Its event source mapping needs
  * `ReportBatchItemFailures`.
  *
- * It throws only for events that do not come from SQS. If the queue or the ledger is down, the messages stay in the
+ * You can import its file without the function's environment variables: a missing one fails the invocation, with its name.
+ * Otherwise it throws only for events that do not come from SQS. If the queue or the ledger is down, the messages stay in the
  * queue, and no attempt is used up.
  */
 export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()
   checkOptions('createConsumer', given, CONSUMER_OPTIONS)
   const options = currentParts(given)
+  let parts = connect(options)
+  let isConnected = !lacksVariable(parts.ledger, parts.queue, parts.outbox)
+  const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
+  logPatterns(unfailing(options).logger, patternsInHandlers(options))
+
+  // Lambda would take a declared third parameter for a callback.
+  return async (event, context, ...[fromMiddy]: unknown[]) => {
+    const records = checkRecords('SQS', event?.Records)
+    if (!isConnected) {
+      parts = connect(options)
+      readVariables(parts.ledger, parts.queue, parts.outbox)
+      isConnected = true
+    }
+    const { ledger, clock } = parts
+    const instruments = instrumentsOf(context, options, ledger.tableName)
+    const report = beginReports(options, context)
+    const begun = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
+    const invocation = withEarlyTimeout(begun, fromMiddy, instruments.logger)
+    const messages = records.map((record) => readMessage(withTextBody(record), options))
+    for (const { content, hasNumberAsText } of messages)
+      if (hasNumberAsText) warnOfText(instruments.logger, options.logger, content)
+    const kept = await runBatch({ ...parts, ...instruments, report }, messages, invocation)
+    invocation.end()
+    return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
+  }
+}
+
+/** Checks the options. Takes what they leave out from the environment, as it is now. */
+function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), around } = options
   // A ledger that the caller passes may use another kind of client.
   const hasOwnOutbox = options.ledger === undefined && process.env[VARIABLES.outboxTable]
@@ -112,23 +144,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   if (typeof logErrorMessages !== 'boolean') throw invalidSetting('logErrorMessages', 'must be true or false')
   checkReading(options)
   checkRegistry(options, ledger, outbox)
-  const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
   const retention = options.retentionSeconds ?? optionalNumber(process.env, VARIABLES.queueRetentionSeconds)
   const retentionSeconds = inRange('retentionSeconds', retention, RETENTION)
-  const dependencies = { ledger, queue, clock, registry: options, outbox, retentionSeconds, logErrorMessages }
-
-  // Lambda would take a declared third parameter for a callback.
-  return async (event, context, ...[fromMiddy]: unknown[]) => {
-    const records = checkRecords('SQS', event?.Records)
-    const instruments = instrumentsOf(context, options, ledger.tableName)
-    const report = beginReports(options, context)
-    const begun = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
-    const invocation = withEarlyTimeout(begun, fromMiddy, instruments.logger)
-    const messages = records.map((record) => readMessage(withTextBody(record), options))
-    for (const { content, hasNumberAsText } of messages)
-      if (hasNumberAsText) warnOfText(instruments.logger, options.logger, content)
-    const kept = await runBatch({ ...dependencies, ...instruments, report }, messages, invocation)
-    invocation.end()
-    return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
-  }
+  return { ledger, queue, clock, registry: options, outbox, retentionSeconds, logErrorMessages }
 }

@@ -8,8 +8,9 @@ import {
 } from '@aws-sdk/client-sqs'
 import { createSqsClient } from '../aws/sqs-client.ts'
 import { errorName } from '../errors.ts'
+import { withVariable } from '../first-use.ts'
 import { checkClient, checkOptions, checkQueuePair, checkQueueUrl, isFifo } from '../options.ts'
-import { fromEnvironment, VARIABLES } from '../settings.ts'
+import { VARIABLES } from '../settings.ts'
 import type { ConsumerQueue, SqsAttribute, VisibilityOutcome } from './queue.ts'
 
 export type SqsQueueOptions = {
@@ -31,9 +32,13 @@ type BatchInput<Entry> = { readonly QueueUrl: string; readonly Entries: (Entry &
 /** Connects a consumer to its SQS queue and its dead-letter queue. */
 export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   checkOptions('createSqsQueue', options, OPTIONS)
-  const { client = createSqsClient(), queueUrl } = options
-  const deadLetterQueueUrl =
-    options.deadLetterQueueUrl ?? fromEnvironment('deadLetterQueueUrl', VARIABLES.deadLetterQueueUrl)
+  const { deadLetterQueueUrl, queueUrl } = options
+  if (deadLetterQueueUrl == null) {
+    const example = `https://sqs.invalid/0/dead-letters${isFifo(String(queueUrl)) ? '.fifo' : ''}`
+    const missing = { option: 'deadLetterQueueUrl', variable: VARIABLES.deadLetterQueueUrl, example }
+    return withVariable(missing, (url) => createSqsQueue({ ...options, deadLetterQueueUrl: url }))
+  }
+  const { client = createSqsClient() } = options
   checkClient('client', client, 'SQS')
   checkQueueUrl('deadLetterQueueUrl', deadLetterQueueUrl)
   if (queueUrl !== undefined) checkQueuePair({ queueUrl, deadLetterQueueUrl })

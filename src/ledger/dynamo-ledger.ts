@@ -8,11 +8,12 @@ import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { type Clock, systemClock } from '../clock.ts'
 import { type FormerMembers, withFormerMembers } from '../deprecated/ledger.ts'
 import { errorName } from '../errors.ts'
+import { withVariable } from '../first-use.ts'
 import { checkOptions, inRange, invalidSetting, type Range } from '../options.ts'
 import { createCommitter } from '../outbox/create-outbox.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice, InternalWrite } from '../outbox/item-forms.ts'
-import { fromEnvironment, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
+import { markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import { coalesce } from './coalesce.ts'
 import { createPauses } from './dynamo-pauses.ts'
 import { readItems, readRows } from './dynamo-reads.ts'
@@ -50,6 +51,12 @@ const OPTIONS = {
   clock: true,
   keepDays: true,
 } satisfies Record<keyof LedgerOptions, true>
+const TABLE = {
+  option: 'tableName',
+  variable: VARIABLES.ledgerTable,
+  example: 'ledger-table',
+  synchronous: ['completion', 'until', 'failure'],
+}
 const KEEP_DAYS: Range = { min: 1, max: 3650, default: 30, unit: 'days' }
 /** Replays can add events to a row. So many fit into an item, even with the longest names. */
 const MAX_WRITTEN = 200
@@ -65,7 +72,8 @@ const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
 export function createLedger(options: LedgerOptions = {}): Ledger & FormerMembers {
   markConsumer()
   checkOptions('createLedger', options, OPTIONS)
-  const { tableName = fromEnvironment('tableName', VARIABLES.ledgerTable), clock = systemClock } = options
+  const { tableName, clock = systemClock } = options
+  if (tableName === undefined) return withVariable(TABLE, (name) => createLedger({ ...options, tableName: name }))
   if (typeof tableName !== 'string' || !TABLE_NAME.test(tableName))
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
   const keepDays = options.keepDays ?? optionalNumber(process.env, VARIABLES.ledgerKeepDays)

@@ -3,8 +3,9 @@ import { type Clock, systemClock } from '../clock.ts'
 import { createPuller, type Puller, type PullOptions } from '../deprecated/pull/puller.ts'
 import { OutboxError } from '../errors.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
+import { withVariable } from '../first-use.ts'
 import { checkOptions, given, invalidSetting, isText } from '../options.ts'
-import { fromEnvironment, VARIABLES } from '../settings.ts'
+import { VARIABLES } from '../settings.ts'
 import type { DeliveryKind } from './call.ts'
 import { type Collector, gather } from './collect.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting } from './commit.ts'
@@ -116,17 +117,19 @@ const TRANSACTION = {
   ...TRANSACT_OPTIONS,
 } satisfies Record<keyof Parameters<Outbox['transact']>[0], true>
 
-/** Creates an outbox, which writes your data and events in one transaction. On Lambda, it needs no options. */
+const TABLE = { option: 'tableName', variable: VARIABLES.outboxTable, example: 'outbox-table', synchronous: ['pull'] }
+
+/**
+ * Creates an outbox, which writes your data and events in one transaction. On Lambda, it needs no options. If `OUTBOX_TABLE`
+ * is not set yet, the first call reads it, and fails without it.
+ */
 export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite> & Pulling
 export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite> & Pulling
 export function createOutbox(options: OutboxOptions = {}): Outbox {
   checkOptions('createOutbox', options, OPTIONS)
-  const {
-    tableName = fromEnvironment('tableName', VARIABLES.outboxTable),
-    region,
-    clock = systemClock,
-    traceparent,
-  } = options
+  const { tableName, region, clock = systemClock, traceparent } = options
+  if (tableName === undefined)
+    return withVariable(TABLE, (name) => createOutbox({ ...options, tableName: name } as never))
   const { delivery: kind = 'relay' } = options
   const delivery = kind === 'pull' ? 'worker' : kind
   if (!isText(tableName)) throw invalidSetting('tableName', 'must be the name of the outbox table')

@@ -62,7 +62,7 @@ export type LocalAws = AsyncDisposable &
     readonly clock: Clock
     /**
      * The environment for code that creates its own clients, or calls `createOutbox()` or `createConsumer()` without
-     * them. Add it to `process.env` before you import that code. Other processes can also connect with `connectLocalAws`.
+     * them. Add it to `process.env` before that code runs. Other processes can also connect with `connectLocalAws`.
      */
     readonly env: Readonly<Record<string, string>>
     readonly createQueue: (name: string, options?: LocalQueueOptions) => Promise<LocalQueueInfo>

@@ -73,8 +73,7 @@ const LIMIT = { min: 1, max: 100, default: 10, unit: 'events' }
 /** Creates a claimer for your own loop. It works like {@link runWorker}. Throws `INVALID_SETTING` for wrong options. */
 export function createClaimer(options: ClaimerOptions): Claimer {
   checkOptions('createClaimer', options, OPTIONS)
-  if (options.tableName === undefined)
-    return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))
+  if (options.tableName == null) return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))
   const { consumer, handler } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
   const maxAttempts = inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)

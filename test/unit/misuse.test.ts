@@ -26,7 +26,7 @@ const options = (factory: string) => `${factory} needs an object with options; a
 
 type Call = [title: string, says: string, call: (...given: never[]) => unknown, ...given: unknown[]]
 const CALLS: readonly Call[] = [
-  ['an outbox without a table', 'tableName is missing. Set it, or OUTBOX_TABLE', createOutbox],
+  ['an outbox without a table', 'tableName is missing. Set it, or OUTBOX_TABLE', () => createOutbox().transact({})],
   ['an outbox on SQS', 'client must be a client of DynamoDB', createOutbox, { client: sqs, tableName: 'x' }],
   ['an outbox on text', 'documentClient must be a client', createOutbox, { documentClient: 'x', tableName: 'x' }],
   ['tables without a client', 'client must be a client of DynamoDB', createTables, { outboxTable: 'x' }],
@@ -43,8 +43,12 @@ const CALLS: readonly Call[] = [
   ['a consumer without handlers', 'handlers must be an array', createConsumer, { ...parts, handlers: undefined }],
   ['a function as a handler', 'handlers[0] must be made by on', createConsumer, { ...parts, handlers: [() => {}] }],
   ['text as ignored types', 'ignore must be an array', createConsumer, { ...parts, ignore: 'abc' }],
-  ['a ledger without a table', 'tableName is missing', createLedger, { client }],
-  ['a queue without a dead-letter queue', 'deadLetterQueueUrl is missing', createSqsQueue, { client: sqs }],
+  ['a ledger without a table', 'tableName is missing', () => createLedger({ client }).look([])],
+  [
+    'a queue without a dead-letter queue',
+    'deadLetterQueueUrl is missing',
+    () => createSqsQueue({ client: sqs }).setVisibility('', []),
+  ],
   [
     'an ARN as a URL',
     `deadLetterQueueUrl ${URL}`,

@@ -201,7 +201,7 @@ describe('createLedger', () => {
     expect(() => createLedger({ client, tableName, ttl: 1 } as never)).toThrow(
       refused(/createLedger: "ttl" is not an option/),
     )
-    expect(() => createLedger({ client })).toThrow(refused(/tableName is missing/))
+    expect(() => createLedger({ client }).tableName).toThrow(refused(/tableName is missing/))
   })
 
   it('says in which form its commits accept items', () => {

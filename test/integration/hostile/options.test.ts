@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import * as consumer from '../../../src/consumer/index.ts'
 import { isOutboxError } from '../../../src/errors.ts'
+import { readVariables } from '../../../src/first-use.ts'
 import * as main from '../../../src/index.ts'
 import { createEventBridgePublisher } from '../../../src/relay/event-bridge-publisher.ts'
 import * as relay from '../../../src/relay/index.ts'
@@ -40,7 +41,8 @@ async function expectOnly(valid: readonly unknown[], call: (odd: never) => unkno
   const accepted: unknown[] = []
   for (const odd of ODD_VALUES) {
     try {
-      await call(odd as never)
+      // A missing variable is refused at the first use.
+      readVariables((await call(odd as never)) as object)
       accepted.push(odd)
     } catch (error) {
       expect(isOutboxError(error), `${place} ${error}`).toBe(true)

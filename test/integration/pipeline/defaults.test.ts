@@ -1,8 +1,17 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { afterEach, expect, it, vi } from 'vitest'
-import { createConsumer, createLedger, createSqsQueue, on, permanentError } from '../../../src/consumer/index.ts'
+import {
+  createConsumer,
+  createLedger,
+  createSqsQueue,
+  on,
+  permanentError,
+  processOnce,
+} from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
+import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { createClaimer, runWorker } from '../../../src/worker/index.ts'
 
 afterEach(() => vi.unstubAllEnvs())
 
@@ -38,13 +47,92 @@ it('outbox and consumers need no options if the environment names tables and que
   }
 })
 
-it.each([
-  ['OUTBOX_TABLE', () => createOutbox()],
-  ['LEDGER_TABLE', () => createLedger()],
-  ['DEAD_LETTER_QUEUE_URL', () => createSqsQueue()],
-])('an error names %s if it is missing', (variable, create) => {
+it.each<[string, () => () => Promise<unknown>]>([
+  ['OUTBOX_TABLE', () => createOutbox().transact.bind(undefined, { events: [EVENT] })],
+  ['OUTBOX_TABLE', () => createClaimer({ source: 'shop', consumer: 'shop', handler: 'ship' }).claim],
+  ['LEDGER_TABLE', () => createLedger().look.bind(undefined, [])],
+  ['DEAD_LETTER_QUEUE_URL', () => createSqsQueue().setVisibility.bind(undefined, '', [])],
+])('without %s, a factory succeeds, and the first call names the variable', async (variable, create) => {
   vi.stubEnv(variable, undefined)
-  expect(create).toThrow(
+  const call = create()
+  await expect(call()).rejects.toThrow(
     new RegExp(`is missing. Set it, or ${variable} in the environment.* start your code with .dynamodb-outbox dev`),
   )
+})
+
+it('other wrong options are refused at once, also without the variables', () => {
+  expect(() => createOutbox({ region: '' })).toThrow('region must be')
+  expect(() => createLedger({ keepDays: 0 })).toThrow('keepDays must be')
+  expect(() => createConsumer({ name: 'a/b', handlers: [] })).toThrow('name must be')
+})
+
+it('a missing variable stops an invocation, a worker or processOnce before a handler runs', async () => {
+  await using aws = await startLocalAws()
+  const handle = vi.fn()
+  const options = { name: 'shop', handlers: [on('order.placed', 'ship', handle)] }
+  const Records = [sqsRecord({ body: JSON.stringify({ specversion: '1.0', id: '1', ...EVENT }) })]
+  const invoke = (more: object) =>
+    createConsumer({ ...options, ...more })({ Records }, { getRemainingTimeInMillis: () => 9000 })
+  const once = { consumer: 'shop', handler: 'ship', eventId: '1' }
+  const worker = { source: 'shop', tableName: aws.outboxTable }
+  const calls: readonly [string, () => Promise<unknown>][] = [
+    ['LEDGER_TABLE', () => invoke({})],
+    ['DEAD_LETTER_QUEUE_URL', () => invoke({})],
+    ['DEAD_LETTER_QUEUE_URL', () => invoke({ queue: createSqsQueue() })],
+    ['OUTBOX_TABLE', () => invoke({ outbox: createOutbox() })],
+    ['LEDGER_TABLE', () => processOnce(createLedger(), once, handle)],
+    ['OUTBOX_TABLE', () => processOnce(createLedger(), { ...once, outbox: createOutbox() }, handle)],
+    ['LEDGER_TABLE', () => runWorker({ ...options, ...worker })],
+    ['OUTBOX_TABLE', () => runWorker({ ...options, ...worker, outbox: createOutbox() })],
+    ['LEDGER_TABLE', () => createClaimer({ ...worker, consumer: 'shop', handler: 'ship' }).claim()],
+  ]
+  for (const [variable, call] of calls) {
+    for (const [name, value] of Object.entries({ ...aws.env, [variable]: undefined })) vi.stubEnv(name, value)
+    await expect(call(), String(call)).rejects.toMatchObject({
+      code: 'INVALID_SETTING',
+      message: expect.stringContaining(variable),
+    })
+  }
+  expect(handle).not.toHaveBeenCalled()
+})
+
+it('code that was imported before its variables were set uses them afterwards, also after a failed call', async () => {
+  const outbox = createOutbox()
+  const paid: unknown[] = []
+  const place = on('order.placed', 'place', (_, ctx) =>
+    ctx.commit([], { events: [{ ...EVENT, type: 'order.paid', key: 'o-2' }] }),
+  )
+  const shop = createConsumer({ name: 'shop', handlers: [place] })
+  const pay = on('order.paid', 'pay', ({ key }) => paid.push(key))
+  const payment = createConsumer({ name: 'payment', handlers: [pay], ledger: createLedger(), queue: createSqsQueue() })
+  await expect(outbox.transact({ events: [EVENT] })).rejects.toThrow('OUTBOX_TABLE')
+  await expect(shop({ Records: [] }, { getRemainingTimeInMillis: () => 9000 })).rejects.toThrow('LEDGER_TABLE')
+
+  await using aws = await startLocalAws()
+  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  await aws.deliverTo(shop, payment)
+  await outbox.transact({ events: [EVENT] })
+  await aws.idle()
+  expect(paid).toEqual(['o-2'])
+})
+
+it('consumers, workers and relays log a name that looks like a pattern', async () => {
+  await using aws = await startLocalAws()
+  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  const warn = vi.fn()
+  const logger = { info: () => {}, warn, error: () => {} }
+  createConsumer({ name: 'shop', handlers: [on(['a.*', 'a'], 'ship', () => {})], ignore: ['b.#'], logger })
+  await runWorker({
+    name: 'shop',
+    source: 'c*',
+    handlers: [on('d.*', 'ship', () => {})],
+    logger,
+    signal: AbortSignal.abort(),
+  })
+  createClaimer({ source: 'e*', consumer: 'shop', handler: 'ship', logger })
+  await aws.startRelay({ routes: [{ source: 'f*', type: 'g.*', to: [] }], logger })
+  const logged = warn.mock.calls.flatMap(([message, { pattern }]) =>
+    message.includes('compared literally') ? [pattern] : [],
+  )
+  expect([...new Set(logged)].join()).toBe('"a.*","b.#","c*","d.*","e*","f*","g.*"')
 })
