@@ -5,6 +5,8 @@ import { SqsQueue } from 'aws-cdk-lib/aws-events-targets'
 import { Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { EventBridgeDestination, OutboxConsumer, TransactionalOutbox } from 'dynamodb-outbox/cdk'
+import { invoicing } from './create-invoice.ts'
+import { shipping } from './ship-order.ts'
 
 const stack = new Stack(new App(), 'EventBridgeExample')
 const shop = new TableV2(stack, 'Shop', { partitionKey: { name: 'pk', type: AttributeType.STRING } })
@@ -24,11 +26,15 @@ const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)
 outbox.addRoute({ source: 'shop', to: new EventBridgeDestination(eventBus, { detail: 'data' }) })
 
-for (const [name, handler] of Object.entries({ Shipping: shipOrder, Invoicing: createInvoice })) {
-  const { queue, deadLetterQueue } = new OutboxConsumer(stack, name, { handler, fifo: false })
-  new Rule(stack, `${name}Rule`, {
+const services = {
+  Shipping: { handler: shipOrder, consumer: shipping },
+  Invoicing: { handler: createInvoice, consumer: invoicing },
+}
+for (const [id, service] of Object.entries(services)) {
+  const consumer = new OutboxConsumer(stack, id, { ...service, fifo: false })
+  new Rule(stack, `${id}Rule`, {
     eventBus,
-    eventPattern: { source: ['shop'], detailType: ['order.placed'] },
-    targets: [new SqsQueue(queue, { deadLetterQueue })],
+    eventPattern: { source: ['shop'], detailType: consumer.handledTypes() },
+    targets: [new SqsQueue(consumer.queue, { deadLetterQueue: consumer.deadLetterQueue })],
   })
 }

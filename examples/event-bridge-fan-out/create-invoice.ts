@@ -6,4 +6,5 @@ const createInvoice = on(OrderPlaced, 'create-invoice', async ({ data }, ctx) =>
   await ctx.commit([{ Put: { TableName: process.env.SHOP_TABLE, Item: invoice } }])
 })
 
-export const handler = createConsumer({ name: 'invoicing', handlers: [createInvoice] })
+export const invoicing = { name: 'invoicing', handlers: [createInvoice] }
+export const handler = createConsumer(invoicing)

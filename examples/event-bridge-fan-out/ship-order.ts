@@ -6,4 +6,5 @@ const shipOrder = on(OrderPlaced, 'ship-order', async ({ data }, ctx) => {
   await ctx.commit([{ Put: { TableName: process.env.SHOP_TABLE, Item: shipment } }])
 })
 
-export const handler = createConsumer({ name: 'shipping', handlers: [shipOrder] })
+export const shipping = { name: 'shipping', handlers: [shipOrder] }
+export const handler = createConsumer(shipping)

@@ -3,6 +3,7 @@ import { AttributeType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { TransactionalOutbox } from 'dynamodb-outbox/cdk'
+import { shipping } from './ship-order.ts'
 
 const stack = new Stack(new App(), 'MinimalExample')
 const shop = new TableV2(stack, 'Shop', { partitionKey: { name: 'pk', type: AttributeType.STRING } })
@@ -19,4 +20,4 @@ shop.grantWriteData(shipOrder)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)
-outbox.addConsumer('Shipping', { handler: shipOrder, source: 'shop' })
+outbox.addConsumer('Shipping', { handler: shipOrder, consumer: shipping })

@@ -3,6 +3,7 @@ import { AttributeType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { TransactionalOutbox } from 'dynamodb-outbox/cdk'
+import { catalog } from './update-catalog.ts'
 
 const stack = new Stack(new App(), 'OrderedEventsExample')
 const shop = new TableV2(stack, 'Shop', { partitionKey: { name: 'pk', type: AttributeType.STRING } })
@@ -19,4 +20,4 @@ shop.grantWriteData(updateCatalog)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(changePrice)
-outbox.addConsumer('Catalog', { handler: updateCatalog, source: 'shop' })
+outbox.addConsumer('Catalog', { handler: updateCatalog, consumer: catalog })

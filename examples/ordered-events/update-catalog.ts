@@ -12,4 +12,5 @@ const updateCatalog = on(
   { onDeadLetter: 'hold' },
 )
 
-export const handler = createConsumer({ name: 'catalog', handlers: [updateCatalog] })
+export const catalog = { name: 'catalog', handlers: [updateCatalog] }
+export const handler = createConsumer(catalog)

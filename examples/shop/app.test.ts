@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { createOutbox } from 'dynamodb-outbox'
-import { createSqsPublisher } from 'dynamodb-outbox/relay'
 import { startLocalAws } from 'dynamodb-outbox/testing'
 import { createPlaceOrder } from './src/place-order.ts'
 
@@ -10,17 +9,9 @@ const aws = await startLocalAws({ tables: { shop: ['pk'] } })
 after(() => aws.stop())
 Object.assign(process.env, aws.env)
 
-const orders = await aws.createQueue('orders', { deadLetter: true })
-const shipping = await aws.createQueue('shipping', { deadLetter: true })
-aws.startConsumer({ queue: orders, consumer: (await import('./functions/shop.ts')).handler })
-aws.startConsumer({ queue: shipping, consumer: (await import('./functions/shipping.ts')).handler })
-const to = (queueUrl: string) => createSqsPublisher({ client: aws.sqs, queueUrl })
-await aws.startRelay({
-  routes: [
-    { type: ['order.placed', 'order.confirmation-requested', 'order.unpaid'], to: to(orders.url) },
-    { type: 'stock.reserved', to: to(shipping.url) },
-  ],
-})
+const shop = await import('./functions/shop.ts')
+const shipping = await import('./functions/shipping.ts')
+await aws.deliverTo(shop.handler, shipping.handler)
 
 const table = DynamoDBDocument.from(aws.dynamo)
 const read = async (pk: string) => (await table.get({ TableName: 'shop', Key: { pk } })).Item

@@ -6,6 +6,8 @@ import { type ITopic, Topic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
 import { EventBridgeDestination, OutboxConsumer, TransactionalOutbox } from 'dynamodb-outbox/cdk'
 import { createFunction } from './create-function.ts'
+import { shippingOptions } from './src/shipping-consumer.ts'
+import { shopOptions } from './src/shop-consumer.ts'
 
 type ShopStackProps = StackProps & {
   readonly keepRelayed?: Duration
@@ -60,10 +62,9 @@ export class ShopStack extends Stack {
     shopTable.grant(shop, 'dynamodb:GetItem', 'dynamodb:PutItem', 'dynamodb:UpdateItem')
     const orders = outbox.addConsumer('Orders', {
       handler: shop,
+      consumer: shopOptions({ shopTable: SHOP_TABLE }),
       source: 'shop',
-      type: ['order.placed', 'order.confirmation-requested', 'order.unpaid'],
       emitsEvents: true,
-      consumerName: 'shop',
     })
 
     outbox.addRoute({
@@ -79,8 +80,8 @@ export class ShopStack extends Stack {
     shopTable.grant(shippingHandlers, 'dynamodb:UpdateItem')
     const shipping = new OutboxConsumer(this, 'Shipping', {
       handler: shippingHandlers,
+      consumer: shippingOptions({ shopTable: SHOP_TABLE }),
       fifo: false,
-      consumerName: 'shipping',
       alarms,
       removalPolicy,
     })
@@ -88,7 +89,7 @@ export class ShopStack extends Stack {
     new Rule(this, 'ReservedStock', {
       description: 'Reserved stock goes to shipping',
       eventBus: bus,
-      eventPattern: { source: ['shop'], detailType: ['stock.reserved'] },
+      eventPattern: { source: ['shop'], detailType: shipping.handledTypes() },
       // Events that the rule cannot deliver become dead letters too. They have the same form as the messages in the queue.
       targets: [new SqsQueue(shipping.queue, { deadLetterQueue: shipping.deadLetterQueue })],
     })

@@ -3,6 +3,9 @@ import { AttributeType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { TransactionalOutbox } from 'dynamodb-outbox/cdk'
+import { mail } from './mail.ts'
+import { payment } from './payment.ts'
+import { shipping } from './shipping.ts'
 
 const stack = new Stack(new App(), 'ThreeServicesExample')
 const shop = new TableV2(stack, 'Shop', { partitionKey: { name: 'pk', type: AttributeType.STRING } })
@@ -13,13 +16,13 @@ const settings = {
   environment: { SHOP_TABLE: shop.tableName },
 }
 const placeOrder = new NodejsFunction(stack, 'PlaceOrder', { ...settings, entry: 'place-order.ts' })
-const payment = new NodejsFunction(stack, 'Payment', { ...settings, entry: 'payment.ts' })
-const shipping = new NodejsFunction(stack, 'Shipping', { ...settings, entry: 'shipping.ts' })
-const mail = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' })
-for (const writer of [placeOrder, payment, shipping, mail]) shop.grantWriteData(writer)
+const charge = new NodejsFunction(stack, 'Payment', { ...settings, entry: 'payment.ts' })
+const ship = new NodejsFunction(stack, 'Shipping', { ...settings, entry: 'shipping.ts' })
+const notify = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' })
+for (const writer of [placeOrder, charge, ship, notify]) shop.grantWriteData(writer)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)
-outbox.addConsumer('Payment', { handler: payment, type: 'order.placed', emitsEvents: true })
-outbox.addConsumer('Shipping', { handler: shipping, type: 'order.paid', emitsEvents: true })
-outbox.addConsumer('Mail', { handler: mail, type: ['order.placed', 'order.shipped'] })
+outbox.addConsumer('Payment', { handler: charge, consumer: payment, emitsEvents: true })
+outbox.addConsumer('Shipping', { handler: ship, consumer: shipping, emitsEvents: true })
+outbox.addConsumer('Mail', { handler: notify, consumer: mail })

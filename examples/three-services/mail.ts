@@ -6,4 +6,5 @@ const notify = on([OrderPlaced, OrderShipped], 'notify', async ({ type, data }, 
   await ctx.commit([{ Put: { TableName: process.env.SHOP_TABLE, Item: mail } }])
 })
 
-export const handler = createConsumer({ name: 'mail', handlers: [notify] })
+export const mail = { name: 'mail', handlers: [notify] }
+export const handler = createConsumer(mail)

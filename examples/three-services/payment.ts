@@ -8,4 +8,5 @@ const charge = on(OrderPlaced, 'charge', async ({ data }, ctx) => {
   })
 })
 
-export const handler = createConsumer({ name: 'payment', handlers: [charge] })
+export const payment = { name: 'payment', handlers: [charge] }
+export const handler = createConsumer(payment)

@@ -8,4 +8,5 @@ export const ship = on(OrderPaid, 'ship', async ({ data }, ctx) => {
   })
 })
 
-export const handler = createConsumer({ name: 'shipping', handlers: [ship] })
+export const shipping = { name: 'shipping', handlers: [ship] }
+export const handler = createConsumer(shipping)

@@ -3,6 +3,7 @@ import { AttributeType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { TransactionalOutbox } from 'dynamodb-outbox/cdk'
+import { orders } from './cancel-order.ts'
 
 const stack = new Stack(new App(), 'TimeoutExample')
 const shop = new TableV2(stack, 'Shop', { partitionKey: { name: 'pk', type: AttributeType.STRING } })
@@ -22,4 +23,4 @@ const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)
 outbox.addProducer(payOrder)
 outbox.addProducer(extendDeadline)
-outbox.addConsumer('Orders', { handler: cancelOrder, source: 'shop' })
+outbox.addConsumer('Orders', { handler: cancelOrder, consumer: orders })

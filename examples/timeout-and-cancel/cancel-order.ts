@@ -18,4 +18,5 @@ const cancelOrder = on(OrderUnpaid, 'cancel-order', async ({ data }, ctx) => {
   }
 })
 
-export const handler = createConsumer({ name: 'orders', handlers: [cancelOrder] })
+export const orders = { name: 'orders', handlers: [cancelOrder] }
+export const handler = createConsumer(orders)

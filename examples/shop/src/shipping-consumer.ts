@@ -1,5 +1,5 @@
 import type { Event } from 'dynamodb-outbox'
-import { type ConsumerOptions, createConsumer, type HandlerContext, on } from 'dynamodb-outbox/consumer'
+import { type ConsumerOptions, type HandlerContext, on } from 'dynamodb-outbox/consumer'
 import { StockReserved } from './events.ts'
 
 /**
@@ -8,11 +8,7 @@ import { StockReserved } from './events.ts'
  * The bus may deliver an event twice, and in any order. `prepared` counts how often a parcel was prepared. Thanks to
  * the ledger, it stays at 1.
  */
-export function createShippingConsumer({
-  shopTable,
-  now,
-  ...deps
-}: Omit<ConsumerOptions, 'name' | 'handlers'> & { readonly shopTable: string; readonly now: () => number }) {
+export function shippingOptions({ shopTable }: { readonly shopTable: string }): ConsumerOptions {
   const prepareParcel = async (
     { data }: Event<{ orderId: string; sku: string }>,
     ctx: HandlerContext,
@@ -23,10 +19,10 @@ export function createShippingConsumer({
         Key: { pk: `PARCEL#${data.orderId}` },
         UpdateExpression: 'SET sku = :sku, #at = :now ADD prepared :one',
         ExpressionAttributeNames: { '#at': 'at' },
-        ExpressionAttributeValues: { ':sku': data.sku, ':now': now(), ':one': 1 },
+        ExpressionAttributeValues: { ':sku': data.sku, ':now': Date.now(), ':one': 1 },
       },
     }
     await ctx.commit([prepared])
   }
-  return createConsumer({ ...deps, name: 'shipping', handlers: [on(StockReserved, 'prepare-parcel', prepareParcel)] })
+  return { name: 'shipping', handlers: [on(StockReserved, 'prepare-parcel', prepareParcel)] }
 }

@@ -1,4 +1,5 @@
-import { type DynamoDBDocumentClient, GetCommand, UpdateCommand } from '@aws-sdk/lib-dynamodb'
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocumentClient, GetCommand, UpdateCommand } from '@aws-sdk/lib-dynamodb'
 import { permanentError } from 'dynamodb-outbox/consumer'
 import type { Mailer } from './send-confirmation.ts'
 
@@ -10,14 +11,15 @@ import type { Mailer } from './send-confirmation.ts'
  * cannot help, so the event goes to the dead-letter queue at once.
  */
 export function createTableMailer({
-  documentClient,
   shopTable,
   now,
 }: {
-  readonly documentClient: DynamoDBDocumentClient
   readonly shopTable: string
   readonly now: () => number
 }): Mailer {
+  // By default, the AWS SDK waits for an answer without a time limit.
+  const requestHandler = { connectionTimeout: 1000, requestTimeout: 2000, throwOnRequestTimeout: true }
+  const documentClient = DynamoDBDocumentClient.from(new DynamoDBClient({ requestHandler }))
   return {
     send: async ({ orderId, idempotencyKey }) => {
       const { Item: blocked } = await documentClient.send(

@@ -1,6 +1,7 @@
 import { DynamoDBDocumentClient, GetCommand, UpdateCommand } from '@aws-sdk/lib-dynamodb'
 import type { Mailer } from '../../../examples/shop/src/send-confirmation.ts'
-import { createShopConsumer } from '../../../examples/shop/src/shop-consumer.ts'
+import { shopOptions } from '../../../examples/shop/src/shop-consumer.ts'
+import { createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../outbox/create-outbox.ts'
@@ -48,10 +49,8 @@ const mailer: Mailer = {
 
 const quiet = { info: () => {}, warn: () => {}, error: () => {} }
 
-export const handler = createShopConsumer({
-  shopTable,
-  mailer,
-  now: clock.now,
+export const handler = createConsumer({
+  ...shopOptions({ shopTable, mailer, now: clock.now }),
   clock,
   logger: quiet,
   ledger: createLedger({ documentClient, tableName: ledgerTable, clock }),
