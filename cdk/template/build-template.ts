@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { App } from 'aws-cdk-lib'
+import { formatTemplate } from './format-template.ts'
 import { TemplateStack } from './template-stack.ts'
 
 /** `node cdk/template/build-template.ts`: writes dist/functions/template.json, which `dynamodb-outbox template` copies. */
@@ -27,14 +28,4 @@ for (const resource of Object.values<Resource>(template.Resources)) {
   else delete resource.DependsOn
 }
 
-/** Each property of a resource is on one line, because CloudFormation accepts only 51,200 bytes without a bucket. */
-function format(value: unknown, indent = ''): string {
-  if (indent.length === 4 || typeof value !== 'object' || value === null || Array.isArray(value))
-    return JSON.stringify(value)
-  const lines = Object.entries(value).map(
-    ([name, member]) => `${indent} ${JSON.stringify(name)}: ${format(member, `${indent} `)}`,
-  )
-  return `{\n${lines.join(',\n')}\n${indent}}`
-}
-
-writeFileSync('dist/functions/template.json', `${format(template)}\n`)
+writeFileSync('dist/functions/template.json', formatTemplate(template))

@@ -1,42 +1,104 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { zipSync } from 'fflate'
+import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
+import type { ConsumerOutline } from '../../declaration.ts'
+import { describePattern, patternsInHandlers } from '../../patterns.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
+import { nameConsumers, type TemplateConsumer } from '../template/consumer-part.ts'
+import { readConsumers } from '../template/read-consumers.ts'
+import { archiveOf, repeatConsumer, type Template } from '../template/repeat-consumer.ts'
 
-type Options = { readonly out: string; readonly yes?: boolean; readonly json?: boolean }
+type Options = { readonly out: string; readonly keep?: string; readonly yes?: boolean; readonly json?: boolean }
 
 /** Writes the template and the code that the build has created from the constructs. */
 export function templateCommand(io: Io): Command {
   const about = {
     name: 'template',
-    summary: 'write a CloudFormation template for an outbox with one consumer',
-    examples: ['template --out infra/'],
+    summary: 'write a CloudFormation template for an outbox and its consumers',
+    examples: ['template payment.ts shipping.ts --out infra/', 'template --out infra/'],
   }
-  return createCommand<Options>(about, io, async ({ out, yes, json }) => {
-    const template = join(out, 'template.json')
-    if (existsSync(template) && !yes)
-      throw usageError(`${template} exists. Add --yes to replace it. You lose your changes in this file.`)
-    const built = builtFolder()
+  return createCommand<Options>(about, io, async ({ out, keep, yes, json }, sources) => {
+    const path = join(out, 'template.json')
+    if (existsSync(path) && !yes)
+      throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
+    const consumers = nameConsumers(await readAll(sources, io), keep)
+    const contents = await render(consumers)
+    const template = String(contents['template.json'])
+    const warnings = [
+      ...describeLostStores(await readFile(path, 'utf8').catch(() => ''), template),
+      ...describe(consumers, template),
+    ]
     await mkdir(out, { recursive: true })
-    for (const name of ['relay', 'sweeper'])
-      await writeFile(join(out, `${name}.zip`), zip(await readFile(join(built, name, 'index.mjs'))))
-    await writeFile(template, await readFile(join(built, 'template.json')))
-    const files = [template, join(out, 'relay.zip'), join(out, 'sweeper.zip')]
-    if (json) printJson(io, { files })
+    for (const [name, content] of Object.entries(contents)) await writeFile(join(out, name), content)
+
+    const files = Object.keys(contents).map((name) => join(out, name))
+    const code = consumers.map(({ outline, archive }) => ({ name: outline.name, code: join(out, archive) }))
+    for (const warning of warnings) io.err(`warning: ${warning}\n`)
+    if (json) printJson(io, { files, ...(code.length > 0 && { consumers: code }) })
     else io.out(`${files.join('\n')}\n`)
+    if (!json && code.length > 0) io.err(`Add the code of your consumers: ${code.map(({ code }) => code).join(', ')}\n`)
     return EXIT.ok
   })
+    .argument('[file...]', 'modules that export the options of createConsumer; default: one consumer for all events')
     .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')
+    .option('--keep <consumer>', 'the consumer that keeps the queue and ledger of a template without files')
     .option('--yes', 'replace an existing template')
     .option('--json', JSON_HELP)
 }
 
-/** The fixed time gives the same bytes for the same code. Lambda needs a file that everybody can read. */
-function zip(code: Uint8Array): Uint8Array {
-  return zipSync({ 'index.mjs': [code, { os: 3, attrs: 0o100644 << 16, mtime: new Date(1980, 0, 2) }] })
+async function readAll(files: readonly string[], { signal }: Io): Promise<readonly ConsumerOutline[]> {
+  const outlines: ConsumerOutline[] = []
+  for (const file of new Map(files.map((one) => [resolve(one), one])).values())
+    outlines.push(...(await readConsumers(file, signal)))
+  return outlines
+}
+
+/** The files to write, by their names. */
+async function render(consumers: readonly TemplateConsumer[]): Promise<Record<string, string | Uint8Array>> {
+  const folder = builtFolder()
+  const built = await readFile(join(folder, 'template.json'), 'utf8')
+  const codeOf = async (name: string) => zip('index.mjs', await readFile(join(folder, name, 'index.mjs')))
+  const code = { 'relay.zip': await codeOf('relay'), 'sweeper.zip': await codeOf('sweeper') }
+  if (consumers.length === 0) return { 'template.json': built, ...code }
+  const { template, routesFile } = repeatConsumer(JSON.parse(built), consumers)
+  const layer = routesFile && { [archiveOf(routesFile)]: zip(routesFile.name, Buffer.from(routesFile.text)) }
+  return { 'template.json': formatTemplate(template), ...code, ...layer }
+}
+
+function describe(consumers: readonly TemplateConsumer[], template: string): readonly string[] {
+  const warnings = consumers.flatMap(({ outline }) => patternsInHandlers(outline).map(describePattern))
+  const policies = Object.keys((JSON.parse(template) as Template).Outputs).filter((key) =>
+    key.startsWith('OperatorPolicy'),
+  )
+  if (policies.length > 1)
+    warnings.push(`One policy of IAM is too small for all consumers. Operators need ${policies.join(', ')}.`)
+  if (Buffer.byteLength(template) > MAX_BODY_BYTES)
+    warnings.push(
+      'CloudFormation takes a template of this size only from S3. Deploy it with --s3-bucket, or by its URL.',
+    )
+  return warnings
+}
+
+/** A queue or table under another logical id is a new, empty one. */
+function describeLostStores(before: string, after: string): readonly string[] {
+  const storesIn = (template: string): readonly string[] =>
+    template.match(/\w+(?=":\s*\{\s*"Type":\s*"AWS::(SQS::Queue|DynamoDB::\w*Table)")/g) ?? []
+  const lost = storesIn(before).filter((id) => !storesIn(after).includes(id))
+  if (lost.length === 0) return []
+  const wasBuilt = lost.some((id) => id.startsWith('OutboxConsumerQueue'))
+  const advice = wasBuilt
+    ? 'To keep them, run this again with --keep and the name of their consumer.'
+    : 'Did you leave out a file?'
+  return [`The new template lacks ${lost.join(', ')}. If you deploy it, nothing reads them any more. ${advice}`]
+}
+
+/** The fixed time gives the same bytes for the same content. Lambda needs a file that everybody can read. */
+function zip(name: string, content: Uint8Array): Uint8Array {
+  return zipSync({ [name]: [content, { os: 3, attrs: 0o100644 << 16, mtime: new Date(1980, 0, 2) }] })
 }
 
 /** The package has the template beside the command. In the repository, `npm run build` creates it. */

@@ -1,0 +1,16 @@
+/** CloudFormation accepts a larger template only from a bucket. */
+export const MAX_BODY_BYTES = 51_200
+
+/** A template as JSON. Each property of a resource is on one line, which keeps it small. */
+export function formatTemplate(template: unknown): string {
+  return `${format(template, '')}\n`
+}
+
+function format(value: unknown, indent: string): string {
+  if (indent.length === 4 || typeof value !== 'object' || value === null || Array.isArray(value))
+    return JSON.stringify(value)
+  const lines = Object.entries(value).map(
+    ([name, member]) => `${indent} ${JSON.stringify(name)}: ${format(member, `${indent} `)}`,
+  )
+  return `{\n${lines.join(',\n')}\n${indent}}`
+}

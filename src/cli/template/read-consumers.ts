@@ -1,0 +1,68 @@
+import { spawn } from 'node:child_process'
+import { statSync } from 'node:fs'
+import { devNull } from 'node:os'
+import { pathToFileURL } from 'node:url'
+import { type ConsumerDeclaration, type ConsumerOutline, checkDeclaration, outlineOf } from '../../declaration.ts'
+import { loaderOf } from '../../testing/lambda/loader.ts'
+import { usageError } from '../io.ts'
+
+const LOAD_MS = 60_000
+
+/** The code of the child process. It is text for `node -e`, because the command is one file. */
+const READER = `
+const answer = (message) => process.send(message, () => process.exit())
+import(process.argv[1]).then((module) => {
+  // CommonJS has its exports in \`default\`.
+  const exported = new Set([...Object.values(module), ...Object.values(Object(module.default))])
+  const options = [...exported].filter((one) => typeof one === 'object' && Array.isArray(one?.handlers))
+  answer({ declarations: options.map(({ name, handlers, ignore, decodeFirst }) => ({
+    name, ignore, decodeFirst, handlers: handlers.map((one) => ({ name: one?.name, types: one?.types })),
+  })) })
+}).catch((error) => answer({ error: String(error?.message ?? error) }))
+`
+
+type Answer = { readonly declarations?: readonly ConsumerDeclaration[]; readonly error?: string }
+
+/** The consumers whose options a file exports. Throws a usage error if it has none, or cannot be loaded. */
+export async function readConsumers(file: string, signal: AbortSignal): Promise<readonly ConsumerOutline[]> {
+  if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
+    throw usageError(`There is no file ${file}. Name the modules that export the options of your consumers.`)
+  const loader = loaderOf(file)
+  const { declarations = [], error } = await load(file, loader, signal)
+  if (error !== undefined) {
+    const install = loader.length === 0 ? ' If Node cannot load your TypeScript: npm install --save-dev tsx' : ''
+    throw usageError(
+      `${file} could not be loaded: ${error.split('\n', 1)[0]}. If it has start-up code, export the options from a file of their own.${install}`,
+    )
+  }
+  if (declarations.length === 0)
+    throw usageError(
+      `${file} does not export the options of createConsumer. Add: export const shipping = { name: 'shipping', handlers: [ship] }`,
+    )
+  for (const declaration of declarations) checkDeclaration(`${file}: consumer`, declaration)
+  return declarations.map(outlineOf)
+}
+
+/** In a process of its own, so that the file's output and timers do not reach this one. */
+function load(file: string, loader: readonly string[], signal: AbortSignal): Promise<Answer> {
+  const child = spawn(process.execPath, [...loader, '--input-type=commonjs', '-e', READER, pathToFileURL(file).href], {
+    env: withoutCredentials(process.env),
+    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    timeout: LOAD_MS,
+    killSignal: 'SIGKILL',
+    signal,
+  })
+  return new Promise((resolve, reject) => {
+    child.once('message', resolve).once('error', reject)
+    child.once('close', (code) =>
+      resolve({ error: code === null ? `it took more than ${LOAD_MS / 1000} s` : `it ended with exit code ${code}` }),
+    )
+  })
+}
+
+/** Start-up code in the file must not call AWS in the name of the person who deploys. */
+function withoutCredentials(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const kept = Object.entries(env).filter(([name]) => !name.startsWith('AWS_') || name.endsWith('_REGION'))
+  const none = { AWS_CONFIG_FILE: devNull, AWS_SHARED_CREDENTIALS_FILE: devNull, AWS_EC2_METADATA_DISABLED: 'true' }
+  return { ...Object.fromEntries(kept), ...none }
+}

@@ -1,0 +1,191 @@
+import { deriveRoutes, handlerNames } from '../../declaration.ts'
+import { describeLargeParameter, environmentBytes, MAX_ENVIRONMENT_BYTES } from '../../deployed-sizes.ts'
+import { type RoutesFile, splitRoutes } from '../../routes-file.ts'
+import { type RouteSetting, VARIABLES } from '../../settings.ts'
+import { usageError } from '../io.ts'
+import { BUILT_ID, copyFor, isAboutConsumer, repeatIn, type TemplateConsumer } from './consumer-part.ts'
+import { joinText, PLACEHOLDER, parseJoined, placeholder } from './joined-json.ts'
+import { type PolicyDocument, repeatInPolicy, splitPolicy } from './repeat-policies.ts'
+
+type Resource = { Type: string; Properties: Record<string, unknown>; DependsOn?: readonly string[] }
+type Output = { readonly Description: string }
+
+export type Template = {
+  Description: string
+  Parameters: Record<string, object>
+  Resources: Record<string, Resource>
+  Outputs: Record<string, Output>
+}
+
+type Consumers = readonly TemplateConsumer[]
+type Variables = { Variables: Record<string, unknown> }
+
+const LAYER = 'OutboxRelayRoutesLayer'
+
+/**
+ * Makes a template for these consumers from the built one, which the constructs have written for one. `routesFile` is set
+ * if the routes need a layer. Throws a usage error if the consumers exceed a limit of AWS.
+ */
+export function repeatConsumer(
+  built: Template,
+  consumers: Consumers,
+): { readonly template: Template; readonly routesFile: RoutesFile | undefined } {
+  const template = structuredClone(built)
+  const { Resources, Outputs } = template
+  const own = take(Resources, isAboutConsumer)
+  const outputs = take(Outputs, (key) => key.startsWith(BUILT_ID))
+  const shared = Object.entries(Resources).filter(([, resource]) => isAboutConsumer(resource))
+  const senders = shared.filter(([, { Type }]) => Type === 'AWS::Lambda::Function')
+  for (const [id, resource] of shared) if (resource.Type !== 'AWS::Lambda::Function') extend(template, id, consumers)
+  const routesFile = setRoutes(
+    template,
+    senders.map(([, sender]) => sender),
+    consumers,
+  )
+  for (const consumer of consumers) {
+    for (const [id, resource] of copyFor(consumer, own))
+      Resources[id] = declare(
+        resource,
+        consumer,
+        senders.map(([id]) => id),
+      )
+    for (const [key, output] of outputs)
+      addOutput(template, key, key.replace(BUILT_ID, consumer.id), copyFor(consumer, output))
+  }
+  template.Description = template.Description.replace('one consumer', 'its consumers')
+  template.Parameters['CodeBucket'] = {
+    ...template.Parameters['CodeBucket'],
+    Description: 'S3 bucket with the zip files',
+  }
+  return { template, routesFile }
+}
+
+/** The name of the archive with the routes. It changes with them, so that CloudFormation sees the change. */
+export function archiveOf({ name }: RoutesFile): string {
+  return name.replace(/json$/, 'zip')
+}
+
+/** Removes members, and returns them. */
+function take<Member>(members: Record<string, Member>, isTaken: (key: string) => boolean): [string, Member][] {
+  const taken = Object.entries(members).filter(([key]) => isTaken(key))
+  for (const [key] of taken) delete members[key]
+  return taken
+}
+
+/** The name of an export ends with the key of its output. */
+function addOutput({ Outputs }: Template, formerKey: string, key: string, output: Output): void {
+  Outputs[key] = JSON.parse(JSON.stringify(output).replace(`"-${formerKey}"`, `"-${key}"`))
+}
+
+/** Adds to a consumer's resource what `addConsumer` does with `consumer`. */
+function declare(resource: Resource, { outline }: TemplateConsumer, senders: readonly string[]): Resource {
+  const { Type, Properties, DependsOn = [] } = resource
+  // Its handlers may write events, so it is deployed after the routes.
+  if (Type === 'AWS::Lambda::Function') return { ...resource, DependsOn: [...DependsOn, ...senders] }
+  if (Type !== 'AWS::SSM::Parameter') return resource
+  const content = { ...parseJoined<object>(Properties['Value']), name: outline.name, handlers: handlerNames(outline) }
+  return { ...resource, Properties: { ...Properties, Value: parameterValue('consumer', content) } }
+}
+
+function parameterValue(kind: 'outbox' | 'consumer', content: object): unknown {
+  const value = joinText(JSON.stringify(content))
+  const tooLarge = describeLargeParameter(kind, value)
+  if (tooLarge !== undefined) throw usageError(tooLarge)
+  return value
+}
+
+/** Lets a resource of the outbox refer to all consumers instead of the built one. */
+function extend(template: Template, id: string, consumers: Consumers): void {
+  const { Type, Properties } = template.Resources[id] as Resource
+  switch (Type) {
+    case 'AWS::IAM::Policy':
+      Properties['PolicyDocument'] = repeatInPolicy(Properties['PolicyDocument'] as PolicyDocument, consumers)
+      return
+    case 'AWS::IAM::ManagedPolicy':
+      extendManagedPolicy(template, id, consumers)
+      return
+    case 'AWS::SSM::Parameter': {
+      const content = parseJoined<{ queues: string[] }>(Properties['Value'])
+      Properties['Value'] = parameterValue('outbox', { ...content, queues: repeatIn(content.queues, consumers) })
+      return
+    }
+    case 'AWS::CloudWatch::Dashboard': {
+      const body = parseJoined<{ widgets: Widget[] }>(Properties['DashboardBody'])
+      Properties['DashboardBody'] = joinText(
+        JSON.stringify({ ...body, widgets: repeatWidgets(body.widgets, consumers) }),
+      )
+      return
+    }
+    default:
+      throw new Error(`${id} refers to the consumer, but a ${Type} cannot be repeated`)
+  }
+}
+
+/** Further policies get a number, in their id and in their output: `OperatorPolicy2`. */
+function extendManagedPolicy(template: Template, id: string, consumers: Consumers): void {
+  const resource = template.Resources[id] as Resource
+  const key = id.replace(/[0-9A-F]{8}$/, '')
+  const documents = splitPolicy(resource.Properties['PolicyDocument'] as PolicyDocument, consumers)
+  for (const [n, PolicyDocument] of documents.entries()) {
+    const Ref = n === 0 ? id : `${key}${n + 1}Part`
+    template.Resources[Ref] = { ...resource, Properties: { ...resource.Properties, PolicyDocument } }
+    if (n > 0) addOutput(template, key, `${key}${n + 1}`, { ...template.Outputs[key], Value: { Ref } } as Output)
+  }
+}
+
+type Widget = { readonly x: number; readonly y: number; readonly height: number }
+
+/** The graphs of each further consumer stand below those of the one before, in the same columns. */
+function repeatWidgets(widgets: readonly Widget[], consumers: Consumers): Widget[] {
+  const own = widgets.filter(isAboutConsumer)
+  const heightAt = (column: number): number => own.reduce((sum, { x, height }) => sum + (x === column ? height : 0), 0)
+  const copies = consumers.flatMap((consumer, n) =>
+    own.map((widget) => ({ ...copyFor(consumer, widget), y: widget.y + n * heightAt(widget.x) })),
+  )
+  return [...widgets.filter((widget) => !own.includes(widget)), ...copies]
+}
+
+/** Gives relay and sweeper the routes: in their variable while that fits, and otherwise in a layer. */
+function setRoutes(
+  { Resources }: Template,
+  senders: readonly Resource[],
+  consumers: Consumers,
+): RoutesFile | undefined {
+  const environments = senders.map(({ Properties }) => (Properties['Environment'] as Variables).Variables)
+  const [{ to } = { to: [] }] = parseJoined<RouteSetting[]>(environments[0]?.[VARIABLES.routes])
+  const routesWith = (queueUrl: (url: string) => string) =>
+    consumers.flatMap((consumer) => {
+      const queue = copyFor(consumer, to[0])
+      return deriveRoutes(consumer.outline, {
+        ...queue,
+        name: consumer.id,
+        queueUrl: queueUrl(queue?.['queueUrl'] ?? ''),
+      })
+    })
+  const set = (text: string): void => {
+    for (const variables of environments) variables[VARIABLES.routes] = joinText(text)
+  }
+  set(JSON.stringify(routesWith((url) => url)))
+  if (environments.every((variables) => environmentBytes(variables) <= MAX_ENVIRONMENT_BYTES)) return undefined
+
+  // The limit of the outbox's parameter comes first, so these names always fit.
+  const file = splitRoutes(routesWith(byName), PLACEHOLDER)
+  set(file.variable)
+  const S3Key = { 'Fn::Join': ['/', [{ Ref: 'CodeFolder' }, archiveOf(file)]] }
+  const Content = { S3Bucket: { Ref: 'CodeBucket' }, S3Key }
+  Resources[LAYER] = {
+    Type: 'AWS::Lambda::LayerVersion',
+    Properties: { Description: 'The routes of an outbox', Content },
+  }
+  for (const { Properties } of senders) Properties['Layers'] = [{ Ref: LAYER }]
+  return file
+}
+
+/** Builds the URL of a queue from its name, which is shorter. */
+function byName(url: string): string {
+  const [region, suffix, account] = ['Region', 'URLSuffix', 'AccountId'].map((name) =>
+    placeholder({ Ref: `AWS::${name}` }),
+  )
+  const name = placeholder({ 'Fn::GetAtt': [/'Ref':'(\w+)'/.exec(url)?.[1], 'QueueName'] })
+  return `https://sqs.${region}.${suffix}/${account}/${name}`
+}

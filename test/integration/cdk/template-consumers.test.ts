@@ -1,0 +1,173 @@
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Template } from 'aws-cdk-lib/assertions'
+import { unzipSync } from 'fflate'
+import { afterEach, beforeAll, expect, inject, it, vi } from 'vitest'
+import { ensureBundles, statementsIn } from '../../support/cdk.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { upTo } from '../../support/failing-shop.ts'
+import {
+  deployedRoutes,
+  deployedText,
+  parameterOf,
+  type Resources,
+  resourceNamed,
+  variablesOf,
+} from '../../support/routed-functions.ts'
+
+const SERVICES = ['payment', 'shipping', 'mail'].map((name) => `examples/three-services/${name}.ts`)
+
+let folder: string
+let built: Resources
+beforeAll(async () => {
+  ensureBundles()
+  execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
+  built = JSON.parse(await readFile('dist/functions/template.json', 'utf8')).Resources
+  folder = await mkdtemp(join(inject('testFiles'), 'template-'))
+}, 120_000)
+afterEach(() => vi.unstubAllEnvs())
+
+async function source(name: string, code: string): Promise<string> {
+  await writeFile(join(folder, name), code)
+  return join(folder, name)
+}
+
+const options = (name: string, types: readonly string[] = ['a'], more = {}): string =>
+  JSON.stringify({ name, handlers: [{ name: 'all', types }], ...more })
+
+async function write(args: readonly string[], out?: string) {
+  const target = out ?? (await mkdtemp(join(folder, 'out-')))
+  const ran = await runCommand(['template', ...args, '--out', target, '--yes'])
+  expect(ran.code, ran.err).toBe(0)
+  const template = JSON.parse(await readFile(join(target, 'template.json'), 'utf8'))
+  // This throws for a cycle.
+  Template.fromJSON(template)
+  const resources: Resources = template.Resources
+  const named = JSON.stringify(template).match(/(?<="Ref":"|"Fn::GetAtt":\[")[\w]+(?=")/g) ?? []
+  expect(named.filter((id) => !(id in resources) && !(id in template.Parameters))).toEqual([])
+  return { ...ran, target, resources, outputs: template.Outputs as Record<string, object> }
+}
+
+it('writes the whole part of a consumer for each file, with the routes of its handlers', async () => {
+  const { resources, outputs, err } = await write(SERVICES)
+  expect(deployedRoutes(resources)).toEqual([
+    { type: ['order.placed'], to: ['Payment'] },
+    { type: ['order.paid'], to: ['Shipping'] },
+    { type: ['order.placed', 'order.shipped'], to: ['Mail'] },
+  ])
+  expect(variablesOf(resources, 'OutboxSweeper')).toEqual(variablesOf(resources, 'OutboxRelay'))
+  const part = Object.keys(built).filter((id) => id.includes('Consumer'))
+  const textOf = (name: string): string => JSON.stringify(resourceNamed(resources, name))
+  const senders = ['OutboxRelay', 'OutboxSweeper'].map((name) => resourceNamed(resources, name).id)
+  for (const id of ['Payment', 'Shipping', 'Mail']) {
+    expect(Object.keys(resources)).toEqual(expect.arrayContaining(part.map((one) => one.replace('Consumer', id))))
+    const queue = resourceNamed(resources, `Outbox${id}Queue`).id
+    expect(variablesOf(resources, `${id}Function`)['QUEUE_URL']).toBe(queue)
+    expect(textOf(`${id}Function`)).toContain(`"${id.toLowerCase()}.zip"`)
+    expect(resourceNamed(resources, `${id}Function`).DependsOn).toEqual(expect.arrayContaining(senders))
+    for (const name of ['RelayRoleDefaultPolicy', 'SweeperRoleDefaultPolicy', 'Dashboard', 'Parameter'])
+      expect(textOf(`Outbox${name}`), name).toContain(queue)
+    expect(textOf(`Outbox${id}Parameter`)).toContain(`/Outbox.${id}"`)
+    expect(JSON.stringify(outputs[`${id}Role`])).toContain(`"-${id}Role"`)
+  }
+  expect(textOf('MailRoleDefaultPolicy')).not.toMatch(/Payment|Shipping/)
+  expect(parameterOf(resources, 'OutboxShipping')).toMatchObject({ name: 'shipping', handlers: ['shipping/ship'] })
+  expect(JSON.stringify([resources, outputs])).not.toContain('Consumer')
+  const { widgets } = JSON.parse(deployedText(resourceNamed(resources, 'OutboxDashboard').Properties['DashboardBody']))
+  expect(new Set(widgets.map(({ x, y }: Record<string, number>) => `${x} ${y}`)).size).toBe(widgets.length)
+  expect(err).toMatch(/only from S3.*\n.*payment\.zip, .*shipping\.zip, .*mail\.zip\n$/)
+})
+
+it('25 consumers with 10 types get a layer, and operator policies that IAM accepts', async () => {
+  const typesOf = (n: number): string[] =>
+    upTo(10)
+      .map((t) => `team-${n}.event-${t}`)
+      .sort()
+  const code = upTo(25).map((n) => `export const team${n} = ${options(`team-${n}`, typesOf(n))}`)
+  const { resources, outputs, out, target } = await write([await source('teams.mjs', code.join('\n'))])
+  const archive = out.trim().split('\n').at(-1) ?? ''
+  for (const [name, content] of Object.entries(unzipSync(await readFile(archive))))
+    await writeFile(join(target, name), content)
+  expect(deployedRoutes(resources, target)).toEqual(
+    expect.arrayContaining(upTo(25).map((n) => ({ type: typesOf(n), to: [`Team${n}`] }))),
+  )
+  expect(JSON.stringify(resources['OutboxRelayRoutesLayer'])).toContain(archive.replace(/.*\//, ''))
+  for (const name of ['OutboxRelay', 'OutboxSweeper']) {
+    expect(resourceNamed(resources, name).Properties['Layers']).toEqual([{ Ref: 'OutboxRelayRoutesLayer' }])
+    expect(JSON.stringify(variablesOf(resources, name, (id) => id.padEnd(80, 'x'))).length).toBeLessThan(4096)
+  }
+  expect(Object.keys(resources).length).toBeLessThanOrEqual(500)
+
+  const policies = Object.entries(resources).flatMap(([id, one]) => (id.startsWith('OperatorPolicy') ? [one] : []))
+  expect(Object.keys(outputs).filter((key) => key.startsWith('OperatorPolicy'))).toHaveLength(policies.length)
+  // A role takes ten managed policies by default.
+  expect(policies.length).toBeLessThanOrEqual(10)
+  const generated = (id: string): string => `shop-outbox-production-${id}-ABCDEFGHIJKL`
+  const arnOf = (arn: unknown): string =>
+    deployedText(arn, generated).replace(
+      /^(\w+)\.Arn/,
+      (_, id) => `arn:aws:dynamodb:eu-central-1:111111111111:table/${generated(id)}`,
+    )
+  const texts = policies.map((one) =>
+    JSON.stringify(statementsIn(one).map((all) => ({ ...all, Resource: [all.Resource].flat().map(arnOf) }))),
+  )
+  for (const text of texts) expect(text.length).toBeLessThan(6100)
+  for (const n of upTo(25)) expect(texts.join()).toContain(`OutboxTeam${n}Ledger`)
+})
+
+it('a second consumer can join a deployed template, whose consumer keeps its queue and ledger', async () => {
+  const { target, resources: before } = await write([])
+  const kept = await write([...SERVICES, '--keep', 'shipping'], target)
+  expect(kept.err).not.toContain('lacks')
+  expect(Object.keys(kept.resources)).toEqual(expect.arrayContaining(Object.keys(before)))
+  expect(deployedRoutes(kept.resources)).toContainEqual({ type: ['order.paid'], to: ['Consumer'] })
+  expect((await write(SERVICES, target)).err).toMatch(/lacks .*OutboxConsumerLedger.* --keep/)
+  expect((await write(SERVICES.slice(1), target)).err).toMatch(/lacks .*OutboxPaymentQueue.* leave out a file/)
+})
+
+it('reads CommonJS, ignored types and decodeFirst, warns of patterns, and gives a file no credentials', async () => {
+  vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'test')
+  const files = [
+    await source('old.cjs', `module.exports = { old: ${options('relay', ['parcel.*'], { ignore: ['b'] })} }`),
+    await source(
+      'own.mjs',
+      `if (process.env.AWS_SECRET_ACCESS_KEY) throw new Error('has credentials')
+       console.log('started'); setInterval(() => {}, 1000)
+       export default ${options('own', ['a'], { decodeFirst: true })}`,
+    ),
+  ]
+  const { resources, err, out } = await write([...files, ...files, '--json'])
+  expect(deployedRoutes(resources)).toEqual([
+    { type: ['parcel.*'], to: ['Relay'] },
+    { type: ['b'], to: [] },
+    { to: ['Own'] },
+  ])
+  expect(err).toContain('warning: "parcel.*" looks like a pattern')
+  expect(JSON.parse(out).consumers[0]).toEqual({ name: 'relay', code: expect.stringMatching(/relay\.consumer\.zip$/) })
+})
+
+it.each<[string, string | undefined, string, ...string[]]>([
+  ['a missing file', undefined, 'There is no file'],
+  ['only a function', 'export const handler = () => {}', 'does not export the options of createConsumer'],
+  ['a file that throws', 'throw new Error("no secret")', 'could not be loaded: no secret. If it has start-up code'],
+  ['a file that exits', 'process.exit(3)', 'it ended with exit code 3'],
+  ['a wrong name', `export default ${options('a/b')}`, 'consumer.name must be 1–64'],
+  ['one name twice', `export const a = ${options('a')}, b = ${options('a')}`, 'a and a would share their resources'],
+  ['similar names', `export const a = ${options('a-b')}, b = ${options('a.b')}`, 'must differ in a letter or digit'],
+  ['an unknown --keep', `export default ${options('a')}`, '--keep must be the name of a consumer', '--keep', 'b'],
+  [
+    '27 consumers',
+    upTo(27)
+      .map((n) => `export const c${n} = ${options(`c${n}`)}`)
+      .join('\n'),
+    'SSM allows 4096',
+  ],
+])('refuses %s, and writes nothing', async (title, code, message, ...flags) => {
+  const name = `${title.replace(/\W/g, '')}.mjs`
+  const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
+  const ran = await runCommand(['template', file, '--out', out, ...flags])
+  expect(ran).toEqual({ code: 2, out: '', err: expect.stringContaining(message) })
+  expect(existsSync(out)).toBe(false)
+})
