@@ -1,6 +1,4 @@
-import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import { makeDue } from '../../ledger/change-handling.ts'
 import { readEvent } from '../../ledger/handlings.ts'
@@ -11,6 +9,7 @@ import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
 import { runnerOf } from '../../testing/lambda/connect-sources.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda/lambda-events.ts'
+import { loaderOf } from '../../testing/lambda/loader.ts'
 import { processFunction } from '../../testing/lambda/process-function.ts'
 import type { LocalAws } from '../../testing/local-aws.ts'
 import type { TypeRouter } from '../../testing/type-router.ts'
@@ -20,6 +19,7 @@ import { createJournal, type Journal } from './journal.ts'
 import { reloadingRunner } from './reloading-runner.ts'
 
 export type DevConsumer = Pick<Journal, 'runs'> & {
+  /** Its `name` is that of the file until the code is loaded, and then that of the consumer. */
   readonly resources: ConsumerResources
   readonly env: Readonly<Record<string, string>>
   readonly describe: () => DevFile
@@ -29,13 +29,20 @@ export type DevConsumer = Pick<Journal, 'runs'> & {
   readonly retry: (id: string) => Promise<void>
 }
 
-type Entry = { readonly file: string; readonly name: string; readonly ledgerTable: string }
+type Entry = {
+  readonly file: string
+  /** The name of its queue. */
+  readonly name: string
+  readonly ledgerTable: string
+  /** Whether another file has a consumer of this name. */
+  readonly isTaken: (name: string) => boolean
+}
 
 /** Gives one module a queue, and runs its handler in child processes. */
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
-  { file, name, ledgerTable }: Entry,
+  { file, name, ledgerTable, isTaken }: Entry,
   print: (text: string) => void,
 ): Promise<DevConsumer> {
   const queue = await aws.createQueue(name, { deadLetter: true })
@@ -68,7 +75,11 @@ export async function startDevConsumer(
     try {
       const takes = await askConsumer(runner, aws.clock)
       if (own !== loads) return
-      described = { name, file, ...(takes !== 'everything' && { outline: takes }) }
+      const outline = takes === 'everything' ? undefined : takes
+      const isDouble = outline !== undefined && isTaken(outline.name)
+      if (isDouble) print(`${file}: another file also has a consumer named ${outline.name}. Give each its own name.\n`)
+      resources.name = outline === undefined || isDouble ? name : outline.name
+      described = { name: resources.name, file, ...(outline && !outline.decodeFirst && { outline }) }
       await setTakes(takes)
       await Promise.allSettled(journal.crashed().map(retry))
     } catch (thrown) {
@@ -77,7 +88,7 @@ export async function startDevConsumer(
       described = { ...described, error }
       const isPlainNode = nodeArgs.length === 0 && /tsx?$/.test(file)
       print(
-        `${name}: ${error}\n${isPlainNode ? 'If Node cannot load your TypeScript: npm install --save-dev tsx\n' : ''}`,
+        `${resources.name}: ${error}\n${isPlainNode ? 'If Node cannot load your TypeScript: npm install --save-dev tsx\n' : ''}`,
       )
     }
   }
@@ -91,14 +102,5 @@ function environmentOf({ env, outboxTable }: LocalAws, resources: ConsumerResour
     ...Object.fromEntries(Object.entries(env).filter(([variable]) => !isSet(variable))),
     ...consumerEnvironment({ ...resources, outboxTable }),
     [DEV_VARIABLE]: 'yes',
-  }
-}
-
-/** Node runs simple TypeScript by itself. If the project has `tsx`, it runs the rest. */
-function loaderOf(file: string): readonly string[] {
-  try {
-    return ['--import', pathToFileURL(createRequire(resolve(file)).resolve('tsx')).href]
-  } catch {
-    return []
   }
 }

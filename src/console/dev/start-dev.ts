@@ -25,6 +25,7 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   readonly print: (text: string) => void
 }
 
+const LOAD_MS = 10_000
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 
 /**
@@ -53,14 +54,20 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
       // Each consumer has its own ledger, as in a deployment.
       const ledgerTable = n === 0 ? aws.ledgerTable : `${aws.ledgerTable}-${n + 1}`
       if (n > 0) await createTables({ client: aws.dynamo, outboxTable: aws.outboxTable, ledgerTable })
-      consumers.push(await startDevConsumer(aws, router, { file, name: nameOf(file, files), ledgerTable }, print))
+      const isTaken = (name: string): boolean =>
+        consumers.some(
+          (other, at) => at !== n && other.describe().outline?.name === name && other.resources.name === name,
+        )
+      consumers.push(
+        await startDevConsumer(aws, router, { file, name: nameOf(file, files), ledgerTable, isTaken }, print),
+      )
     }
     const load = (): Promise<unknown> => Promise.all(consumers.map((consumer) => consumer.load()))
     const reload = (): void => {
       void load()
       print('dev: the code has changed. New attempts run the new code.\n')
     }
-    void load()
+    const loaded = load()
     ending.push(watchSources(process.cwd(), aws.clock, reload))
     const routes = router.routes()
     await aws.startRelay({ routes, logger: QUIET })
@@ -68,12 +75,22 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     const about = { mode: 'dev', title: files.join(', '), options: '' } as const
     const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
     ending.push(console.stop)
-    if (command.length > 0) ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
+    if (command.length > 0) {
+      await waitAtMost(loaded, aws.clock)
+      ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
+    }
     return { url: console.url, stop }
   } catch (error) {
     await stop()
     throw error
   }
+}
+
+/** Commands in the app's shell need the names of the consumers. But a file that hangs must not keep the app from starting. */
+async function waitAtMost(loaded: Promise<unknown>, clock: LocalAws['clock']): Promise<void> {
+  const ended = new AbortController()
+  await Promise.race([loaded, clock.sleep(LOAD_MS, ended.signal).catch(() => {})])
+  ended.abort()
 }
 
 /** The name of a file's queue: its own name, or that of its folder if other files have the same name. */

@@ -164,7 +164,10 @@ export function checkReplay(
   if (names.size > 1)
     throw invalidSetting('handlers', 'must all belong to one consumer, because its queue gets the events')
   const { consumer = [...names][0] } = options
-  const [found, ...others] = consumers.filter(({ name }) => name === consumer)
+  const same = consumers.filter(({ name }) => name === consumer)
+  // In `dev`, a consumer also answers to the name of its file, which its queue has.
+  const byQueue = consumers.filter(({ queueUrl }) => queueUrl.endsWith(`/${options.consumer}.fifo`))
+  const [found, ...others] = same.length > 0 ? same : byQueue
   if (others.some(({ queueUrl }) => queueUrl !== found?.queueUrl))
     throw invalidSetting('consumer', `must name one consumer, but several are called ${consumer}`)
   if (found !== undefined) return found
