@@ -108,6 +108,8 @@ const ATTRIBUTES = [
   'eventKey',
   'eventId',
   'cleared',
+  'keepUntil',
+  'dataUntil',
   'body',
 ]
 const IDENTITY = {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import type { NamedEvent } from '../../ops/forget/describe.ts'
 import { type ForgetReport, forget, isGroup } from '../../ops/forget/forget.ts'
 import type { Remnant } from '../../ops/forget/remains.ts'
 import { showEvent } from '../../ops/inspect/show-event.ts'
@@ -9,7 +10,7 @@ import { addEventName, type NameFlags, NOT_FOUND, readEventName, searchOptions }
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderFirst, renderLines, renderUnchecked } from '../render.ts'
 import { namesText, renderEvent } from '../render-event.ts'
-import { announce, createTally, renderTarget, withTarget } from '../target.ts'
+import { announce, createTally, renderTarget, type Tally, withTarget } from '../target.ts'
 
 type Options = NameFlags & ActFlags & { readonly undelivered?: boolean; readonly related?: boolean }
 
@@ -30,16 +31,21 @@ export function forgetCommand(io: Io): Command {
     if (yes) announce(io, target)
     const progress = showProgress(io, 'events and messages read')
     const request = { ...search, ...given({ reason, undelivered, related }), by: whoActs(options.by, io), dryRun: !yes }
-    const report = await forget(system, ref, { ...request, onProgress: progress.seen }).finally(progress.end)
-    const tally = createTally()
+    const report = await forget(system, ref, { ...request, listEvents: true, onProgress: progress.seen }).finally(
+      progress.end,
+    )
+    const tally = tallyOf(report)
     if (yes) {
       if (options.json) printJson(io, withTarget(report, target, tally))
-      else io.out(renderTarget(target, tally, io.columns) + renderDone(report, io.columns))
+      else
+        io.out(
+          renderTarget(target, tally, io.columns) + renderDone(report, isGroup(ref) || related === true, io.columns),
+        )
       // A consumer that was left alone may still have the data.
       const isWhole = (report.remains ?? report.unchecked) === undefined && target.leftAlone.length === 0
       return isFound(report) && isWhole ? EXIT.ok : EXIT.incomplete
     }
-    if (report.events?.length === 0) throw usageError(NOT_FOUND)
+    if (report.events?.length === 0) throw usageError([NOT_FOUND, ...(report.unchecked ?? [])].join('\nNot checked: '))
     const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
     if (options.json)
       printJson(
@@ -66,28 +72,43 @@ export function forgetCommand(io: Io): Command {
 
 const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === 'forgotten' || entries + messages > 0
 
+function tallyOf({ events = [] }: ForgetReport): Tally {
+  const tally = createTally()
+  for (const { state, handlers } of events) {
+    if (state !== undefined) tally.add('outbox', state)
+    for (const handler of handlers) tally.add(handler.name, handler.state)
+  }
+  return tally
+}
+
 function renderPlan(report: ForgetReport, { undelivered }: Options, width: number): string {
   const { events = [] } = report
   const open = events.filter((event) => event.undelivered).length
   const warning = `! ${count(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
+  const dead = events.filter((event) => event.deadLetter).length
+  const deadWarning = `! ${count(dead, 'event is a dead letter', 'events are dead letters')}, and would never be handled. If that work must still be done, redrive first.`
   return (
     renderEvents(`The data of ${count(events.length, 'event')} would be deleted for good:`, events) +
     renderRelated(report) +
     renderUnchecked(report, width) +
-    renderLines([open > 0 && warning, 'Add --yes to do it.'], width)
+    renderLines([open > 0 && warning, dead > 0 && deadWarning, 'Add --yes to do it.'], width)
   )
 }
 
-function renderDone(report: ForgetReport, width: number): string {
-  const { events, entries, messages, remains = [] } = report
+function renderDone(report: ForgetReport, mayBeMany: boolean, width: number): string {
+  const { events = [], entries, messages, remains = [] } = report
   const row = report.row === 'forgotten' ? 'Deleted the data in the row' : 'No row was found'
-  const what = events === undefined ? row : `Deleted the data of ${count(events.length, 'event')}`
+  const what = mayBeMany || events.length > 1 ? `Deleted the data of ${count(events.length, 'event')}` : row
   const others = `${count(entries, 'ledger row')} and ${count(messages, 'message')} in dead-letter queues`
   const lines = isFound(report)
     ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH]
     : [`Nothing was deleted. ${NOT_FOUND}`]
   return (
     renderLines(lines, width) +
+    renderEvents(
+      'These were dead letters, and can no longer be redriven:',
+      events.filter((event) => event.deadLetter),
+    ) +
     renderRelated(report) +
     renderFirst(remains, (some) => renderLines(some.map(remnantText), width)) +
     renderUnchecked(report, width)
@@ -110,7 +131,13 @@ function renderRelated({ related = [] }: ForgetReport): string {
   )
 }
 
-function renderEvents(title: string, events: NonNullable<ForgetReport['events']>): string {
+function renderEvents(title: string, events: readonly NamedEvent[]): string {
   if (events.length === 0) return ''
-  return `${title}\n${renderFirst(events, (some) => some.map((event) => `  ${shellWord(event.id)}  ${namesText(event)}\n`).join(''))}`
+  // A long list is cut, and must not hide the events whose work is lost.
+  const marked = events.toSorted((a, b) => Number(markOf(a) === '') - Number(markOf(b) === ''))
+  return `${title}\n${renderFirst(marked, (some) => some.map((event) => `  ${shellWord(event.id)}  ${namesText(event)}${markOf(event)}\n`).join(''))}`
+}
+
+function markOf({ undelivered, deadLetter }: NamedEvent): string {
+  return `${deadLetter ? '  (dead letter)' : ''}${undelivered ? '  (not finished)' : ''}`
 }

@@ -6,10 +6,12 @@ import { LONGEST_CALL_MS } from '../../relay/time-budget.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import { readStored } from '../dead-letters/stored-letters.ts'
+import { readHeartbeats } from '../dynamo-outbox-rows.ts'
 import { type FoundEvent, isOpaque } from '../inspect/find-event.ts'
 import type { Search } from '../inspect/search.ts'
 import { LONGEST_RETENTION_MS, queueName, readQueueDepth, readQueueTimes } from '../sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, consumerOf, covers, ledgerNamed } from '../system.ts'
+import { ifAllowed } from '../unchecked.ts'
 import { count } from '../words.ts'
 import { type Erased, idsOf, isOpen } from './erase.ts'
 
@@ -131,23 +133,54 @@ async function retentionOf({ sqs }: CheckedSystem, queueUrl: string): Promise<nu
 /** Messages come back within this time, even after a pause of some days. */
 const AFTER_PAUSE_MS = 3_600_000
 
-/** SQS cannot delete one message from a queue, or look for it. So this infers from the ledger which may be there. */
+/** SQS may count a message a minute late, or later. So a count of 0 says nothing about messages of this time. */
+const COUNT_LAG_MS = 120_000
+
+/** For how long the relays keep a relayed row, in seconds. */
+export async function readKeeps(system: CheckedSystem): Promise<readonly number[]> {
+  const beats = (await ifAllowed(readHeartbeats(system), 'heartbeats', new Set())) ?? []
+  return [KEEP_RELAYED_SECONDS, ...beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])]
+}
+
+/** When a message of this event was last sent, as far as the tables say. In ms since 1970. */
+function lastSent({ row, handlings }: FoundEvent, keeps: readonly number[], now: number): number {
+  // The message of a row that `forget` has closed was sent before that.
+  const closed = handlings.flatMap((one) => (one.row && messageDue(one.row) !== undefined ? one.row.changed : []))
+  if (row?.summary.state !== 'relayed') return Math.max(0, ...closed)
+  const { due = 0, expires = 0, forgotten = 0 } = row.summary
+  // A row becomes due a while after its first sending. The expiry tells when the row was marked as relayed, unless `forget` has set it.
+  const marks = keeps.map((keep) => (expires - keep) * 1000).filter((at) => at < now + 1000)
+  const marked = marks.filter((at) => at !== Math.floor(forgotten / 1000) * 1000)
+  return Math.max(due - GRACE_MS, ...marked, ...closed)
+}
+
+function uncountedText({ name }: ConsumerResources): string {
+  return `it was just sent, and ${name} has not handled it. The queue seems empty, but SQS counts late. Run \`forget\` again in ${count(COUNT_LAG_MS / 60_000, 'minute')}`
+}
+
+/**
+ * SQS cannot delete one message from a queue, or look for it. So this infers from the ledger which may be there.
+ * `keeps`: from {@link readKeeps}.
+ */
 export async function inQueue(
   system: CheckedSystem,
   consumer: ConsumerResources,
-  events: readonly FoundEvent[],
+  all: readonly FoundEvent[],
+  keeps: readonly number[],
 ): Promise<readonly Remnant[]> {
   const { queueUrl } = consumer
   const { visible, inFlight, unread } = await readQueueDepth(system.sqs, queueUrl)
-  if (visible + inFlight === 0 && unread === undefined) return []
-  const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
   const now = system.clock.now()
+  const seemsEmpty = visible + inFlight === 0 && unread === undefined
+  const suspects = seemsEmpty ? all.filter((event) => lastSent(event, keeps, now) > now - COUNT_LAG_MS) : all
+  if (suspects.length === 0) return []
+  const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
   const ledger = ledgerNamed(system, consumer.ledgerTable)
   const pauses = (await readPauseEnds(ledger)).filter(
     ({ name, end }) => end + AFTER_PAUSE_MS > now && consumerOf(system, { name, ledger }) === consumer,
   )
   const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
-  return events.flatMap(({ id, row, handlings }): Remnant[] => {
+  return suspects.flatMap(({ id, row, handlings }): Remnant[] => {
     const place = { where: 'queue', name: queueName(queueUrl), id } as const
     const rows = handlings.flatMap((one) => (consumerOf(system, one) === consumer ? (one.row ?? []) : []))
     const ended = rows.find((one) => {
@@ -178,7 +211,9 @@ export async function inQueue(
     // A row is sent first, and marked afterwards.
     const mayBeSent = state === 'relayed' || state === 'pending' || accepted.length > 0
     if (isReached || until < now || !mayBeSent) return []
-    return [{ ...place, text: unhandledText(system, consumer, handlings), until }]
+    return [
+      { ...place, text: seemsEmpty ? uncountedText(consumer) : unhandledText(system, consumer, handlings), until },
+    ]
   })
 }
 

@@ -130,6 +130,8 @@ describe('a message is reported until the consumer has dropped it', () => {
     expect(await places(shop)).toEqual(['queue'])
     expect(await places(shop)).toEqual(['queue'])
     await shop.run(ms)
+    // Until then, a count of 0 may be out of date.
+    shop.skip(2 * MINUTE)
     expect([await places(shop), shop.search('secret')]).toEqual([undefined, []])
   }
 

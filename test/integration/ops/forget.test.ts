@@ -72,6 +72,7 @@ it('consumers that share a ledger are told apart by their names, and a wrong nam
   shop.fix()
   await shop.order(['k'])
   shop.send('another message')
+  shop.skip(3 * MINUTE)
   const { QueueUrl: queueUrl = '' } = await shop.system.sqs.send(
     new CreateQueueCommand({ QueueName: 'other.fifo', Attributes: { FifoQueue: 'true' } }),
   )
@@ -158,6 +159,7 @@ it('a row that only a scan would find is reported', async () => {
   const id = await shop.write({ key: 'k' })
   await shop.relayPending()
   shop.queue.purge()
+  shop.skip(3 * MINUTE)
   expect(await forget(shop.system, { id }, ANN)).toMatchObject({ row: 'not-found', remains: [{ where: 'outbox' }] })
   expect(await forget(shop.system, { id }, { ...ANN, onEstimate: () => true })).toEqual({
     row: 'forgotten',

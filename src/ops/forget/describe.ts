@@ -1,0 +1,52 @@
+import type { Handling } from '../../ledger/handlings.ts'
+import { isGivenUp, type State, stateOf } from '../../ledger/state.ts'
+import { given } from '../../options.ts'
+import type { RowState } from '../../table/row.ts'
+import { type Names, namesOf } from '../dead-letters/dead-item.ts'
+import type { FoundEvent } from '../inspect/find-event.ts'
+import { isUndelivered } from './erase.ts'
+
+/** An event as it was before the call. */
+export type NamedEvent = Names & {
+  readonly id: string
+  /** Of its row in the outbox, if it has one. */
+  readonly state?: RowState
+  /** Its state in each handler, as `consumer/handler`. `unknown`: a letter without a ledger row. */
+  readonly handlers: readonly { readonly name: string; readonly state: HandlerStateName }[]
+  /** It was not sent yet, or a handler is still going to run. */
+  readonly undelivered?: true
+  /** It is a dead letter. Once it is forgotten, it cannot be redriven. */
+  readonly deadLetter?: true
+}
+
+type HandlerStateName = Exclude<State, 'none' | 'alone' | 'exhausted'> | 'unknown'
+
+function stateName({ row }: Handling): HandlerStateName {
+  const state = stateOf(row)
+  if (state === 'none') return 'unknown'
+  if (state === 'alone') return 'running'
+  return state === 'exhausted' ? 'dead' : state
+}
+
+export function describe(event: FoundEvent): NamedEvent {
+  const { id, names, row, handlings, copies = [] } = event
+  const onlyCopied = copies
+    .flatMap(({ kind, items }) => (kind === 'only' ? items : []))
+    .filter(({ handler }) => !handlings.some(({ name }) => name === handler))
+  const handlers = [
+    ...handlings.map((one) => ({ name: one.name, state: stateName(one) })),
+    ...onlyCopied.map(({ handler }) => ({ name: handler, state: 'dead' as const })),
+  ]
+  const isDeadLetter =
+    row?.summary.state === 'dead' ||
+    onlyCopied.length > 0 ||
+    handlings.some((one) => one.row === undefined || isGivenUp(one.row))
+  return {
+    id,
+    ...namesOf(names),
+    ...given({ state: row?.summary.state }),
+    handlers,
+    ...(isUndelivered(event) && { undelivered: true }),
+    ...(isDeadLetter && { deadLetter: true }),
+  }
+}

@@ -1,0 +1,74 @@
+import { GetItemCommand } from '@aws-sdk/client-dynamodb'
+import { plainItem } from '../../aws/marshal.ts'
+import { decodeBody } from '../../event/codec.ts'
+import { eachAtOnce } from '../../pool.ts'
+import { itemKey, KEEP_CANCELED_SECONDS, type RowKey } from '../../table/row.ts'
+import { type TimerRow, timerRowKey } from '../../table/timer-row.ts'
+import { type FoundRow, foundRow, readRow, readTableSize, scanItems } from '../dynamo-outbox-rows.ts'
+import { eventOfRow, type FoundEvent } from '../inspect/find-event.ts'
+import { estimateScan } from '../inspect/list-rows.ts'
+import type { Search } from '../inspect/search.ts'
+import type { CheckedSystem } from '../system.ts'
+
+/**
+ * Finds the events that an older version has replaced under the timer of this event. It left their data in their rows,
+ * and only a scan leads to them.
+ */
+export async function findReplaced(
+  system: CheckedSystem,
+  { row }: FoundEvent,
+  search: Search,
+): Promise<readonly FoundEvent[]> {
+  if (row === undefined || row.summary.group !== undefined) return []
+  const pointerKey = pointerKeyOf(row)
+  // A row without its data does not say whether it had a timer. The scan finds out.
+  const isNeeded = row.body === undefined || (pointerKey !== undefined && (await mayHaveData(system, pointerKey, row)))
+  if (!isNeeded) return []
+  if (!(await search.onEstimate?.(estimateScan(await readTableSize(system))))) {
+    if (pointerKey !== undefined)
+      search.unchecked.add('earlier events of its timer, whose data an older version has kept: --scan finds them')
+    return []
+  }
+  const events: FoundEvent[] = []
+  for (const key of await scanForReplaced(system, row, search)) {
+    const replaced = await readRow(system, key)
+    if (replaced !== undefined) events.push(await eventOfRow(system, replaced))
+  }
+  return events
+}
+
+function pointerKeyOf({ body = '' }: FoundRow): RowKey | undefined {
+  const decoded = decodeBody(body)
+  if (!decoded.ok || decoded.event.timer === undefined) return undefined
+  return timerRowKey({ source: decoded.event.source, timer: decoded.event.timer })
+}
+
+async function mayHaveData(system: CheckedSystem, pointerKey: RowKey, { summary }: FoundRow): Promise<boolean> {
+  const { dynamo, outboxTable: TableName, clock } = system
+  const { Item } = await dynamo.send(new GetItemCommand({ TableName, Key: itemKey(pointerKey), ConsistentRead: true }))
+  if (Item === undefined) return false
+  const { dataUntil, eventId } = plainItem(Item) as TimerRow
+  if (dataUntil !== undefined) return dataUntil * 1000 > clock.now()
+  return eventId !== summary.id || (summary.created ?? clock.now()) + KEEP_CANCELED_SECONDS * 1000 > clock.now()
+}
+
+const SEGMENTS = 8
+
+/** Returns the keys of the canceled rows that have data, and the same timer as this row. */
+async function scanForReplaced(system: CheckedSystem, row: FoundRow, search: Search): Promise<readonly RowKey[]> {
+  const { source = '', key } = row.summary
+  const prefix = timerRowKey({ source, timer: '' }).pk
+  const timers = new Set([pointerKeyOf(row)?.pk])
+  const canceled: { readonly key: RowKey; readonly timer: string }[] = []
+  await eachAtOnce(Array(SEGMENTS).keys(), SEGMENTS, async (index) => {
+    for await (const items of scanItems(system, { index, total: SEGMENTS })) {
+      if (search.signal?.aborted) return
+      for (const { pk, eventKey } of items) if (pk?.S?.startsWith(prefix) && eventKey?.S === key) timers.add(pk.S)
+      for (const found of items.filter((item) => item['canceled'] !== undefined).flatMap(foundRow)) {
+        const timer = pointerKeyOf(found)?.pk
+        if (timer?.startsWith(prefix)) canceled.push({ key: { pk: found.summary.pk, sk: found.summary.sk }, timer })
+      }
+    }
+  })
+  return canceled.filter(({ timer }) => timers.has(timer)).map((one) => one.key)
+}

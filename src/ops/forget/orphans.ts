@@ -1,0 +1,130 @@
+import { causeOf } from '../../event/cause.ts'
+import { decodeBody } from '../../event/codec.ts'
+import { readMemory } from '../../ledger/dynamo-reads.ts'
+import type { Handling } from '../../ledger/handlings.ts'
+import { isDone } from '../../ledger/state.ts'
+import { eachAtOnce } from '../../pool.ts'
+import { ALL_DEAD_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
+import { indexedRows, readRow } from '../dynamo-outbox-rows.ts'
+import { eventIdOf, type FoundEvent } from '../inspect/find-event.ts'
+import type { Search } from '../inspect/search.ts'
+import { openEntries } from '../ledger/open-lists.ts'
+import { readEverywhere } from '../ledger/read-event.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+import { ifAllowed } from '../unchecked.ts'
+import { count, shellWord } from '../words.ts'
+
+/*
+ * Only the ledger row of a cause leads to its effects. Timers and dead letters can outlive that row. Then nothing says
+ * whose effects they are, and `forget --related` must not claim that it has found all.
+ */
+
+/** An event that a handler has written. `at`: at this time or before it, in ms since 1970. */
+type Effect = { readonly id: string; readonly cause: string; readonly at: number; readonly isInOutbox?: boolean }
+/** An event that a ledger has, with its own cause. */
+type Cause = { readonly cause: string | undefined; readonly at: number }
+
+const AT_ONCE = 8
+const USUAL_KEEP_MS = 30 * 86_400_000
+/** A timer that sets itself makes a long chain. Beyond this length, it counts as not traced. */
+const MAX_STEPS = 1000
+const NAMED = 5
+
+type Scope = {
+  /** Undefined for a group, which may have had events at any time. */
+  readonly named: readonly FoundEvent[] | undefined
+  /** The events that are forgotten anyway. */
+  readonly found: readonly FoundEvent[]
+}
+
+/** Adds the timers and dead letters to `unchecked` that may be effects of the named events, and cannot be traced. */
+export async function reportOrphans(system: CheckedSystem, { named, found }: Scope, search: Search): Promise<void> {
+  const expiredBefore = system.clock.now() - (await shortestKeep(system))
+  const since = named === undefined || named.length === 0 ? 0 : Math.min(...named.map(begin))
+  if (since > expiredBefore && named?.every(({ handlings }) => handlings.length > 0)) return
+  const isOrphan = createTracer(system, since, expiredBefore)
+  const own = new Set(found.map(({ id }) => id))
+  const orphans = new Set<string>()
+  let seen = 0
+  for await (const page of lastingEffects(system, since, search)) {
+    await eachAtOnce(page, AT_ONCE, async (effect) => {
+      if (!own.has(effect.id) && !search.signal?.aborted && (await isOrphan(effect))) orphans.add(effect.id)
+    })
+    seen += page.length
+    search.onProgress?.(seen)
+  }
+  if (orphans.size === 0) return
+  const ids = [...orphans].slice(0, NAMED).map(shellWord).join(', ') + (orphans.size > NAMED ? ', …' : '')
+  search.unchecked.add(
+    `${count(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired, so such an event may be an effect. Look at each with \`show --data\`, and forget it by its id`,
+  )
+}
+
+async function shortestKeep(system: CheckedSystem): Promise<number> {
+  const keeps = await Promise.all(
+    ledgers(system).map(({ client, tableName }) => ifAllowed(readMemory(client, tableName), 'its keep', new Set())),
+  )
+  return Math.min(...keeps.map((keep) => keep ?? USUAL_KEEP_MS))
+}
+
+/** No effect of this event is older. 0 if that is not known. */
+function begin({ row, handlings }: FoundEvent): number {
+  if (row?.summary.created !== undefined) return row.summary.created
+  const isFirstRound = handlings.length > 0 && handlings.every((one) => one.row?.round === 0)
+  // A commit takes its time a moment before the row does.
+  return isFirstRound ? firstSeen(handlings) - 600_000 : 0
+}
+
+const firstSeen = (handlings: readonly Handling[]): number =>
+  Math.min(...handlings.map(({ row, since }) => since ?? row?.changed ?? 0))
+
+/** Follows the causes of an effect upwards, and says whether the row of one has expired. */
+function createTracer(
+  system: CheckedSystem,
+  since: number,
+  expiredBefore: number,
+): (effect: Effect) => Promise<boolean> {
+  const reads = new Map<string, Promise<Cause | undefined>>()
+  const read = async (id: string): Promise<Cause | undefined> => {
+    const { handlings } = await readEverywhere(system, id)
+    if (handlings.length === 0) return undefined
+    return { cause: handlings.find(({ event }) => event)?.event?.cause, at: firstSeen(handlings) }
+  }
+  const causeAt = (id: string): Promise<Cause | undefined> => {
+    const reading = reads.get(id) ?? read(id)
+    reads.set(id, reading)
+    return reading
+  }
+  return async (first) => {
+    let effect = first
+    for (let steps = 0; steps < MAX_STEPS && effect.at >= since; steps++) {
+      const cause = await causeAt(effect.cause)
+      // A young event from another outbox has its cause in the ledger of another service.
+      if (cause === undefined) return effect.isInOutbox === true || effect.at < expiredBefore
+      if (cause.cause === undefined) return false
+      effect = { id: effect.cause, cause: cause.cause, at: cause.at }
+    }
+    return effect.at >= since
+  }
+}
+
+/** The effects that never expire: rows that wait for their time or are dead, and the open failures of the ledgers. */
+async function* lastingEffects(system: CheckedSystem, since: number, search: Search): AsyncGenerator<Effect[]> {
+  const { signal, unchecked } = search
+  for (const shard of [...ALL_WAITING_SHARDS, ...ALL_DEAD_SHARDS])
+    for await (const page of indexedRows(system, shard, { limit: 100 })) {
+      if (signal?.aborted) return
+      const keys = page.filter(({ created = since }) => created >= since)
+      const rows = await Promise.all(keys.map((key) => readRow(system, key)))
+      yield rows.flatMap((row) => {
+        const decoded = decodeBody(row?.body ?? '')
+        const { cause } = decoded.ok ? causeOf(decoded.event) : {}
+        if (row === undefined || cause === undefined) return []
+        return [{ id: eventIdOf(row), cause, at: row.summary.created ?? since, isInOutbox: true }]
+      })
+    }
+  const lists = ledgers(system).flatMap((ledger) => (['dead', 'retrying'] as const).map((list) => ({ ledger, list })))
+  for (const { ledger, list } of lists)
+    for await (const { id, event, since: at, row } of openEntries(ledger, { list, signal }, unchecked))
+      if (event?.cause !== undefined && !isDone(row)) yield [{ id, cause: event.cause, at }]
+}

@@ -1,0 +1,96 @@
+import { groupRows, readRow } from '../dynamo-outbox-rows.ts'
+import { readCauses, walkEffects } from '../inspect/chain.ts'
+import { type EventRef, eventOfRow, type FoundEvent, findEvent, hasNames, readKnown } from '../inspect/find-event.ts'
+import { type Known, type Search, searchLedgers, searchQueues } from '../inspect/search.ts'
+import type { CheckedSystem } from '../system.ts'
+import { findReplaced } from './dynamo-replaced.ts'
+
+/* Which events a call of `forget` names, and which are related to them. */
+
+/** Names all events of a group. */
+export type GroupRef = { readonly source: string; readonly group: string; readonly sequence?: never }
+
+/** `sequence: undefined` is a mistake, and must not select a whole group. */
+export function isGroup(ref: EventRef | GroupRef): ref is GroupRef {
+  return 'group' in Object(ref) && !('sequence' in ref)
+}
+
+/** `isWhole`: false if the ledgers may have more events of the group. `unchecked` then says so. */
+type Named = { readonly events: readonly FoundEvent[]; readonly isWhole: boolean }
+
+export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef, search: Search): Promise<Named> {
+  if (isGroup(ref)) return findGroup(system, ref, search)
+  const event = await findEvent(system, ref, search)
+  if (event === undefined) return { events: [], isWhole: true }
+  // A key is free again when its row has expired. The earlier event may still be a dead letter.
+  const isByKey = 'key' in ref && (event.names?.group === undefined || event.names.key === ref.key)
+  const earlier = isByKey ? await findOlder(system, { source: ref.source, key: ref.key }, [event], search) : undefined
+  const replaced = await findReplaced(system, event, search)
+  const events = new Map([...replaced, ...(earlier?.events ?? []), event].map((one) => [one.id, one]))
+  return { events: [...events.values()], isWhole: true }
+}
+
+/** Many events are held in memory, and their bodies are not needed. */
+function withoutBody(event: FoundEvent): FoundEvent {
+  return { ...event, row: event.row && { ...event.row, body: undefined } }
+}
+
+/** The outbox has the recent events of a group. */
+async function findGroup(system: CheckedSystem, group: GroupRef, search: Search): Promise<Named> {
+  const events = new Map<string, FoundEvent>()
+  for await (const key of groupRows(system, group)) {
+    if (search.signal?.aborted) break
+    const row = await readRow(system, key)
+    const event = row && (await eventOfRow(system, row))
+    if (event !== undefined) events.set(event.id, withoutBody(event))
+    search.onProgress?.(events.size)
+  }
+  const older = await findOlder(system, group, [...events.values()], search)
+  if (!older.isWhole)
+    search.unchecked.add(
+      'error texts and effects of finished events whose rows have expired: --scan finds them in the ledgers',
+    )
+  return { ...older, events: [...events.values(), ...older.events] }
+}
+
+/** Finds further events with these names in the ledgers and the dead-letter queues. */
+async function findOlder(
+  system: CheckedSystem,
+  names: Parameters<typeof hasNames>[1],
+  known: readonly FoundEvent[],
+  search: Search,
+): Promise<Named> {
+  const ids = new Set(known.flatMap(({ id, handlings }) => [id, ...handlings.map((one) => one.id)]))
+  const events = new Map<string, FoundEvent>()
+  const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
+  const { found, whole } = await searchLedgers(system, fits, search)
+  for (const { id } of found) events.set(id, await readKnown(system, id))
+  for (const copy of await searchQueues(system, fits, search))
+    events.set(copy.letter.id, { ...(await readKnown(system, copy.letter.id)), copies: [copy] })
+  return { events: [...events.values()], isWhole: whole }
+}
+
+const MAX_CAUSES = 100
+
+/** Causes are never forgotten with their effects, because they may be about other people too. */
+export async function findRelated(
+  system: CheckedSystem,
+  named: readonly FoundEvent[],
+  { signal, onProgress }: Search,
+): Promise<Record<'causes' | 'effects', readonly FoundEvent[]>> {
+  const own = new Set(named.map(({ id }) => id))
+  const seen = new Set<string>()
+  const effects: FoundEvent[] = []
+  for (const event of named) {
+    for await (const { id, names } of walkEffects(system, event, seen)) {
+      if (signal?.aborted) break
+      if (!own.has(id)) effects.push(withoutBody(await readKnown(system, id, names)))
+      onProgress?.(seen.size)
+    }
+  }
+  const causes = new Map<string, FoundEvent>()
+  for (const event of named.filter(({ names }) => !seen.has(names?.cause ?? '')))
+    for (const cause of await readCauses(system, event, MAX_CAUSES))
+      if (!seen.has(cause.id)) causes.set(cause.id, withoutBody(cause))
+  return { causes: [...causes.values()], effects }
+}

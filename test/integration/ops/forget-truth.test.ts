@@ -1,0 +1,104 @@
+import { describe, expect, it } from 'vitest'
+import { forget, redrive } from '../../../src/ops/index.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+
+const K = { source: 'shop', key: 'k' }
+
+describe.each([false, true])(
+  'a key was used twice, and its first event is dead (only a copy: %s)',
+  (withoutLetters) => {
+    async function usedTwice() {
+      const shop = openWiredShop({ withoutLetters })
+      const [first] = await shop.order(['k', 'other'])
+      shop.skip(8 * DAY)
+      shop.outboxRows.delete('K#shop/k', '-')
+      // The rows of the first version do not name their event.
+      for (const { event: _, ...row } of withoutLetters ? shop.rows.items() : []) shop.rows.put(row)
+      shop.fix()
+      const [second] = await shop.order(['k'])
+      return { shop, first, second }
+    }
+
+    it('`forget` by the key lists both events, and erases them', async () => {
+      const { shop, first, second } = await usedTwice()
+      const events = [
+        { id: first, deadLetter: true, handlers: [{ name: 'c/pay', state: 'dead' }] },
+        { id: second, state: 'relayed', handlers: [{ name: 'c/pay', state: 'handled' }] },
+      ]
+      expect(await forget(shop.system, K, { ...ANN, dryRun: true })).toMatchObject({ events })
+      const report = await forget(shop.system, K, ANN)
+      expect([report.events, report.remains, report.unchecked]).toMatchObject([events, undefined, undefined])
+      expect(await shop.listed()).toEqual([`other ${withoutLetters ? 'copy' : 'dead'}`])
+      expect(shop.search('secret-k!')).toEqual([])
+    })
+
+    it('`forget` by an id takes only that event', async () => {
+      const { shop, second } = await usedTwice()
+      await forget(shop.system, { id: second }, ANN)
+      expect(await shop.listed()).toHaveLength(2)
+    })
+  },
+)
+
+it('the dry run marks an effect that is a dead letter, also after its redrive', async () => {
+  const shop = openWiredShop()
+  const events = ['refund', 'mail'].map((key) => ({ source: 'shop', type: 'order.placed', key, data: 1 }))
+  shop.handle = (run) => {
+    if (run.event.key === 'refund') fail(run)
+    return run.event.key === 'k' && run.ctx.commit([], { events })
+  }
+  await shop.order(['k'])
+  const marks = async () => {
+    const report = await forget(shop.system, K, { ...ANN, related: true, dryRun: true })
+    return report.events?.map(({ key, deadLetter, handlers }) => [key, deadLetter, handlers[0]?.state])
+  }
+  expect(await marks()).toEqual([
+    ['k', undefined, 'handled'],
+    ['refund', true, 'dead'],
+    ['mail', undefined, 'handled'],
+  ])
+  await redrive(shop.system, { ...ANN, select: { all: true } })
+  expect((await marks())?.[1]?.[1]).toBe(true)
+})
+
+describe('while SQS still counts 0 messages', () => {
+  const places = async (shop: ReturnType<typeof openWiredShop>) =>
+    (await forget(shop.system, K, ANN)).remains?.map(({ where }) => where)
+
+  it.each([0, HOUR])('an event that was just sent, %i ms after it was written, is reported', async (late) => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    shop.skip(late)
+    await shop.relayPending()
+    shop.skip(59_000)
+    expect([await places(shop), await places(shop)]).toEqual([['queue'], ['queue']])
+    await shop.run()
+    expect(await places(shop)).toBeUndefined()
+  })
+
+  it('a dead letter that was just redriven is reported', async () => {
+    const shop = openWiredShop()
+    await shop.order(['k'])
+    shop.skip(HOUR)
+    shop.queue.setCountLag(MINUTE)
+    await redrive(shop.system, { ...ANN, select: { all: true } })
+    expect(await places(shop)).toEqual(['queue'])
+  })
+
+  it('an event that was sent two minutes ago is not in the queue', async () => {
+    const shop = openWiredShop()
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    shop.queue.purge()
+    shop.skip(2 * MINUTE)
+    expect(await places(shop)).toBeUndefined()
+  })
+
+  it('a timer that never fired is not in the queue', async () => {
+    const shop = openWiredShop()
+    await shop.write({ key: 'k', deliverAt: shop.clock.now() + DAY })
+    await forget(shop.system, K, { ...ANN, undelivered: true })
+    expect(await places(shop)).toBeUndefined()
+  })
+})
