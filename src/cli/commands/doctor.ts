@@ -12,14 +12,14 @@ import { EXIT, type Io, printJson, usageError } from '../io.ts'
 import { wrap } from '../render.ts'
 import { createTally, renderTarget, withTarget } from '../target.ts'
 
-type Options = { readonly fix?: boolean; readonly yes?: boolean }
+type Options = { readonly fix?: boolean; readonly yes?: boolean; readonly strict?: boolean }
 
 export function doctorCommand(io: Io): Command {
   return systemCommand<Options>(
     {
       name: 'doctor',
       summary: 'compare the deployed resources with what this version needs',
-      examples: ['doctor', 'doctor --fix', 'doctor --fix --yes'],
+      examples: ['doctor', 'doctor --strict', 'doctor --fix', 'doctor --fix --yes'],
       changes: ({ fix = false }) => fix,
     },
     io,
@@ -42,10 +42,12 @@ export function doctorCommand(io: Io): Command {
             renderFixes(fixes, io.columns) +
             nextStep(findings, options, io.columns),
         )
-      const fixed = fixes.filter(({ outcome }) => outcome === 'fixed').length
-      return findings.length === fixed ? EXIT.ok : EXIT.incomplete
+      const fixed = fixes.filter(({ outcome }) => outcome === 'fixed').map(({ finding }) => finding)
+      const open = findings.filter((finding) => !fixed.includes(finding))
+      return open.every((finding) => finding.advice && !options.strict) ? EXIT.ok : EXIT.incomplete
     },
   )
+    .option('--strict', 'exit with 1 for advice too')
     .option('--fix', 'with --yes: fix what can be changed in place')
     .option('--yes', 'with --fix: do it')
 }
@@ -61,7 +63,8 @@ function renderFindings(findings: readonly Finding[], width: number): string {
   return findings.map((finding) => `${renderFinding(finding, width)}\n`).join('')
 }
 
-function renderFinding({ severity, resource, wrong, effect, property, command, fix }: Finding, width: number): string {
+function renderFinding(finding: Finding, width: number): string {
+  const { severity, advice, resource, wrong, effect, property, command, fix } = finding
   const lines: [string, string][] = [
     ['effect', effect],
     ['in CDK', property],
@@ -72,7 +75,7 @@ function renderFinding({ severity, resource, wrong, effect, property, command, f
       .split('\n')
       .map((line, n) => `  ${(n === 0 ? name : '').padEnd(8)} ${line}\n`)
       .join('')
-  const head = wrap(`${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}`, width)
+  const head = wrap(`${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${advice ? ' (advice)' : ''}`, width)
   return `${head}\n${lines.map(([name, text]) => indent(name, text)).join('')}`
 }
 
@@ -85,9 +88,16 @@ function renderFixes(fixes: readonly AppliedFix[], width: number): string {
   return lines.map((line) => `${wrap(line, width)}\n`).join('')
 }
 
-function nextStep(findings: readonly Finding[], { fix, yes }: Options, width: number): string {
-  const fixable = findings.filter((finding) => finding.fix !== undefined).length
+function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options, width: number): string {
   if (findings.length === 0 || (fix && yes)) return ''
-  const advice = ` \`doctor --fix --yes\` fixes ${fixable} of them, and changes nothing else.`
-  return `${wrap(`${count(findings.length, 'problem')} found.${fixable === 0 ? '' : advice}`, width)}\n`
+  const fixable = findings.filter((finding) => finding.fix !== undefined).length
+  const advice = findings.filter((finding) => finding.advice).length
+  const problems = findings.length - advice
+  const sentences = [
+    `${problems === 0 ? 'No problems' : count(problems, 'problem')} found.`,
+    fixable > 0 && `\`doctor --fix --yes\` fixes ${fixable} of them, and changes nothing else.`,
+    advice > 0 && `${count(advice, 'finding is', 'findings are')} advice.`,
+    problems === 0 && !strict && 'To exit with 1 for advice, add --strict.',
+  ]
+  return `${wrap(sentences.filter(Boolean).join(' '), width)}\n`
 }

@@ -1,10 +1,10 @@
 import { UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
-import { LambdaClient, UpdateEventSourceMappingCommand } from '@aws-sdk/client-lambda'
+import { UpdateEventSourceMappingCommand } from '@aws-sdk/client-lambda'
 import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { errorName } from '../../errors.ts'
 import type { Finding, Fix } from '../../ops/doctor/deployment.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
-import { withTimeout } from '../client-settings.ts'
+import { createLambdaClient } from './lambda-client.ts'
 
 /** `refused`: AWS did not accept the change. `unconfirmed`: it did, but a second look does not show the change yet. */
 export type AppliedFix = {
@@ -55,7 +55,7 @@ async function apply({ dynamo, sqs }: OutboxSystem, fix: Fix): Promise<void> {
     case 'mapping': {
       const { FilterCriteria, ...change } = fix.change
       const filters = FilterCriteria === undefined ? {} : { FilterCriteria: { Filters: [...FilterCriteria.Filters] } }
-      const lambda = new LambdaClient({ ...withTimeout(), region: await dynamo.config.region() })
+      const lambda = createLambdaClient(await dynamo.config.region())
       await lambda.send(new UpdateEventSourceMappingCommand({ UUID: fix.id, ...change, ...filters }))
     }
   }

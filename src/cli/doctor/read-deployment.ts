@@ -2,7 +2,7 @@ import { DescribeTableCommand, DescribeTimeToLiveCommand, type DynamoDBClient } 
 import {
   type EventSourceMappingConfiguration,
   GetFunctionConfigurationCommand,
-  LambdaClient,
+  type LambdaClient,
   paginateListEventSourceMappings,
 } from '@aws-sdk/client-lambda'
 import { GetQueueAttributesCommand, type SQSClient } from '@aws-sdk/client-sqs'
@@ -20,21 +20,22 @@ import type {
 } from '../../ops/doctor/deployment.ts'
 import { readPulse } from '../../ops/inspect/status.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
+import { pagesOf } from '../../pages.ts'
 import { VARIABLES } from '../../settings.ts'
 import { describeIndex, describeKeys } from '../../table/definition.ts'
-import { withTimeout } from '../client-settings.ts'
+import { createLambdaClient } from './lambda-client.ts'
 import { readAlarms, readTopics } from './read-alarms.ts'
 
 /** Reads everything that `checkDeployment` needs. Missing resources are undefined. Throws all other errors of AWS. */
 export async function readDeployment(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
   const region = await system.dynamo.config.region()
-  const lambda = new LambdaClient({ ...withTimeout(), region })
+  const lambda = createLambdaClient(region)
   const [outboxTable, relay, sweeper, relayMappings, consumers, alarms] = await Promise.all([
     names.outboxTable === undefined ? undefined : readTable(system.dynamo, names.outboxTable),
     readFunction(lambda, names.relay),
     readFunction(lambda, names.sweeper),
     readMappings(lambda, names.relay),
-    Promise.all(names.consumers.map((consumer) => readConsumer(system, lambda, consumer))),
+    readConsumers(system, lambda, names),
     readAlarms(region, watchedNames(names)),
   ])
   const sweepers = outboxTable === undefined ? [] : (await readPulse({ ...system, consumers: [] })).sweepers
@@ -81,6 +82,20 @@ function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSyste
         advice: 'add it as the fourth part of --consumer',
       })),
   ]
+}
+
+/** Calls to Lambda take turns anyway. A few at a time leave no long line behind after an error. */
+const CONSUMERS_AT_ONCE = 3
+
+async function readConsumers(
+  system: OutboxSystem,
+  lambda: LambdaClient,
+  { consumers }: DeployedOutbox,
+): Promise<readonly ConsumerFacts[]> {
+  const facts: ConsumerFacts[] = []
+  for (const page of pagesOf(consumers, CONSUMERS_AT_ONCE))
+    facts.push(...(await Promise.all(page.map((consumer) => readConsumer(system, lambda, consumer)))))
+  return facts
 }
 
 async function readConsumer(

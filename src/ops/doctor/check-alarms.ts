@@ -54,6 +54,7 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
   return [
     {
       severity: 'warning',
+      advice: true,
       resource: silent.length === 1 ? `alarm ${names}` : `alarms ${names}`,
       wrong: `${silent.length === 1 ? 'notifies' : 'notify'} no one: there is no action, or actions are disabled`,
       effect: UNHEARD,
@@ -67,7 +68,7 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
 function checkTopic(topic: TopicFacts): readonly Finding[] {
   const resource = `alarm topic ${topic.arn}`
   const found = (wrong: string, property: string, command: string): Finding => {
-    return { severity: 'warning', resource, wrong, effect: UNHEARD, property, command }
+    return { severity: 'warning', advice: true, resource, wrong, effect: UNHEARD, property, command }
   }
   if ('error' in topic)
     return topic.error.startsWith('NotFound')

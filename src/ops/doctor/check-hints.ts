@@ -35,7 +35,7 @@ function checkQueue(
   const resource = `queue for ${name}`
   const command = `deploy the stack with hints. Or create a ${fifo ? 'FIFO' : 'standard'} queue that invokes the relay, and set ${variable} of relay and sweeper: see docs/own-resources.md`
   const found = (severity: Finding['severity'], wrong: string, effect: string): readonly Finding[] => [
-    { severity, resource, wrong, effect, property: PROPERTY, command },
+    { severity, ...(severity === 'warning' && { advice: true }), resource, wrong, effect, property: PROPERTY, command },
   ]
   const url = relay?.environment[variable]
   if (!url) return found('warning', 'is not set', without)

@@ -35,6 +35,7 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
     // `--fix` does not add it. If a stack owns the table, its next deployment would fail on the existing index.
     ...checkIndex(table, facts, LEDGER_TABLE, {
       severity: 'warning',
+      advice: true,
       effect: 'Events are handled, but the commands cannot list retries and stored dead letters from the index.',
       property: 'OutboxConsumer adds it. To a `ledgerTable` of your own, add LEDGER_TABLE.index',
       command: `deploy the stack with this version. If no stack owns the table: dynamodb-outbox install --no-outbox-table --ledger-table ${name} --yes`,

@@ -118,6 +118,11 @@ export type Finding = {
    * long.
    */
   readonly severity: 'error' | 'warning'
+  /**
+   * A warning that a sound system can have: an optional part is not set up, or a part could not be checked. `doctor` exits
+   * with 1 for it only with `--strict`.
+   */
+  readonly advice?: true
   readonly resource: string
   readonly wrong: string
   /** What happens because of it. */
@@ -140,6 +145,7 @@ export function notChecked({ resource, reason, advice }: Unchecked): Finding {
   const effect = 'It may have problems that are not listed here.'
   return {
     severity: 'warning',
+    advice: true,
     resource,
     wrong: `could not be checked (${reason})`,
     effect,

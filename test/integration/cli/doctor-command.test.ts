@@ -1,0 +1,127 @@
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
+import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
+import { queueName } from '../../../src/ops/sqs-queues.ts'
+import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
+import { serveParameters } from '../../support/commanded.ts'
+import { type Operated, openOperated } from '../../support/operated.ts'
+
+let world: Operated
+beforeAll(async () => {
+  world = await openOperated()
+})
+afterAll(() => world.aws.stop())
+afterEach(() => {
+  vi.restoreAllMocks()
+  vi.unstubAllEnvs()
+})
+
+/** Lambda's management API. Like AWS, it refuses the 16th request within a second. Each function reads the one queue. */
+async function serveLambda() {
+  const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>() }
+  const EventSourceArn = world.aws.queue(world.queue.url).arn
+  const answer = (method: string, { pathname, searchParams }: URL): object => {
+    const UUID = searchParams.get('FunctionName') ?? pathname.split('/').at(-1) ?? ''
+    if (method === 'PUT') lambda.disabled.delete(UUID)
+    if (pathname.endsWith('/configuration')) return { Runtime: 'nodejs99.x', Timeout: 30 }
+    const State = lambda.disabled.has(UUID) ? 'Disabled' : 'Enabled'
+    return {
+      EventSourceMappings: [{ UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'] }],
+    }
+  }
+  const server = createServer((request, response) => {
+    const now = performance.now()
+    request.resume()
+    if (lambda.accepted.filter((at) => at > now - 1000).length >= 15) {
+      lambda.refused += 1
+      response.writeHead(429, { 'x-amzn-errortype': 'TooManyRequestsException' }).end('{"message":"Rate exceeded"}')
+      return
+    }
+    lambda.accepted.push(now)
+    response.end(JSON.stringify(answer(request.method ?? '', new URL(request.url ?? '', 'http://127.0.0.1'))))
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  vi.stubEnv('AWS_ENDPOINT_URL_LAMBDA', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  onTestFinished(() => {
+    server.close()
+    server.closeAllConnections()
+  })
+  return lambda
+}
+
+const setQueue = (Attributes: Record<string, string>) =>
+  world.system.sqs.send(new SetQueueAttributesCommand({ QueueUrl: world.queue.url, Attributes }))
+
+/** Sound consumers, whose alarm has no topic. */
+async function deploy(amount: number, others: Record<string, object> = {}) {
+  await connectCommand(world.system)
+  const Attributes = {
+    MessageRetentionPeriod: '1209600',
+    DeduplicationScope: 'messageGroup',
+    FifoThroughputLimit: 'perMessageGroupId',
+  }
+  for (const QueueUrl of [world.queue.url, world.queue.deadLetterUrl])
+    await world.system.sqs.send(new SetQueueAttributesCommand({ QueueUrl, Attributes }))
+  await setQueue({ VisibilityTimeout: '1800' })
+  const shop = world.system.consumers[0] ?? expect.fail()
+  const consumers = Array.from({ length: amount }, (_, n) => ({ ...shop, name: `c${n}`, handler: `function-${n}` }))
+  const parameters = consumers.map((one) => [`Shop/${one.name}`, { kind: 'consumer', ...one }])
+  await serveParameters({ ...Object.fromEntries(parameters), ...others })
+  const Dimensions = [{ Value: queueName(shop.deadLetterQueueUrl) }]
+  const MetricAlarms = [{ AlarmName: 'Dead', MetricName: 'ApproximateNumberOfMessagesVisible', Dimensions }]
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  return { consumers, lambda: await serveLambda() }
+}
+
+const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
+
+it('exits with 0 for advice, and with 1 for it if you add --strict', async () => {
+  await deploy(1)
+  const { code, out } = await doctor()
+  expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
+    EXIT.ok,
+    expect.stringMatching(/notifies no one.*\(advice\).*No problems found. 1 finding is advice.*--strict/),
+  ])
+  const strict = await doctor('--strict', '--json')
+  expect(strict.code).toBe(EXIT.incomplete)
+  expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
+})
+
+it('exits with 1 for an error, and for a warning about a wrong setting, until they are fixed', async () => {
+  const { lambda } = await deploy(1)
+  lambda.disabled.add('function-0')
+  expect((await doctor()).code).toBe(EXIT.incomplete)
+  expect(await doctor('--fix', '--yes')).toMatchObject({
+    code: EXIT.ok,
+    out: expect.stringMatching(/^System: .* Region: /),
+  })
+  await setQueue({ DeduplicationScope: 'queue', FifoThroughputLimit: 'perQueue' })
+  expect((await doctor()).code).toBe(EXIT.incomplete)
+})
+
+it('--fix leaves a consumer alone that may belong to another outbox', async () => {
+  const outbox = { kind: 'outbox', outboxTable: world.aws.outboxTable, relay: 'relay', sweeper: 'sweeper' }
+  const { lambda } = await deploy(1, { 'Blue/Outbox': outbox, 'Green/Outbox': outbox })
+  lambda.disabled.add('function-0')
+  expect((await doctor('--system', 'Blue', '--fix', '--yes')).out).toContain('--with-consumer Shop/c0')
+  expect(lambda.disabled.size).toBe(1)
+  await doctor('--system', 'Blue', '--fix', '--yes', '--with-consumer', 'Shop/c0')
+  expect(lambda.disabled.size).toBe(0)
+})
+
+it('checks 25 consumers under the rate of Lambda', async () => {
+  const { lambda } = await deploy(25)
+  lambda.disabled.add('function-24')
+  const { code, out } = await doctor('--json')
+  expect([code, lambda.refused, lambda.accepted.length]).toEqual([EXIT.incomplete, 0, 50])
+  expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
+})
+
+it('stays under that rate if the console reads the deployment twice at once', async () => {
+  const { lambda, consumers } = await deploy(5)
+  await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
+  expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
+})
