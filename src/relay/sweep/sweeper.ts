@@ -203,7 +203,9 @@ async function beat(
     const at = run.clock.now()
     const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run) : undefined
     const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
-    await run.ask((store, signal) => store.writeHeartbeat(region, { at, ...gauges, ...counted }, signal))
+    await run.ask((store, signal) =>
+      store.writeHeartbeat(region, { at, keepSeconds: run.keepSeconds, ...gauges, ...counted }, signal),
+    )
     return dead
   } catch (error) {
     run.logger.warn('heartbeat could not be written', { reason: errorName(error) })

@@ -273,10 +273,12 @@ describe('the report of the sweeper', () => {
     await world.sweep()
     const beat = world.store.get({ pk: HEARTBEAT_PK, sk: REGION })
     expect(Number(beat?.['at']?.N)).toBeLessThanOrEqual(world.clock.now())
+    expect(beat?.['keepSeconds']).toEqual({ N: '604800' })
     expect(Object.keys(beat ?? {}).sort()).toEqual([
       'at',
       'dead',
       'deadCountedAt',
+      'keepSeconds',
       'oldestPendingMs',
       'pending',
       'pk',
