@@ -1,13 +1,15 @@
 import type { Command } from 'commander'
 import type { GroupRef } from '../ops/forget/forget.ts'
 import type { EventRef } from '../ops/inspect/find-event.ts'
-import { resolveIds } from '../ops/inspect/resolve-ids.ts'
+import { isOwnId, spellingsOf } from '../ops/inspect/pasted-id.ts'
+import { oneId, resolveIds } from '../ops/inspect/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../ops/inspect/search.ts'
 import type { OutboxSystem } from '../ops/system.ts'
 import { ID_HELP, KEY_HELP } from './command.ts'
-import { wholeNumber } from './flags.ts'
+import { wholeNumber, withoutLineEnd } from './flags.ts'
 import { type Io, usageError } from './io.ts'
 import { consentToScan } from './render.ts'
+import { onlyOnce } from './selections.ts'
 
 export type NameFlags = {
   readonly key?: string
@@ -21,14 +23,29 @@ export const SCAN_HELP = 'search whole tables, if nothing else leads to the even
 export const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
 
+/** {@link NOT_FOUND}, and for a name that looks like a list, that it is not one. */
+export function notFound(args: readonly string[], { key = '', group = '' }: NameFlags): string {
+  const hasComma = [...args, key, group].some((name) => name.includes(','))
+  const areIds = args.length > 1 && args.every((arg) => spellingsOf(arg).some(isOwnId))
+  if (!hasComma && !areIds) return NOT_FOUND
+  return `${NOT_FOUND}${hasComma ? ' A comma is part of a name.' : ''} For several, run the command once for each.`
+}
+
+type NameSettings = {
+  readonly first?: string
+  /** Of a repeated flag, the last one wins. Default: it is refused. */
+  readonly onlyReads?: true
+}
+
 /** Adds the arguments and options that name an event. */
-export function addEventName(command: Command, first = '<id or source>'): Command {
+export function addEventName(command: Command, { first = '<id or source>', onlyReads }: NameSettings = {}): Command {
+  const read = (flag: string) => (onlyReads ? withoutLineEnd : onlyOnce(command, flag))
   return command
     .argument(first, ID_HELP)
     .argument('[key]', KEY_HELP)
-    .option('--key <key>', 'after a source: exactly this key')
-    .option('--group <group>', 'after a source: the group')
-    .option('--sequence <number>', 'with --group: the number of the event')
+    .option('--key <key>', 'after a source: exactly this key', read('key'))
+    .option('--group <group>', 'after a source: the group', read('group'))
+    .option('--sequence <number>', 'with --group: the number of the event', read('sequence'))
     .option('--scan', SCAN_HELP)
 }
 
@@ -46,7 +63,7 @@ export function parseEventName(
       ? { source: first, group }
       : { source: first, group, sequence: wholeNumber('--sequence', sequence, 0) }
   if (key !== undefined) return { source: first, key, exact: true }
-  if (short !== undefined) return { source: first, key: short }
+  if (short !== undefined) return { source: first, key: withoutLineEnd(short) }
   return { id: first }
 }
 
@@ -59,8 +76,7 @@ export async function readEventName(
 ): Promise<EventRef | GroupRef> {
   const name = parseEventName(args, flags)
   if (!('id' in name)) return name
-  const [id = name.id] = await resolveIds(system, [name.id], search)
-  return { id }
+  return { id: oneId(await resolveIds(system, [name.id], search)) }
 }
 
 /** How far a command searches if no key leads to an event: a small outbox table always, and any table with `--scan`. */

@@ -1,18 +1,23 @@
+import type { Command } from 'commander'
 import { shellWord } from '../ops/words.ts'
-import { type Io, usageError } from './io.ts'
+import { withoutLineEnd } from './flags.ts'
+import type { Io } from './io.ts'
 import { renderLines } from './render.ts'
 
-/* Flags that select events. `collect` reads them, so each has all the values that were typed. */
+/* Flags that select events, if they are repeated or have a comma. `collect` reads one that takes several values. */
 
 type Values = Readonly<Record<string, readonly string[] | undefined>>
 
 /** How a command takes several values: by a repeated flag, or by one run for each. */
-type Several = 'repeat' | 'one-by-one'
+type Lists = 'repeat' | 'one-by-one'
 
-/** Throws a usage error for a repeated selection. A command that destroys data must not take more than it did before. */
-export function refuseRepeated(command: string, flags: Values): void {
-  const [flag] = Object.entries(flags).find(([, values = []]) => values.length > 1) ?? []
-  if (flag !== undefined) throw usageError(`${command} takes only one --${flag}. Run it once for each value.`)
+/** Reads a selection of a command that destroys data. It refuses a second value, and so never takes more than you meant. */
+export function onlyOnce(command: Command, flag: string): (text: string, before: string | undefined) => string {
+  return (text, before) => {
+    const value = withoutLineEnd(text)
+    if (before === undefined || before === value) return value
+    return command.error(`error: ${command.name()} takes only one --${flag}. Run it once for each value.`)
+  }
 }
 
 /** The last value of a flag that names one thing. If there are others, it says so. */
@@ -24,18 +29,29 @@ export function lastOf(io: Io, flag: string, values: readonly string[] = []): st
 }
 
 /** Says which values matched nothing, and for one with a comma, how to give several. */
-export function unmatchedHints(unmatched: Values, several: Several): readonly string[] {
+export function unmatchedHints(unmatched: Values, lists: Lists): readonly string[] {
   return Object.entries(unmatched).flatMap(([flag, values = []]) =>
-    values.map((value) => `! Nothing matches --${flag} ${shellWord(value)}.${commaHint(flag, value, several)}`),
+    values.map((value) => `! Nothing matches --${flag} ${shellWord(value)}.${commaHint(flag, value, lists)}`),
   )
 }
 
 /** Empty if the value has no comma. Otherwise it begins with a space. */
-export function commaHint(flag: string, value: string, several: Several): string {
+function commaHint(flag: string, value: string, lists: Lists): string {
   if (!value.includes(',')) return ''
   const parts = value.split(',').flatMap((part) => (part.trim() === '' ? [] : `--${flag} ${shellWord(part.trim())}`))
-  const how = several === 'repeat' ? `repeat the flag: ${parts.join(' ')}` : 'run the command once for each'
+  const how = lists === 'repeat' ? `repeat the flag: ${parts.join(' ')}` : 'run the command once for each'
   return ` A comma is part of a name. For several, ${how}.`
+}
+
+/** Says which values of a flag fit none of the `items`: those with a comma, and those in a list. */
+export function unmatchedIn<Item>(
+  items: readonly Item[],
+  values: readonly string[],
+  fits: (item: Item, value: string) => boolean,
+): readonly string[] {
+  return values.filter(
+    (value) => (values.length > 1 || value.includes(',')) && !items.some((item) => fits(item, value)),
+  )
 }
 
 /** With `--json`, standard output has only the document. */

@@ -1,4 +1,5 @@
 import { invalidSetting } from '../options.ts'
+import { covers } from './system.ts'
 
 /** One name, or a list that selects each of its names. A comma is part of a name. */
 export type Several = string | readonly string[]
@@ -18,4 +19,14 @@ export function anyOf(names: Several | undefined, fits: (name: string) => boolea
 export function checkSeveral(path: string, names: Several | undefined, check: (name: string) => unknown): void {
   if (Array.isArray(names) && names.length === 0) throw invalidSetting(path, 'must not be an empty list')
   for (const name of valuesOf(names)) check(name)
+}
+
+/**
+ * The ranges of the index `open` that a selection of handlers needs, each handler in only one. Undefined stands for all
+ * handlers. The order is fixed, so that a cursor fits the next call.
+ */
+export function handlerRanges(handlers: Several | undefined): readonly (string | undefined)[] {
+  if (handlers === undefined) return [undefined]
+  const names = valuesOf(handlers)
+  return names.filter((name) => !names.some((other) => other !== name && covers(other, name))).sort()
 }

@@ -7,6 +7,7 @@ import {
   SendMessageBatchCommand,
   type SQSClient,
 } from '@aws-sdk/client-sqs'
+import { type Clock, systemClock } from '../clock.ts'
 import { errorName } from '../errors.ts'
 import { isFifo } from '../options.ts'
 import { pagesOf } from '../pages.ts'
@@ -125,6 +126,19 @@ export async function readQueueDepth(client: SQSClient, queueUrl: string): Promi
   } catch (error) {
     return { queueUrl, visible: 0, inFlight: 0, unread: errorName(error) }
   }
+}
+
+/**
+ * Checks a dead-letter queue whose count is 0, because the counts of SQS can be a minute old. Returns how many messages
+ * it saw, at most ten. They stay visible to others. Throws errors of the AWS SDK unchanged.
+ */
+export async function peek(client: SQSClient, QueueUrl: string, clock: Clock): Promise<number> {
+  // Only a long poll asks all servers of SQS. A local queue has one, and the clock of a test may never end the wait.
+  const WaitTimeSeconds = QueueUrl.startsWith('https:') && clock === systemClock ? 1 : 0
+  const { Messages = [] } = await client.send(
+    new ReceiveMessageCommand({ QueueUrl, MaxNumberOfMessages: MAX_ENTRIES, VisibilityTimeout: 0, WaitTimeSeconds }),
+  )
+  return new Set(Messages.map(({ MessageId }) => MessageId)).size
 }
 
 /** How long a queue keeps a message, and hides one that was received, in ms. */

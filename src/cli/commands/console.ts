@@ -42,7 +42,7 @@ export function consoleCommand(io: Io): Command {
       return untilInterrupted(running, { io, options, path })
     },
   )
-  return addServeOptions(addEventName(command, '[id or source]'))
+  return addServeOptions(addEventName(command, { first: '[id or source]', onlyReads: true }))
 }
 
 /** The page looks the event up, so that it also opens for one that is not written yet. */

@@ -1,20 +1,23 @@
 import type { Command } from 'commander'
 import { listRetries, type RetryList } from '../../ops/inspect/list-retries.ts'
 import { listRows, type RowList } from '../../ops/inspect/list-rows.ts'
+import { covers, type OutboxSystem } from '../../ops/system.ts'
+import { ifAny } from '../../ops/unchecked.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { ROW_STATES } from '../../table/row.ts'
 import { systemCommand } from '../command.ts'
-import { wholeNumber } from '../flags.ts'
+import { collect, wholeNumber } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { consentToScan, renderEntries, renderNext, renderTable, renderUnchecked, widthOf } from '../render.ts'
 import { namesText } from '../render-event.ts'
+import { printHints, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 type Options = {
-  readonly state: string
+  readonly state: readonly string[]
   readonly limit: string
   readonly scan?: boolean
-  readonly handler?: string
+  readonly handler?: readonly string[]
   readonly after?: string
 }
 
@@ -30,49 +33,75 @@ export function listCommand(io: Io): Command {
     io,
     async ({ system, options }) => {
       const limit = wholeNumber('--limit', options.limit, 1)
-      const { handler, after } = options
-      if (options.state === 'retrying') {
-        const retries = await listRetries(system, { limit, ...given({ handler, after }) })
-        if (options.json) printJson(io, retries)
-        else io.out(renderRetries(retries, io.columns))
-        return retries.unchecked === undefined ? EXIT.ok : EXIT.incomplete
+      const { handler, after, json } = options
+      const wantsRetries = options.state.includes('retrying')
+      if (!wantsRetries && (handler ?? after) !== undefined)
+        throw usageError('--handler and --after need --state retrying.')
+      const states = new Set(
+        options.state.filter((name) => name !== 'retrying').map((name) => checkState(system, name, options)),
+      )
+      const lists: [RowState, RowList][] = []
+      // A cursor goes on with the retries. The rows were on the first page.
+      for (const state of after === undefined ? states : []) {
+        const progress = showProgress(io, 'rows read')
+        const consent = given({ onEstimate: options.scan ? consentToScan(io) : undefined })
+        const request = { state, limit, ...consent, signal: io.signal, onProgress: progress.seen }
+        lists.push([state, await listRows(system, request).finally(progress.end)])
       }
-      if ((handler ?? after) !== undefined) throw usageError('--handler and --after need --state retrying.')
-      const state = ROW_STATES.find((name) => name === (options.state === 'pull' ? 'worker' : options.state))
-      if (state === undefined) throw usageError(`--state must be one of ${STATES}.`)
-      const indexed =
-        state === 'pending' ||
-        state === 'waiting' ||
-        state === 'dead' ||
-        (state === 'worker' && system.workerSources !== undefined)
-      if (!indexed && !options.scan)
-        throw usageError(
-          `No index lists rows in the state ${state}. Add --scan to read the whole table${state === 'worker' ? ', or --worker-source to read the events of one source' : ''}.`,
-        )
-      if (system.outboxTable === undefined)
-        throw usageError(
-          'There is no outbox table in this account and Region. Use the account that has it, or name it with --outbox-table.',
-        )
-      const progress = showProgress(io, 'rows read')
-      const list = await listRows(system, {
-        state,
-        limit,
-        ...(options.scan ? { onEstimate: consentToScan(io) } : {}),
-        signal: io.signal,
-        onProgress: progress.seen,
-      }).finally(progress.end)
-      if (options.json) printJson(io, list)
-      else io.out(renderRows(list, io.columns))
-      if (state === 'dead' && !options.json)
-        io.out('For events that a handler has given up: dynamodb-outbox dead-letters\n')
-      return EXIT.ok
+      const retries = wantsRetries ? await listRetries(system, { limit, ...given({ handler, after }) }) : undefined
+      const title = (state: string): string => (options.state.length > 1 ? `State ${state}:\n` : '')
+      if (json) printJson(io, { ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))), ...retries })
+      else {
+        for (const [state, list] of lists) io.out(title(state) + renderRows(list, io.columns))
+        if (retries !== undefined) io.out(title('retrying') + renderRetries(retries, io.columns))
+        if (states.has('dead')) io.out('For events that a handler has given up: dynamodb-outbox dead-letters\n')
+      }
+      const isWhole = retries !== undefined && (retries.next ?? after) === undefined
+      const unmatched = {
+        handler: isWhole ? unmatchedIn(retries.items, handler ?? [], (item, name) => covers(name, item.handler)) : [],
+        'worker-source': lists.flatMap(([state, { rows, more }]) =>
+          state === 'worker' && !more
+            ? unmatchedIn(rows, system.workerSources ?? [], (row, name) => row.source === name)
+            : [],
+        ),
+      }
+      printHints(io, options, unmatchedHints(unmatched, 'repeat'))
+      return retries?.unchecked === undefined ? EXIT.ok : EXIT.incomplete
     },
   )
-    .requiredOption('--state <state>', STATES)
-    .option('--limit <rows>', 'show at most this many', '100')
-    .option('--handler <consumer/handler>', 'only the retries of this handler')
+    .requiredOption('--state <state>', `${STATES}; can be repeated`, collect)
+    .option('--limit <rows>', 'show at most this many of each state', '100')
+    .option('--handler <consumer/handler>', 'only the retries of this handler; can be repeated', collect)
     .option('--after <cursor>', 'the next page of retries')
     .option('--scan', 'read the whole table, if the state needs it')
+}
+
+type RowState = (typeof ROW_STATES)[number]
+
+/** Throws a usage error if the rows of this state cannot be listed. */
+function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string, { scan }: Options): RowState {
+  const state = ROW_STATES.find((name) => name === (typed === 'pull' ? 'worker' : typed))
+  if (state === undefined)
+    throw usageError(`--state must be one of ${STATES}.${typed.includes(',') ? ' For several, repeat the flag.' : ''}`)
+  const indexed =
+    state === 'pending' ||
+    state === 'waiting' ||
+    state === 'dead' ||
+    (state === 'worker' && workerSources !== undefined)
+  if (!indexed && !scan)
+    throw usageError(
+      `No index lists rows in the state ${state}. Add --scan to read the whole table${state === 'worker' ? ', or --worker-source to read the events of one source' : ''}.`,
+    )
+  if (outboxTable === undefined)
+    throw usageError(
+      'There is no outbox table in this account and Region. Use the account that has it, or name it with --outbox-table.',
+    )
+  return state
+}
+
+function joinLists(lists: readonly RowList[]): RowList {
+  const unchecked = ifAny(new Set(lists.flatMap((list) => list.unchecked ?? [])))
+  return { rows: lists.flatMap(({ rows }) => rows), more: lists.some(({ more }) => more), ...given({ unchecked }) }
 }
 
 export function renderRows({ rows, more }: RowList, width: number): string {

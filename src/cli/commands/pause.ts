@@ -8,12 +8,14 @@ import { ifAny, type MaybeUnchecked, type Unchecked } from '../../ops/unchecked.
 import { given } from '../../options.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { sameSystem } from '../find-system.ts'
+import { collect, withoutLineEnd } from '../flags.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
 import { renderLines, renderUnchecked } from '../render.ts'
+import { lastOf } from '../selections.ts'
 import { createTally, isLeftAlone, renderTarget, type Tally, type Target, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
-type Options = ActFlags & { readonly handler?: string; readonly until?: string }
+type Options = ActFlags & { readonly handler?: readonly string[]; readonly until?: string }
 
 export function pauseCommand(io: Io): Command {
   const about = {
@@ -23,7 +25,7 @@ export function pauseCommand(io: Io): Command {
   }
   const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
     const { yes = false, reason } = options
-    const name = nameOf(args, options)
+    const name = nameOf(io, args, options)
     const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
     const request = { name, by: whoActs(options.by, io), ...given({ reason, until }) }
     const isKnown = system.consumers.some((one) => covers(one.name, name))
@@ -57,7 +59,7 @@ export function pauseCommand(io: Io): Command {
 export function resumeCommand(io: Io): Command {
   const about = { name: 'resume', summary: 'end a pause (needs --yes)', examples: ['resume shop/charge --yes'] }
   const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
-    const name = nameOf(args, options)
+    const name = nameOf(io, args, options)
     const report = await resume(system, { name, dryRun: !options.yes })
     const wasPaused = report.ended.length > 0
     const others = report.pauses.filter((one) => !wasPaused || covers(one.name, name) || covers(name, one.name))
@@ -109,11 +111,13 @@ async function isPausedElsewhere(system: OutboxSystem, target: Target, name: str
 function addName(command: Command): Command {
   return command
     .argument('[name]', 'consumer/handler, or consumer for all its handlers')
-    .option('--handler <consumer/handler>', 'the same as the argument')
+    .option('--handler <consumer/handler>', 'the same as the argument', collect)
 }
 
-function nameOf([argument]: readonly string[], { handler }: Options): string {
-  const name = argument ?? handler
+function nameOf(io: Io, [argument]: readonly string[], options: Options): string {
+  const handler = lastOf(io, 'handler', options.handler)
+  const name = argument === undefined ? handler : withoutLineEnd(argument)
+  if (name?.includes(',')) throw usageError('A name has no comma. For several, run the command once for each.')
   if (name !== undefined && (handler ?? name) === name) return name
   throw usageError('Name one handler as consumer/handler, or one consumer.')
 }

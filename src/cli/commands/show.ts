@@ -4,8 +4,8 @@ import { findTimer } from '../../ops/inspect/dynamo-timer.ts'
 import { showEvent } from '../../ops/inspect/show-event.ts'
 import { given } from '../../options.ts'
 import { systemCommand } from '../command.ts'
-import { addEventName, type NameFlags, NOT_FOUND, readEventName, searchOptions } from '../event-name.ts'
-import { wholeNumber } from '../flags.ts'
+import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
+import { wholeNumber, withoutLineEnd } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderEvent } from '../render-event.ts'
 
@@ -43,13 +43,13 @@ export function showCommand(io: Io): Command {
     const progress = showProgress(io, 'rows and messages read')
     const request = { ...search, ...paging, ...given({ data: options.data }), onProgress: progress.seen }
     const view = await showEvent(system, ref, request).finally(progress.end)
-    if (view === undefined) throw usageError(timer === undefined ? NOT_FOUND : TIMER_ENDED)
+    if (view === undefined) throw usageError(timer === undefined ? notFound(args, options) : TIMER_ENDED)
     if (options.json) printJson(io, view)
     else io.out(renderEvent(view, io.columns))
     return EXIT.ok
   })
-  return addEventName(command)
-    .option('--timer <name>', 'after a source: the last event of this timer')
+  return addEventName(command, { onlyReads: true })
+    .option('--timer <name>', 'after a source: the last event of this timer', withoutLineEnd)
     .option('--data', 'also show the event’s data')
     .option('--page <number>', 'the page of its causes and effects', '1')
     .option('--limit <events>', 'events on such a page', '50')

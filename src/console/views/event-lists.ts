@@ -7,6 +7,7 @@ import { readRow } from '../../ops/dynamo-outbox-rows.ts'
 import { findRow, readKnown } from '../../ops/inspect/find-event.ts'
 import { listRetries } from '../../ops/inspect/list-retries.ts'
 import { listRows, type RowList, scanFor } from '../../ops/inspect/list-rows.ts'
+import { spellingsOf } from '../../ops/inspect/pasted-id.ts'
 import type { RowSummary } from '../../ops/inspect/row-summary.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { given } from '../../options.ts'
@@ -28,11 +29,14 @@ const MAX_SCANNED = 10_000
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
-  const wanted = text.toLowerCase()
-  const fits = ({ id, type, source, key, group }: EventLine): boolean =>
-    [id, type, source, key, group].some((name) => name?.toLowerCase().includes(wanted))
-  const fitting = events.filter(fits).sort(newestFirst)
-  const found = fitting.length > 0 || text === '' ? fitting : await findByName(system, text, events)
+  const search = async (wanted: string): Promise<readonly EventLine[]> => {
+    const fits = ({ id, type, source, key, group }: EventLine): boolean =>
+      [id, type, source, key, group].some((name) => name?.toLowerCase().includes(wanted.toLowerCase()))
+    const fitting = events.filter(fits).sort(newestFirst)
+    return fitting.length > 0 || wanted === '' ? fitting : findByName(system, wanted, events)
+  }
+  let found = await search(text)
+  for (const spelling of spellingsOf(text).slice(1)) if (found.length === 0) found = await search(spelling)
   return { ...searched, events: found.slice(0, MAX_LINES), more: searched.more || found.length > MAX_LINES }
 }
 

@@ -5,6 +5,7 @@ import { checkOptions, given, invalidSetting, isText } from '../../options.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
+import { checkSeveral, handlerRanges } from '../several.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 
@@ -23,8 +24,8 @@ export type Retry = Names & {
 }
 
 export type RetryOptions = PageOptions & {
-  /** `consumer/handler`, or `consumer` for all its handlers. Default: all. */
-  readonly handler?: string
+  /** `consumer/handler`, or `consumer` for all its handlers, or a list of these. Default: all. */
+  readonly handler?: string | readonly string[]
 }
 
 const OPTIONS = { handler: true, limit: true, after: true } satisfies Record<keyof RetryOptions, true>
@@ -44,19 +45,21 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
   const tables = ledgers(checkSystem('listRetries', system))
   checkOptions('listRetries', options, OPTIONS)
   const { handler, limit = 100, after } = options
-  if (handler !== undefined && !isText(handler))
-    throw invalidSetting('handler', 'must be "consumer/handler" or "consumer"')
+  checkSeveral('handler', handler, (name) => {
+    if (!isText(name)) throw invalidSetting('handler', 'must be "consumer/handler" or "consumer"')
+  })
   const unchecked: Unchecked = new Set(tables.length === 0 ? [NO_LEDGER] : [])
-  const retriesOf = (ledger: LedgerTable): ListPart<Retry> =>
+  const retriesOf = (ledger: LedgerTable, name: string | undefined): ListPart<Retry> =>
     async function* (start) {
       for await (const entry of openEntries(
         ledger,
-        { list: 'retrying', handler, after: start, pageSize: limit + 1 },
+        { list: 'retrying', handler: name, after: start, pageSize: limit + 1 },
         unchecked,
       ))
         yield [retryOf(entry), entry.cursor]
     }
-  return { ...(await readPage(tables.map(retriesOf), limit, after)), ...given({ unchecked: ifAny(unchecked) }) }
+  const parts = tables.flatMap((ledger) => handlerRanges(handler).map((name) => retriesOf(ledger, name)))
+  return { ...(await readPage(parts, limit, after)), ...given({ unchecked: ifAny(unchecked) }) }
 }
 
 export const NO_LEDGER = 'what handlers did: no consumer or ledger table is known (--consumer, --ledger-table)'

@@ -1,17 +1,18 @@
 import type { HandlerState } from '../../ledger/handlings.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
-import { isDone } from '../../ledger/state.ts'
+import { isDead, isDone, nextTry } from '../../ledger/state.ts'
 import { checkOptions, given, inRange } from '../../options.ts'
 import type { DeadItem } from '../dead-letters/dead-item.ts'
 import type { Copy } from '../dead-letters/judge-copy.ts'
 import { storedLetter } from '../dead-letters/stored-letters.ts'
 import { type PauseState, readPauses } from '../pause.ts'
-import { countMessages } from '../sqs-queues.ts'
+import { countMessages, type DeadLetterQueue, peek } from '../sqs-queues.ts'
 import { type CheckedSystem, checkSystem, covers, deadLetterQueues, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { type Chain, readChain } from './chain.ts'
 import { checkRef, type EventRef, type FoundEvent, findEvent } from './find-event.ts'
 import { NO_LEDGER } from './list-retries.ts'
+import { readPastedRef } from './resolve-ids.ts'
 import type { RowSummary } from './row-summary.ts'
 import { type Search, type SearchOptions, searchQueues } from './search.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
@@ -80,7 +81,7 @@ export async function showEvent(
     pageSize: inRange('pageSize', options.pageSize, PAGE_SIZE),
   }
   const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
-  const event = await findEvent(checked, ref, { ...options, unchecked })
+  const event = await findEvent(checked, await readPastedRef(checked, ref, options), { ...options, unchecked })
   if (event === undefined) return undefined
   const { id, names, row, handlings, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
@@ -121,10 +122,14 @@ async function findCopies(
   search: Search,
 ): Promise<readonly Copy[]> {
   const open = handlings.flatMap((one) => (one.parts === 0 && !isDone(one.row) ? (one.row ?? []) : []))
-  if (!open.some(({ status }) => status === 'dead')) {
+  if (!open.some(isDead)) {
     const isUnseen = handlings.length === 0 && (row?.summary.state ?? 'relayed') === 'relayed'
-    const isLate = open.some(({ status, due, lease }) => (status === 'failed' ? due : lease) < system.clock.now())
-    const counts = isUnseen || isLate ? await Promise.all(deadLetterQueues(system).map(countMessages)) : []
+    const isLate = open.some((one) => (nextTry(one) ?? Number.POSITIVE_INFINITY) < system.clock.now())
+    const countOrPeek = async (queue: DeadLetterQueue): Promise<number | undefined> => {
+      const counted = await countMessages(queue)
+      return counted === 0 ? peek(system.sqs, queue.deadLetterQueueUrl, system.clock).catch(() => undefined) : counted
+    }
+    const counts = isUnseen || isLate ? await Promise.all(deadLetterQueues(system).map(countOrPeek)) : []
     const messages = counts.reduce((sum: number, one = Number.POSITIVE_INFINITY) => sum + one, 0)
     if (messages > SHORT_QUEUES)
       search.unchecked.add('whether SQS has moved it to a dead-letter queue: `dead-letters --handler sqs` says')

@@ -1,11 +1,12 @@
+import { errorName } from '../../errors.ts'
 import { given } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
 import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../dynamo-outbox-rows.ts'
 import { readPauses } from '../pause.ts'
-import { readQueueDepth } from '../sqs-queues.ts'
+import { peek, queueName, readQueueDepth } from '../sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
@@ -22,9 +23,10 @@ const SHARDS_AT_ONCE = 16
 
 /**
  * Counts pending, waiting and dead rows, the open failures of each handler, and the messages in each queue
- * (approximately, as SQS does). `concerns` says what needs attention.
+ * (approximately, as SQS does). `concerns` says what needs attention. It waits a second for a dead-letter queue that SQS
+ * counts as empty, because that count can be a minute old.
  *
- * It costs one query for each of 80 shards, 8 more for each source of workers, 17 for each ledger, and about two requests
+ * It costs one query for each of 80 shards, 8 more for each source of workers, 17 for each ledger, and about three requests
  * per consumer. Throws `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry
  * says so.
  */
@@ -32,7 +34,7 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
   const checked = checkSystem('readStatus', system)
   const unchecked: Unchecked = new Set()
   const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses] = await Promise.all([
-    readPulse(system),
+    readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
     countShards(checked, ALL_PENDING_SHARDS),
     countWaiting(checked),
     countWorkers(checked, unchecked),
@@ -43,6 +45,27 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
   const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses }
   const verdict = judgeStatus(facts, await readBacklogs(checked, facts, unchecked), checked)
   return { ...facts, ...verdict, pull: workers, ...given({ unchecked: ifAny(unchecked) }) }
+}
+
+/** Looks into each dead-letter queue that SQS counts as empty. A consumer's own queue cannot be read without harm. */
+async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, unchecked: Unchecked): Promise<Pulse> {
+  const depths = pulse.consumers.map(({ deadLetters }) => deadLetters)
+  const empty = depths.filter(({ visible, inFlight, unread }) => visible + inFlight === 0 && unread === undefined)
+  const seen = new Map<string, number>()
+  const look = async (url: string): Promise<void> => {
+    try {
+      seen.set(url, await peek(sqs, url, clock))
+    } catch (error) {
+      const why = isDenied(error) ? 'that needs sqs:ReceiveMessage' : errorName(error)
+      unchecked.add(`whether ${queueName(url)} has got messages in the last minute: ${why}`)
+    }
+  }
+  await Promise.all(Array.from(new Set(empty.map(({ queueUrl }) => queueUrl)), look))
+  const consumers = pulse.consumers.map(({ deadLetters, ...consumer }) => ({
+    ...consumer,
+    deadLetters: { ...deadLetters, visible: seen.get(deadLetters.queueUrl) ?? deadLetters.visible },
+  }))
+  return { ...pulse, consumers }
 }
 
 async function countWorkers(system: CheckedSystem, unchecked: Unchecked): Promise<OutboxStatus['workers']> {
