@@ -7,6 +7,7 @@ import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
+import { sumOf, uncopiedLettersOf } from './metrics.ts'
 
 /** Settings for the alarms on dead letters and on messages that wait too long. */
 export type ConsumerAlarmOptions = AlarmOptions & {
@@ -31,8 +32,11 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
   const oldest = options.oldestMessage ?? Duration.minutes(20)
   const effects: readonly AlarmSpec[] = [
     ...deadLetterAlarms('DeadLetters', {
-      // The messages that the consumer sends. SQS does not count those that it moves itself.
-      added: deadLetterQueue.metricNumberOfMessagesSent({ period: Duration.minutes(5) }),
+      // The copies that the consumer sends or cannot send. SQS does not count those that it moves itself.
+      added: sumOf([
+        deadLetterQueue.metricNumberOfMessagesSent({ period: Duration.minutes(5) }),
+        uncopiedLettersOf(watched.ledgerTable.tableName),
+      ]),
       there: deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum', period: QUARTER }),
       meaning: 'A handler has given up events. Fix the cause, then redrive them within 14 days.',
       next: 'dynamodb-outbox dead-letters',

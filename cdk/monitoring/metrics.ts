@@ -2,6 +2,7 @@ import { Duration } from 'aws-cdk-lib'
 import { type IMetric, MathExpression, Metric, type MetricOptions, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
 import { given } from '../../src/options.ts'
+import { ALARM_OPERATION } from '../../src/table/definition.ts'
 import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, metricDimensions } from '../../src/telemetry.ts'
 
 /** The dimensions of a metric: the service that counts, and its table. */
@@ -46,6 +47,17 @@ export function throttlesOf(tableName: string, indexName?: string): readonly Met
 /** Writes that were throttled because one key is too busy. */
 export function busyKeyOf(tableName: string): Metric {
   return tableMetric('WriteKeyRangeThroughputThrottleEvents', { tableName, label: 'writes to a busy key' })
+}
+
+/** Counts the dead letters that a consumer could not copy to its dead-letter queue. */
+export function uncopiedLettersOf(ledgerTable: string): Metric {
+  return new Metric({
+    namespace: 'AWS/DynamoDB',
+    metricName: 'SuccessfulRequestLatency',
+    dimensionsMap: { TableName: ledgerTable, Operation: ALARM_OPERATION },
+    statistic: Stats.SAMPLE_COUNT,
+    period: Duration.minutes(5),
+  })
 }
 
 type TableMetric = { readonly tableName: string; readonly indexName?: string; readonly label: string }

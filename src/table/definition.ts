@@ -172,3 +172,6 @@ export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<
   const hasAll = includes.includes('*') || needed.every((attribute) => includes.includes(attribute))
   return hasAll && keys.join() === wantedKeys(index).join()
 }
+
+/** The alarm for new dead letters also counts these requests to the ledger table. So nothing else may send one. */
+export const ALARM_OPERATION = 'TransactGetItems'

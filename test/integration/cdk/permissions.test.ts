@@ -26,7 +26,8 @@ const SENDING = [
   `Allow ${ROWS} on OutboxTable.Arn`,
   'Allow events:DescribeEventBus, events:PutEvents on Bus.Arn',
 ]
-const LEDGER = 'dynamodb:BatchGetItem, dynamodb:PartiQLInsert, dynamodb:PartiQLUpdate, dynamodb:UpdateItem'
+const LEDGER =
+  'dynamodb:BatchGetItem, dynamodb:GetItem, dynamodb:PartiQLInsert, dynamodb:PartiQLUpdate, dynamodb:UpdateItem'
 const READING = 'dynamodb:BatchGetItem, dynamodb:DescribeTable, dynamodb:GetItem, dynamodb:Query, dynamodb:Scan'
 const CONSUME = 'sqs:ChangeMessageVisibility, sqs:DeleteMessage, sqs:GetQueueAttributes, sqs:ReceiveMessage'
 

@@ -122,10 +122,15 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
   await aws.connectStream({ handler: relay })
   connectHints(aws, hints, relay)
   const dies = on('dies', 'pay', () => Promise.reject(permanentError('no')))
+  const ledger = createLedger({
+    client: asRole('HandlerServiceRole', new DynamoDBClient()),
+    tableName: aws.ledgerTable,
+  })
+  await ledger.letters?.raiseAlarm?.({ id: 'a dead letter without a copy', name: 'shop/pay' })
   const consumer = createConsumer({
     name: 'shop',
     handlers: [on('order.placed', 'ship', () => {}), on('refused', 'note', () => {}), dies],
-    ledger: createLedger({ client: asRole('HandlerServiceRole', new DynamoDBClient()), tableName: aws.ledgerTable }),
+    ledger,
     queue: createSqsQueue({ client: asRole('HandlerServiceRole', new SQSClient()), deadLetterQueueUrl }),
   })
   const source = aws.startConsumer({ queue, consumer })

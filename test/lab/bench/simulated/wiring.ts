@@ -29,11 +29,13 @@ export type Wiring = {
   readonly queues: readonly { readonly name: string; readonly visibilitySeconds: number }[]
   readonly mappings: readonly Mapping[]
   readonly sweepEveryMs: number
+  /** AWS bills each metric of an alarm. */
   readonly alarms: number
   readonly dashboards: number
 }
 
 type Properties = {
+  readonly Metrics?: readonly { readonly MetricStat?: object }[]
   readonly Timeout: number
   readonly MemorySize: number
   readonly Environment: { readonly Variables: Readonly<Record<string, string>> }
@@ -89,7 +91,7 @@ export function readWiring(): Wiring {
     queues,
     mappings,
     sweepEveryMs: Number(minutes) * 60_000,
-    alarms: all('CloudWatch::Alarm').length,
+    alarms: all('CloudWatch::Alarm').flatMap(({ Metrics }) => Metrics?.filter((one) => one.MetricStat) ?? [{}]).length,
     dashboards: all('CloudWatch::Dashboard').length,
   }
 }
