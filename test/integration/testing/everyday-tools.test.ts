@@ -1,5 +1,7 @@
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
+import { DynamoDBClient, QueryCommand, TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -71,6 +73,22 @@ it('events returns what a producer wrote, in order and each once, with or withou
   await aws.idle()
   expect(await aws.events()).toMatchObject(all)
 })
+
+it.each(['client', 'documentClient'] as const)(
+  'a mock of the %s gets the commands that the manual names',
+  async (kind) => {
+    await using aws = await startLocalAws()
+    // aws-sdk-client-mock replaces this method too.
+    const send = vi.spyOn((kind === 'client' ? DynamoDBClient : DynamoDBDocumentClient).prototype, 'send')
+    send.mockResolvedValue({} as never)
+    const client = new DynamoDBClient({ region: 'eu-west-1', endpoint: aws.address.dynamoEndpoint })
+    const chosen = kind === 'client' ? { client } : { documentClient: DynamoDBDocumentClient.from(client) }
+    await createOutbox({ ...(chosen as object), tableName: 'outbox' }).transact({
+      events: [order(1, { group: 'ann' })],
+    })
+    expect(send.mock.calls.map(([command]) => command.constructor)).toEqual([QueryCommand, TransactWriteItemsCommand])
+  },
+)
 
 describe('a DynamoDB that is already running', () => {
   /** Passes requests on to an engine, but answers PartiQL itself if `answer` is set. */
