@@ -42,9 +42,15 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 /** Taken at import, because the fake timers of a test runner would replace it, and never call back. */
 const REAL = { setImmediate }
 
-/** Resolves in the next turn of the event loop, also under fake timers. */
+/**
+ * Resolves in the next turn of the event loop, also under fake timers. A simulation in virtual time replaces
+ * `setImmediate` too, but calls back before its time moves on. So a replacement is asked as well, and the first answer counts.
+ */
 export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => REAL.setImmediate(resolve))
+  return new Promise((resolve) => {
+    REAL.setImmediate(resolve)
+    if (globalThis.setImmediate !== REAL.setImmediate) globalThis.setImmediate(resolve)
+  })
 }
 
 /** Calls `tick` every `ms` of real time until it returns false. It does not keep the process alive. For sockets only. */
