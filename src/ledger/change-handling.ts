@@ -1,16 +1,25 @@
 import { OutboxError } from '../errors.ts'
 import { given } from '../options.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
-import { readRows } from './dynamo-reads.ts'
-import { tombstone, transact } from './dynamo-transactions.ts'
-import { type Handling, readHandling } from './handlings.ts'
+import { readHold, readPosition, readRows } from './dynamo-reads.ts'
+import { changeHold, type ItemChange, setPosition, tombstone, transact } from './dynamo-transactions.ts'
+import { type Handling, noHandling, readEvent, readHandling } from './handlings.ts'
 import { type LedgerTable, rowKey } from './items.ts'
 import type { EventNames, LedgerKey, LedgerRow } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
 import { changeRow, storeLetter } from './letter-parts.ts'
 import { placeOf } from './open-index.ts'
-import { isActive, isClaimed, isDead, isDone, stateOf } from './state.ts'
-import { finishLetter, toClosed, toForgotten, toReopened } from './transitions.ts'
+import { isActive, isClaimed, isClosed, isDead, isDone, isGivenUp, stateOf } from './state.ts'
+import {
+  finishLetter,
+  toClosed,
+  toDiscarded,
+  toForgotten,
+  toRedriven,
+  toRenamed,
+  toReopened,
+  toUnsent,
+} from './transitions.ts'
 
 /* What operators write to the rows and letters of a ledger. */
 
@@ -22,11 +31,11 @@ const TRIES = 8
  */
 async function changeHandling(
   first: Handling,
-  plan: (found: Handling) => Parameters<typeof transact>[1],
+  plan: (found: Handling) => readonly ItemChange[] | Promise<readonly ItemChange[]>,
 ): Promise<Handling | undefined> {
   let found: Handling | undefined = first
   for (let tries = 1; found !== undefined; tries += 1) {
-    const changes = plan(found)
+    const changes = await plan(found)
     if (changes.length === 0 || (await transact(found.ledger, changes))) break
     if (tries === TRIES)
       throw new OutboxError('UNAVAILABLE', 'Other processes kept changing a ledger row. Wait a moment, then try again.')
@@ -35,19 +44,67 @@ async function changeHandling(
   return found
 }
 
-/** Ends a row without its handler, and deletes its letter. False if the handler has finished first. */
-export async function close(
+/**
+ * Ends a row without its handler, and deletes its letter. `takes` is asked again whenever the row has changed. `handled`:
+ * the handler has finished first.
+ */
+export async function discardHandling(
   handling: Handling,
-  as: 'discarded' | 'moved',
-  act?: HistoryEntry,
-  movedTo?: string,
-): Promise<boolean> {
+  act: HistoryEntry,
+  takes: (found: Handling) => boolean = () => true,
+): Promise<'closed' | 'handled' | 'refused'> {
   const last = await changeHandling(handling, (found) => {
     if (isDone(found.row)) return withoutLetter(found)
-    const set = given({ history: act && withEntry(found.row?.history ?? [], act), movedTo })
-    return toClosed(found, { as, now: found.ledger.clock.now(), set })
+    return takes(found) ? toDiscarded(found, act, found.ledger.clock.now()) : []
   })
-  return stateOf(last?.row) !== 'handled'
+  if (stateOf(last?.row) === 'handled') return 'handled'
+  return last === undefined || isClosed(last.row) || takes(last) ? 'closed' : 'refused'
+}
+
+/** The mark of a redrive. `undo` takes it back, unless somebody has changed the row or had marked it before. */
+export type Mark = { readonly last: Handling | undefined; readonly undo: () => Promise<void> }
+
+/**
+ * Records a redrive, and marks the dead letter if it is still the one that was read. Call it before the message is sent.
+ * `last`: the row before the mark.
+ */
+export async function markRedriven(handling: Handling, act: HistoryEntry): Promise<Mark> {
+  const now = handling.ledger.clock.now()
+  const isSameDeath = ({ row, parts }: Handling): boolean =>
+    row === undefined ? parts > 0 : isGivenUp(row) && row.round === handling.row?.round
+  const last = await changeHandling(handling, (found) =>
+    isSameDeath(found) ? toRedriven(found, act, now) : withAct(found, act),
+  )
+  const undo = async (): Promise<void> => {
+    if (last !== undefined && isSameDeath(last) && last.redrivenAt === undefined)
+      await transact(last.ledger, toUnsent(last, now))
+  }
+  return { last, undo }
+}
+
+/**
+ * Closes the row of an event whose message was sent under another id, or to the handler `movedTo`. With `keepsLetter`,
+ * the same transaction stores its letter under that name, unless the handler has the event already.
+ */
+export async function moveHandling(
+  handling: Handling,
+  act: HistoryEntry,
+  { movedTo, keepsLetter }: { readonly movedTo: string | undefined; readonly keepsLetter: boolean },
+): Promise<void> {
+  const { ledger, id } = handling
+  const renaming = async (found: Handling): Promise<readonly ItemChange[]> => {
+    const letter = keepsLetter ? found.letter() : undefined
+    if (letter === undefined || movedTo === undefined) return []
+    const { handlings, forgotten } = await readEvent(ledger, id)
+    const to = handlings.find(({ name }) => name === movedTo) ?? noHandling(ledger, { id, name: movedTo })
+    const isFree = to.parts === 0 && ['none', 'moved'].includes(stateOf(to.row))
+    return isFree && !forgotten ? toRenamed(found, to, letter, act) : []
+  }
+  await changeHandling(handling, async (found) => {
+    if (isDone(found.row)) return withoutLetter(found)
+    const closing = toClosed(found, { as: 'moved', now: ledger.clock.now(), set: given({ movedTo }) })
+    return [...closing, ...(await renaming(found))]
+  })
 }
 
 /** Deletes the letter of a row that is done. A consumer leaves it if it crashes, or if it is of an older version. */
@@ -64,11 +121,12 @@ function withoutLetter(found: Handling): ReturnType<typeof finishLetter> {
  * because each delivery reads the whole row.
  */
 export async function recordAct(handling: Handling, act: HistoryEntry): Promise<void> {
-  await changeHandling(handling, ({ row, storedHistory: history }) =>
-    row === undefined
-      ? []
-      : [{ key: rowKey(row), set: { history: withEntry(row.history, act) }, expect: { pk: row.id, history } }],
-  )
+  await changeHandling(handling, (found) => withAct(found, act))
+}
+
+function withAct({ row, storedHistory: history }: Handling, act: HistoryEntry): readonly ItemChange[] {
+  if (row === undefined) return []
+  return [{ key: rowKey(row), set: { history: withEntry(row.history, act) }, expect: { pk: row.id, history } }]
 }
 
 /** Starts the next round in the row of a dead letter. False if the row has changed. */
@@ -109,4 +167,15 @@ export async function forgetHandling(
 ): Promise<boolean> {
   const last = await changeHandling(handling, (found) => (mayClose(found) ? toForgotten(found, act) : []))
   return last !== undefined && mayClose(last)
+}
+
+/** Moves the head of a hold past the events that have left it. An empty hold expires. It stops if a consumer is faster. */
+export async function trimHold(table: LedgerTable, id: string): Promise<void> {
+  let hold = await readHold(table, id)
+  while (hold.head < hold.tail && (await readPosition(table, id, hold.head))?.letter === undefined) {
+    const next = { ...hold, head: hold.head + 1, token: table.clock.id() }
+    const now = table.clock.now()
+    if (!(await transact(table, [changeHold(hold, next, now), setPosition(hold, hold.head, undefined, now)]))) return
+    hold = next
+  }
 }

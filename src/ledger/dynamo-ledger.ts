@@ -5,11 +5,12 @@ import {
   type BatchStatementResponse,
 } from '@aws-sdk/client-dynamodb'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
+import { refusalReason } from '../aws/refused-statement.ts'
 import { type Clock, systemClock } from '../clock.ts'
 import { type FormerMembers, withFormerMembers } from '../deprecated/ledger.ts'
 import { errorName } from '../errors.ts'
 import { withVariable } from '../first-use.ts'
-import { checkOptions, inRange, invalidSetting, type Range } from '../options.ts'
+import { checkOptions, given, inRange, invalidSetting, type Range } from '../options.ts'
 import { createCommitter } from '../outbox/create-outbox.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice, InternalWrite } from '../outbox/item-forms.ts'
@@ -169,7 +170,7 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
       })
       const rows = refused.length === 0 ? [] : await readItems(options, refused.map(rowKey)).catch(() => undefined)
       return writes.map((write, n) =>
-        toAnswer(Responses[n], rows === undefined ? 'not-read' : rows[refused.indexOf(write)]),
+        toAnswer(Responses[n], Statements[n], rows === undefined ? 'not-read' : rows[refused.indexOf(write)]),
       )
     } catch (error) {
       // The whole request failed, even after the SDK's retries. Each write may have been applied or not.
@@ -183,12 +184,19 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
 }
 
 /** A successful answer has one response for each statement. A missing response counts as not applied. */
-function toAnswer(response: BatchStatementResponse | undefined, read: Item | 'not-read' | undefined): WriteAnswer {
+function toAnswer(
+  response: BatchStatementResponse | undefined,
+  statement: BatchStatementRequest | undefined,
+  read: Item | 'not-read' | undefined,
+): WriteAnswer {
   if (response === undefined) return { status: 'failed', reason: 'NoAnswer', retryable: true }
   if (response.Error === undefined) return { status: 'applied' }
   const { Code: reason = 'Error', Item: shown } = response.Error
   const item = shown === undefined ? read : plainItem(shown)
-  if (!REFUSED.has(reason)) return { status: 'failed', reason, retryable: PASSING.has(reason) }
+  if (!REFUSED.has(reason)) {
+    const detail = response.Error.Message ? refusalReason(response.Error, statement) : undefined
+    return { status: 'failed', reason, retryable: PASSING.has(reason), ...given({ detail }) }
+  }
   if (item === 'not-read') return { status: 'failed', reason: 'RowNotRead', retryable: false }
   if (item === undefined) return { status: 'refused', entry: undefined }
   const entry = parseLedgerRow(item)

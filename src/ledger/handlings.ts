@@ -4,6 +4,7 @@ import { isTombstone, readPartition } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, parsePartKey } from './items.ts'
 import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
 import { type Letter, unpackLetter } from './letter.ts'
+import { redrivenAt } from './state.ts'
 
 /** What a handler has done with an event, and what operators have done. */
 export type HandlerState = LedgerRow & {
@@ -21,6 +22,8 @@ export type Handling = LedgerKey &
     readonly storedHistory?: unknown
     /** The parts of its letter. 0: it has none. */
     readonly parts: number
+    /** When it was redriven, if no consumer has claimed it since. In ms since 1970. */
+    readonly redrivenAt?: number | undefined
     /** Unpacks the letter. Throws `UNAVAILABLE` if its parts do not fit together. */
     readonly letter: () => Letter | undefined
   }
@@ -49,6 +52,7 @@ export async function readEvent(ledger: LedgerTable, id: string): Promise<Ledger
       row,
       storedHistory,
       parts: parts.length,
+      redrivenAt: redrivenAt(row, parts[0]),
       letter,
     }
   })
@@ -75,4 +79,9 @@ function unpack({ tableName }: LedgerTable, parts: readonly Item[]): Letter {
     const message = `Its stored message in table ${tableName} is damaged, or was just replaced. Try again, or discard it.`
     throw new OutboxError('UNAVAILABLE', message, { cause })
   }
+}
+
+/** Stands for a handler that has neither a row nor a letter. */
+export function noHandling(ledger: LedgerTable, { id, name }: LedgerKey): Handling {
+  return { id, name, ledger, row: undefined, parts: 0, letter: () => undefined }
 }

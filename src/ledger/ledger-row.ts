@@ -209,9 +209,9 @@ export type WriteAnswer =
   | { readonly status: 'refused'; readonly entry: LedgerRow | undefined }
   /**
    * There was no answer, or an unclear one, so the write may have been applied. `retryable`: the same write may succeed
-   * soon.
+   * soon. `detail`: what DynamoDB said, without values.
    */
-  | { readonly status: 'failed'; readonly reason: string; readonly retryable: boolean }
+  | { readonly status: 'failed'; readonly reason: string; readonly retryable: boolean; readonly detail?: string }
 
 /** Stores the rows of the ledger. */
 export type LedgerStore = {

@@ -119,6 +119,8 @@ export type Unavailable = {
   readonly status: 'unavailable'
   /** Name of the AWS error. */
   readonly reason: string
+  /** Why DynamoDB refused the statement, in its own words. Values are hidden, so it can be logged. */
+  readonly detail?: string
 }
 
 export function unavailable(error: unknown): Unavailable {
@@ -247,7 +249,8 @@ export function createClaims(
         const isOurs = entry?.status === status && entry.token === token && entry.due === (due ?? entry.due)
         return isOurs ? { status: 'written' } : { status: 'stale', entry }
       }
-      if (!answer.retryable || tries === MAX_TRIES) return { status: 'unavailable', reason: answer.reason }
+      if (!answer.retryable || tries === MAX_TRIES)
+        return { status: 'unavailable', reason: answer.reason, ...given({ detail: answer.detail }) }
       await clock.sleep(jitter(tries, clock.random))
     }
   }

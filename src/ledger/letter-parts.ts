@@ -25,7 +25,7 @@ export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
 }
 
 function emptyParts(found: Found, now: number): readonly ItemChange[] {
-  const set = { ...removed('data', 'letter', 'event', 'queue', 'since', ...OPEN_KEYS), expires: seconds(now) }
+  const set = { ...removed('data', 'letter', 'event', 'queue', 'since', 'due', ...OPEN_KEYS), expires: seconds(now) }
   const length = Math.max(found.parts ?? 0, found.row?.letter ?? 0)
   return Array.from({ length }, (_, n) => ({ key: partKey(found, n), set }))
 }
@@ -53,7 +53,7 @@ export function storeLetter(
     since: set['since'] ?? row?.since ?? now,
     queue: letter.queueArn.split(':').at(-1),
   }
-  const first = { ...listed, ...openKeys('dead', letterPlace(place)) }
+  const first = { ...listed, due: undefined, ...openKeys('dead', letterPlace(place)) }
   return [
     changeRow(found, { keep: keepOf(row), ...set, ...listed, ...openKeys('dead', place), expires: FOREVER }),
     ...parts.map((data, n) => ({ key: partKey(found, n), set: { data, expires: FOREVER, ...(n === 0 && first) } })),

@@ -6,7 +6,7 @@ import { queryPages, readRows } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, parsePartKey } from './items.ts'
 import { isExpired, type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
 import { groupAt, groupHash, letterPlace, OPEN_SHARDS, type OpenList, shardName, shardOf } from './open-index.ts'
-import { isDone, type OpenState, openState } from './state.ts'
+import { isDone, type OpenState, openState, redrivenAt } from './state.ts'
 
 /** An event that a handler has not finished, or whose letter is still stored. */
 export type OpenEntry = LedgerKey &
@@ -17,6 +17,8 @@ export type OpenEntry = LedgerKey &
     readonly row?: LedgerRow
     /** When the event first failed or had to wait, in ms since 1970. */
     readonly since: number
+    /** When it was redriven, if no consumer has claimed it since. In ms since 1970. */
+    readonly redrivenAt?: number
     /** The parts of its letter. 0: it has none. */
     readonly parts: number
     /** The same for all events that have to stay in order. */
@@ -103,7 +105,17 @@ async function entriesOf(table: LedgerTable, items: readonly Item[], shard: numb
     const { event, queue, since = row?.changed ?? 0, letter: parts = 0, openKey = '' } = parseDetails(item)
     const state = row === undefined ? 'unknown' : openState(row)
     const place = { groupHash: groupAt(openKey), cursor: `${shard} ${openKey}~` }
-    return [{ id: key.id, name: key.name, state, since, parts, ...place, ...given({ row, event, queue }) }]
+    return [
+      {
+        id: key.id,
+        name: key.name,
+        state,
+        since,
+        parts,
+        ...place,
+        ...given({ row, event, queue, redrivenAt: redrivenAt(row, item) }),
+      },
+    ]
   })
 }
 

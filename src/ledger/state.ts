@@ -134,3 +134,18 @@ export function nextRound(row: LedgerRow): number {
 export function isCompletedBy(item: Item | undefined, { token }: Pick<LedgerRow, 'token'>): boolean {
   return item?.['token'] === token && item['status'] === 'done'
 }
+
+/**
+ * When an operator has sent a dead letter again, in ms since 1970. Undefined if a consumer has claimed it since. A letter
+ * without a row has this mark on its first part.
+ */
+export function redrivenAt(row: LedgerRow | undefined, firstPart?: Item): number | undefined {
+  const due = row === undefined ? firstPart?.['due'] : stateOf(row) === 'redriven' && row.due
+  return typeof due === 'number' ? due : undefined
+}
+
+/** Whether the event has failed or had to wait here, even if it was discarded since. Being parked is no failure. */
+export function hasFailed(row: LedgerRow): boolean {
+  if (stateOf(row) === 'discarded') return row.since === undefined || row.due !== 0 || row.lease !== 0
+  return isGivenUp(row) || (row.since !== undefined && isActive(row) && stateOf(row) !== 'parked')
+}

@@ -1,10 +1,11 @@
 import { sha256 } from '../event/event.ts'
+import { hashedId } from '../event/hashed-id.ts'
 import { given } from '../options.ts'
-import type { HistoryEntry } from '../table/history.ts'
+import { type HistoryEntry, withEntry } from '../table/history.ts'
 import type { ClaimedState, ClaimRequest, Exhausted } from './decide-claim.ts'
 import { type ItemChange, seconds } from './dynamo-transactions.ts'
 import type { HandlerState, Handling } from './handlings.ts'
-import type { Item } from './items.ts'
+import { type Item, partKey, rowKey } from './items.ts'
 import type { Claim, Failure } from './ledger.ts'
 import {
   type Change,
@@ -15,9 +16,10 @@ import {
   type LedgerWrite,
   NEVER,
 } from './ledger-row.ts'
-import { changeRow, dropLetter, type Found, removed } from './letter-parts.ts'
+import type { Letter } from './letter.ts'
+import { changeRow, dropLetter, type Found, removed, storeLetter } from './letter-parts.ts'
 import { openKeys, placeOf } from './open-index.ts'
-import { isClaimed, isDead, isDone, nextTry, stateOf } from './state.ts'
+import { isClaimed, isDead, isDone, nextTry, stateOf, wasHandled } from './state.ts'
 
 /*
  * Every change of a row's state, as data. `state.ts` names the states, and docs/ledger.md draws the edges.
@@ -197,17 +199,75 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
   const { row } = found
   return dropLetter(found, now, {
     ...(row === undefined && { lease: 0, attempts: 0, runs: 0, due: 0 }),
-    // Without a row, the round of the copy is not known. It is earlier than now.
     ...(!isDone(row) && {
       status: 'done',
       closed: as,
       token: nextToken(row, now),
-      round: row ? row.round + 1 : now,
+      round: closingRound(found, as, now),
       changed: now,
     }),
     ...(as !== 'discarded' && removed('failure', 'errors')),
     ...set,
   })
+}
+
+/** No message of this round or an earlier one runs the closed row. */
+function closingRound({ id, row }: Found, as: Closing['as'], now: number): number {
+  // Without a row, the round of the copy is not known. It is earlier than now.
+  if (row === undefined) return now
+  // A hashed id comes again if its key is used again, with the time of that write as its round. That event must run.
+  const mayComeAgain = row.event !== undefined && id === hashedId(row.event.source, row.event.key ?? '')
+  // The round of a replay is the time when it began. So a replay that is in the queue does not undo a discard.
+  const stopsReplays = as === 'discarded' && !wasHandled(row) && !mayComeAgain
+  return Math.max(row.round + 1, stopsReplays ? now : 0)
+}
+
+/** What `discard` does. For a letter without a row, the condition is that no redrive has marked it since it was read. */
+export function toDiscarded(found: Handling, act: HistoryEntry, now: number): readonly ItemChange[] {
+  const { row, event, redrivenAt: due } = found
+  const set = { history: withEntry(row?.history ?? [], act), ...given({ event }) }
+  const first = partKey(found, 0).sk
+  return toClosed(found, { as: 'discarded', now, set }).map((change) =>
+    row === undefined && change.key.sk === first ? { ...change, expect: { due } } : change,
+  )
+}
+
+/**
+ * From `exhausted`, `dead` or `redriven`, before the message is sent. The row stays in its round, so it still blocks its
+ * hold until that message comes. The new token stops a discard that has read it as dead.
+ */
+export function toRedriven(found: Handling, act: HistoryEntry, now: number): readonly ItemChange[] {
+  const { row } = found
+  if (row === undefined) return [{ key: partKey(found, 0), set: { due: now }, expect: { letter: found.parts } }]
+  const mark = { status: 'dead', due: Math.max(now, row.changed + 1), token: nextToken(row, now) }
+  return [changeRow(found, { ...mark, history: withEntry(row.history, act) })]
+}
+
+/** From `redriven` back to `dead`, if the message was not sent after all. Its condition is the token of `toRedriven`. */
+export function toUnsent(unmarked: Handling, markedAt: number): readonly ItemChange[] {
+  const { row } = unmarked
+  if (row === undefined) return [{ key: partKey(unmarked, 0), set: { due: undefined }, expect: { due: markedAt } }]
+  return [{ key: rowKey(row), set: { due: NEVER }, expect: { token: nextToken(row, markedAt), status: 'dead' } }]
+}
+
+/**
+ * From `none` or `moved` to `redriven`: stores the letter of `from` under the handler's new name, once its message was
+ * sent. The row stands one round before that message.
+ */
+export function toRenamed(from: Handling, to: Handling, letter: Letter, act: HistoryEntry): readonly ItemChange[] {
+  const { row, id, name } = to
+  const now = from.ledger.clock.now()
+  const [, ...order] = (from.openKey ?? placeOf({ ...from, ...letter })).split(' ', 4)
+  const set = {
+    ...removed('closed', 'movedTo'),
+    ...{ status: 'dead', token: nextToken(row, now), round: row?.round ?? -1, changed: now, due: now + 1 },
+    ...{ lease: 0, attempts: from.row?.attempts ?? 0, runs: row?.runs ?? 0 },
+    failure: `moved from ${from.name}`,
+    history: withEntry(row?.history ?? [], act),
+    ...given({ event: from.event, keep: from.row?.keep }),
+    since: now,
+  }
+  return storeLetter({ id, name, row }, letter, { place: [name, ...order].join(' '), set, now })
 }
 
 /** What `forget` does to a row. It notes when the row's message comes next: see `messageDue` in `state.ts`. */
@@ -219,6 +279,8 @@ export function toForgotten(found: Handling, act: HistoryEntry): readonly ItemCh
 
 /** When the row's message is received next, and then deleted. 0: it has none. */
 function nextMessage(row: HandlerState, now: number): number {
+  if (stateOf(row) === 'redriven') return now
+  // Parked events, and the redrives of older versions, have no mark.
   const wasSent = row.history.some(({ action, at }) => action === 'redrive' && at >= row.changed)
   if (isDead(row) || stateOf(row) === 'parked') return wasSent ? now : 0
   return Math.max(now, nextTry(row) ?? row.lease)

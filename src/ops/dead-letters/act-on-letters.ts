@@ -3,39 +3,40 @@ import { readHandling } from '../../ledger/handlings.ts'
 import { given } from '../../options.ts'
 import { pagesOf } from '../../pages.ts'
 import { eachAtOnce } from '../../pool.ts'
+import type { HistoryEntry } from '../../table/history.ts'
 import type { Pace } from '../pace.ts'
-import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
+import { type Choice, createJudge } from './choose-letters.ts'
 import type { DeadItem } from './dead-item.ts'
+import { createDiscard } from './discard-letters.ts'
 import { eachCopy, type RemoveCopies } from './each-copy.ts'
+import { stalledHolds, wakeHolds } from './holds.ts'
 import { type Copy, storeCopy } from './judge-copy.ts'
 import { createOrderCheck, type Overtaken } from './overtaken.ts'
-import type { Resolution, Resolve, Target } from './resolve-letters.ts'
+import { createRedrive, type Resolution, type Target } from './resolve-letters.ts'
 import { createReturns } from './returns.ts'
-import { isSelected, type Selection } from './selection.ts'
-import { wakeHolds } from './send-again.ts'
-import { type DeadLetter, readStored } from './stored-letters.ts'
+import { isSelected } from './selection.ts'
+import { type DeadLetter, readStored, type Stored, storedLetter } from './stored-letters.ts'
+import type { createWaitCheck, WaitingEvent } from './waiting-ahead.ts'
 
 /** One run of `redrive` or `discard`. */
-export type Pass = {
-  readonly system: CheckedSystem
-  readonly action: 'redrive' | 'discard'
-  readonly select: Selection
+export type Pass = Choice & {
   readonly dryRun?: boolean
-  readonly retrying?: boolean
-  readonly as?: string
   readonly perSecond?: number
   readonly signal?: AbortSignal
   readonly pace: Pace
   readonly unchecked: Unchecked
-  /** Called once for each row or message that was read. */
+  /** The warnings for an event that is about to be redriven. */
+  readonly checkWaits: ReturnType<typeof createWaitCheck>
+  /** Called once for each row or message that was read. Unless it is `left`, `items` are those that were chosen. */
   readonly report: (items: readonly DeadItem[], result: Result) => void
 }
 
-export type Result = Resolution & { readonly overtaken?: NonNullable<Overtaken> }
+export type Result = Resolution & { readonly overtaken?: NonNullable<Overtaken>; readonly queuedBehind?: WaitingEvent }
 
 const AT_ONCE = 10
 const LEFT: Result = { outcome: 'left' }
+const SPARED: Result = { outcome: 'spared' }
 
 /**
  * Acts on the selected letters and messages, each group in order.
@@ -46,16 +47,16 @@ const LEFT: Result = { outcome: 'left' }
  */
 export async function actOnLetters(
   pass: Pass,
-  resolve: Resolve,
-): Promise<{ readonly hidden: number; readonly leftover: number; readonly cleared?: number }> {
+  act: HistoryEntry,
+): Promise<{ readonly hidden: number; readonly leftover: number; readonly cleared?: number; readonly woken?: number }> {
   const { system, select, dryRun, signal, report } = pass
   const stored = await readStored(system, { ...pass, ids: select.ids })
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
-  const spared = pass.action === 'discard' ? parkedBeside(stored.letters, select) : new Set()
-  const { chosen = [], others = [] } = Object.groupBy(stored.letters, (letter) =>
-    isChosen(pass, letter) && !spared.has(letter) ? 'chosen' : 'others',
-  )
-  for (const { item } of others) report([item], LEFT)
+  const judge = createJudge(pass, stored)
+  const resolve = pass.action === 'redrive' ? createRedrive(system, act, pass.as) : createDiscard(pass, act, judge)
+  const { chosen = [], spared = [], other = [] } = Object.groupBy(stored.letters, judge)
+  for (const { item } of spared) report([item], SPARED)
+  for (const { item } of other) report([item], LEFT)
   const line = createLine(chosen)
   const listed = new Set(stored.letters.map(({ tag }) => tag))
   const resolved = new Map<string, DeadLetter>()
@@ -68,21 +69,27 @@ export async function actOnLetters(
   let undeleted = 0
   let cleared = 0
 
+  const warningsOf = async ({ letter }: Target): Promise<Partial<Result>> =>
+    given({
+      overtaken: await checkOrder(letter.item, letter),
+      queuedBehind: await pass.checkWaits(letter.item, letter),
+    })
+  const chosenOf = ({ items, letter }: Copy): readonly DeadItem[] =>
+    items.filter((item) => judge({ ...letter, item }) === 'chosen')
+
   /** Reports stored letters. Returns the results for messages, which still have to be deleted. */
-  const act = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
+  const actOn = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
     const ofCopies = new Map<Copy, Result>()
     for (const page of pagesOf(targets, Math.min(AT_ONCE, pass.perSecond ?? AT_ONCE))) {
       await pass.pace(page.length)
       if (signal?.aborted) break
-      const warnings = await Promise.all(
-        page.map(({ letter }) => (pass.action === 'redrive' ? checkOrder(letter.item, letter) : undefined)),
-      )
+      const warnings = pass.action === 'redrive' ? await Promise.all(page.map(warningsOf)) : []
       const free = page.filter(({ letter }) => refusal(pass, letter) === undefined)
       const resolutions = dryRun ? [] : await resolve(free)
       for (const [n, target] of page.entries()) {
         const { letter, copy } = target
         const resolution = refusal(pass, letter) ?? resolutions[free.indexOf(target)] ?? { outcome: 'planned' }
-        const result: Result = { ...resolution, ...given({ overtaken: warnings[n] }) }
+        const result: Result = { ...resolution, ...warnings[n] }
         if (result.outcome === 'done') resolved.set(letter.tag, letter)
         if (copy === undefined) report([letter.item], result)
         else ofCopies.set(copy, result)
@@ -100,10 +107,11 @@ export async function actOnLetters(
   const targetsOf = (copy: Copy, hasReturned: boolean): readonly Target[] => {
     const { kind, letter, items, message } = copy
     if (kind === 'resolved') return []
-    const item = items.find((one) => isChosen(pass, { ...letter, item: one }))
+    const item = chosenOf(copy)[0]
     const isNew = !listed.has(letter.tag)
     listed.add(letter.tag)
-    if (isNew ? hasReturned || item === undefined : diedAgain(copy)) report(items, LEFT)
+    if (isNew ? hasReturned || item === undefined : diedAgain(copy))
+      report(items, isNew && judge(letter) === 'spared' ? SPARED : LEFT)
     if (item === undefined || (isNew && hasReturned)) return []
     if (!hasReturned) returns.add(message)
     const own = isNew ? [{ letter: { ...letter, name: item.handler }, ...(kind === 'only' && { copy }) }] : []
@@ -112,7 +120,7 @@ export async function actOnLetters(
 
   const visit = async (copies: readonly Copy[], remove: RemoveCopies): Promise<void> => {
     const returned = copies.filter((copy) => returns.has(copy.message) || diedAgain(copy))
-    const results = await act(copies.flatMap((copy) => targetsOf(copy, returned.includes(copy))))
+    const results = await actOn(copies.flatMap((copy) => targetsOf(copy, returned.includes(copy))))
     const isOver = (copy: Copy): boolean =>
       copy.kind === 'resolved' || (resolved.has(copy.letter.tag) && !diedAgain(copy))
     const { over = [], open = [] } = Object.groupBy(copies, (copy) => (isOver(copy) && !dryRun ? 'over' : 'open'))
@@ -120,38 +128,36 @@ export async function actOnLetters(
     cleared += gone.filter(({ kind }) => kind === 'resolved').length
     undeleted += over.filter((copy) => copy.kind === 'stored' && !gone.includes(copy)).length
     for (const [copy, result] of results)
-      report(copy.items, result.outcome === 'done' && !gone.includes(copy) ? NOT_DELETED : result)
+      report(chosenOf(copy), result.outcome === 'done' && !gone.includes(copy) ? NOT_DELETED : result)
     if (canStore) await Promise.all(open.filter((copy) => !results.has(copy)).map(storeCopy))
   }
 
-  if (stored.isExact) await act(line.takeAll())
+  if (stored.isExact) await actOn(line.takeAll())
   if (stored.isExact && dryRun) return { hidden: 0, leftover: 0 }
   const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, visit)
-  await act(line.takeAll())
+  await actOn(line.takeAll())
   if (dryRun) return rest
-  if (pass.action === 'discard') await wakeHolds(system, [...resolved.values()])
+  const woken = pass.action === 'discard' ? await wakeSelected(pass, stored, [...resolved.values()]) : 0
   for (const { leave } of rest.queues) undeleted += await leave([...resolved.values()])
   await eachAtOnce(signal?.aborted ? [] : stored.finished, AT_ONCE, async (letter) => {
     const found = await readHandling(letter.ledger, letter)
     if (found !== undefined) await tidy(found)
   })
-  return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...given({ cleared: cleared || undefined }) }
+  const counts = given({ cleared: cleared || undefined, woken: woken || undefined })
+  return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...counts }
 }
 
 const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
 
-/** `discard` skips the dead event of a held group. The events behind it have not failed, so they must be named. */
-function isChosen({ action, select, retrying }: Pass, { item, hold }: DeadLetter): boolean {
-  const isSpared = item.state === 'parked' || (hold !== undefined && item.state !== 'dead' && !retrying)
-  return isSelected(select, item) && !(action === 'discard' && isSpared && select.ids === undefined)
-}
-
-/** If an event has failed in one handler and is parked in another, its id means the failure. */
-function parkedBeside(letters: readonly DeadLetter[], select: Selection): ReadonlySet<DeadLetter> {
-  const failed = new Set(
-    letters.filter(({ item }) => item.state !== 'parked' && isSelected(select, item)).map(({ id }) => id),
-  )
-  return new Set(letters.filter(({ id, item }) => item.state === 'parked' && failed.has(id)))
+/** Wakes the holds that this discard has changed, and those that an interrupted one with this selection has left. */
+function wakeSelected(
+  { system, select }: Pass,
+  { letters, named }: Stored,
+  left: readonly DeadLetter[],
+): Promise<number> {
+  if (select.ids === undefined) return wakeHolds(system, { left, stalled: stalledHolds(letters, select) })
+  const scope = given({ handler: select.handler })
+  return wakeHolds(system, { left, named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)) })
 }
 
 function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Resolution | undefined {

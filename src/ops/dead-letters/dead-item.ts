@@ -28,6 +28,8 @@ export type DeadItem = Names & {
    * `running`: it was sent again, and is not done yet. `unknown`: its ledger row is gone, so it may have been handled.
    */
   readonly state?: OpenState | 'unknown'
+  /** It was sent again, and no consumer has claimed it since. */
+  readonly redriven?: true
   /** In a held group: the id of the first event, which this one waits for. */
   readonly behind?: string
   /** For a worker's row that was selected by handler: the handlers that are known to have given it up. */
@@ -59,3 +61,28 @@ export function failureKind(reason: string): string {
  */
 const SAYS_STATUS =
   /(?:^|[:(=,]|\b(?:http|https|status|code|answer|answered|returned|response|responded|with|got))\s*$/i
+
+/** The `state` of an item, with `redriven` apart from `dead`. Rows and messages without a letter count as dead. */
+export type ItemState = NonNullable<DeadItem['state']> | 'redriven'
+
+export function itemState({ state = 'dead', redriven }: Pick<DeadItem, 'state' | 'redriven'>): ItemState {
+  return redriven ? 'redriven' : state
+}
+
+/** Numbers of events by handler, and then by state: `{ 'shop/mail': { dead: 1, parked: 49 } }`. */
+export type HandlerCounts = Readonly<Record<string, Readonly<Partial<Record<ItemState, number>>>>>
+
+/** Counts items without keeping them. `read` returns undefined if there were none. */
+export function createCounts(): {
+  readonly add: (item: DeadItem) => void
+  readonly read: () => HandlerCounts | undefined
+} {
+  const counts = new Map<string, Partial<Record<ItemState, number>>>()
+  return {
+    add: (item) => {
+      const [states = {}, state] = [counts.get(item.handler), itemState(item)]
+      counts.set(item.handler, { ...states, [state]: (states[state] ?? 0) + 1 })
+    },
+    read: () => (counts.size === 0 ? undefined : Object.fromEntries(counts)),
+  }
+}

@@ -11,7 +11,7 @@ import { type CheckedSystem, deadLetterQueues, ledgers } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type Copy, judgeCopy } from './judge-copy.ts'
 import { groupOf, readDeadLetter } from './read-copy.ts'
-import { copyId, type DeadLetter } from './stored-letters.ts'
+import { copyId, type DeadLetter, readStored } from './stored-letters.ts'
 import { walkDeadLetters } from './walk-queue.ts'
 
 /** Deletes copies from their queue. Returns those that are gone. */
@@ -78,7 +78,7 @@ async function readQueue(
   const noted = (await ifAllowed(readLeftovers(ledger, queueName(queueUrl)), 'leftovers', new Set())) ?? []
   const dead = new Map(letters.filter(({ item }) => item.state === 'dead').map((letter) => [copyId(letter), letter]))
   const unseen = new Map([...noted, ...[...dead.values()].map(expectedCopy)].map((copy) => [copy.copyId, copy]))
-  const byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
+  let byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
   /** The first message that stays, of each group in SQS. Hidden copies are newer than it. */
   const fronts = new Map<string, Pick<ExpectedCopy, 'groupHash' | 'since'>>()
   const hiddenIn = (group: string): readonly ExpectedCopy[] => {
@@ -92,7 +92,7 @@ async function readQueue(
     if (event === undefined || letters.some((letter) => letter.id === id)) return true
     return wanted.has(groupAt(placeOf({ id, name: '', event, groupId: groupOf(message) })))
   }
-  const deleted = new Set<string>()
+  const [visited, deleted] = [new Set<string>(), new Set<string>()]
   const allSeen = new AbortController()
   let leftover = 0
 
@@ -112,6 +112,7 @@ async function readQueue(
       const group = groupOf(message) ?? ''
       const stays = !gone.includes(message)
       unseen.delete(id)
+      visited.add(id)
       if (!stays) deleted.add(id)
       if (stays && kind === 'resolved') leftover += 1
       if (stays && !fronts.has(group))
@@ -123,7 +124,22 @@ async function readQueue(
   }
   const signal = AbortSignal.any([allSeen.signal, options.signal ?? allSeen.signal])
   const expected = (group: string): number => hiddenIn(group).length
-  const { hidden } = await walkDeadLetters(queue, visitPage, { signal, expected, onlyExpected: options.isExact })
+  /** An event that has died since the listing has a letter too. Reading the index again is cheaper than a search. */
+  const refresh = async (): Promise<void> => {
+    for (const letter of (await readStored(system, { signal, unchecked: new Set() })).letters) {
+      const id = copyId(letter)
+      if (letter.item.state !== 'dead' || letter.item.queueUrl !== queueUrl || dead.has(id) || visited.has(id)) continue
+      dead.set(id, letter)
+      unseen.set(id, expectedCopy(letter))
+    }
+    byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
+  }
+  const { hidden } = await walkDeadLetters(queue, visitPage, {
+    signal,
+    expected,
+    refresh,
+    onlyExpected: options.isExact,
+  })
 
   const behind = new Map(hidden === 0 ? [] : [...fronts.keys()].flatMap(hiddenIn).map((copy) => [copy.copyId, copy]))
   return {

@@ -60,6 +60,7 @@ export async function judgeCopy(
     queueUrl: consumer.deadLetterQueueUrl,
     ...namesOf(event),
     ...given({ attempts }),
+    ...(own?.redrivenAt !== undefined && { redriven: true }),
   }
   const ledger = own?.ledger ?? ledgerNamed(system, consumer.ledgerTable)
   const groupHash = groupAt(placeOf({ id, name, event: own?.event ?? event, groupId: groupOf(message) }))

@@ -1,4 +1,4 @@
-import { close } from '../../ledger/change-handling.ts'
+import { discardHandling } from '../../ledger/change-handling.ts'
 import { isGivenUp } from '../../ledger/state.ts'
 import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
@@ -12,12 +12,12 @@ import type { ProgressOptions } from '../progress.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { actOnLetters, type Pass, type Result } from './act-on-letters.ts'
-import type { DeadItem } from './dead-item.ts'
+import { createCounts, type DeadItem, type HandlerCounts } from './dead-item.ts'
 import { eachDeadRow } from './dead-rows.ts'
 import { nameRow } from './name-row.ts'
 import { createOrderCheck } from './overtaken.ts'
-import { createDiscard, createRedrive } from './resolve-letters.ts'
 import { checkSelection, isSelected, type Selection, selectsRowsOnly } from './selection.ts'
+import { createWaitCheck } from './waiting-ahead.ts'
 
 export type RedriveOptions = ProgressOptions & {
   /** Which dead letters. */
@@ -51,8 +51,10 @@ type RenameOptions = {
 }
 
 type DiscardOptions = {
-  /** Also gives up selected events that are still being retried. Default: false. */
+  /** Also gives up selected events that are still being retried, or were redriven. Default: false. */
   readonly retrying?: boolean
+  /** Also gives up selected events that are parked. Default: false. */
+  readonly parked?: boolean
 }
 
 export type RedriveOutcome = DeadItem & {
@@ -65,6 +67,8 @@ export type RedriveOutcome = DeadItem & {
    * `unknown`: that could not be checked, for example because their rows have expired.
    */
   readonly overtaken?: 'yes' | 'unknown'
+  /** In a redrive: this event of its group waits in the queue, so the redriven one cannot run before that has ended. */
+  readonly queuedBehind?: { readonly id: string; readonly handler: string }
 }
 
 /** The numbers of messages and rows. A message that names several handlers counts once. */
@@ -72,8 +76,14 @@ export type RedriveSummary = MaybeUnchecked & {
   readonly done: number
   readonly kept: number
   readonly planned: number
-  /** Read, but not selected, or dead again. */
+  /** Read, but not selected, spared, or dead again. */
   readonly left: number
+  /** What is `done` or `planned`, by handler and by the state that it had. Absent if nothing is. */
+  readonly counts?: HandlerCounts
+  /** What matched the selection of `discard`, and is `left` because of its state. See `retrying` and `parked`. */
+  readonly spared?: HandlerCounts
+  /** Held groups that go on after `discard`. */
+  readonly woken?: number
   /** Messages without a stored letter that SQS did not show. Some of them may match the selection. */
   readonly hidden: number
   /** Copies of resolved dead letters that are still in a dead-letter queue. */
@@ -88,7 +98,8 @@ export type RedriveSummary = MaybeUnchecked & {
 
 /**
  * Sends the selected dead letters and parked events again, each group in order. Only handlers that have not finished
- * run again. A stored dead letter stays listed until its handler is done.
+ * run again. A stored dead letter stays listed, with `redriven`, until its handler is done. With `as`, a held group moves
+ * as a whole.
  *
  * You can stop it at any time, run it again for the rest, and run it twice at the same time. A message is deleted from
  * the dead-letter queue only after its queue has accepted it. Events that fail again during the redrive stay dead
@@ -111,14 +122,16 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
 
 /**
  * Gives up the selected dead letters, for a `reason` that is recorded. Their stored messages and copies are deleted, and
- * a held group goes on with its next event. Parked events are given up only if `select.ids` names them. Rows are marked
- * as relayed without being sent, and expire like relayed rows.
+ * a held group goes on with its next event. Events that are parked or were redriven are given up only if `select.ids`
+ * names them, or with `parked` or `retrying`. Rows are marked as relayed without being sent, and expire like relayed rows.
  *
  * You can stop it at any time and run it again. Throws `INVALID_SETTING`, `UNAVAILABLE`, and errors of the AWS SDK
  * unchanged.
  */
 export async function discard(system: OutboxSystem, options: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
-  checkOptions('discard', options, { ...OPTIONS, retrying: true })
+  checkOptions('discard', options, { ...OPTIONS, retrying: true, parked: true })
+  if (options.parked !== undefined && typeof options.parked !== 'boolean')
+    throw invalidSetting('parked', 'must be true or false')
   if (options.reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
   return act('discard', system, options)
 }
@@ -135,27 +148,31 @@ async function act(
   inRange('perSecond', perSecond, PER_SECOND)
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
+  const [taken, spared] = [createCounts(), createCounts()]
   const missing = new Set(select.ids)
   const report: Pass['report'] = (items, { outcome, ...more }) => {
-    counts[outcome] += 1
+    counts[outcome === 'spared' ? 'left' : outcome] += 1
     for (const item of items) {
-      if (outcome === 'left' || !isSelected(select, item)) continue
+      if (outcome === 'spared') spared.add(item)
+      if (outcome === 'left' || outcome === 'spared') continue
+      if (outcome !== 'kept') taken.add(item)
       missing.delete(item.id)
       onOutcome?.({ ...item, ...more, outcome })
     }
     onProgress?.(counts.done + counts.kept + counts.planned + counts.left)
   }
   const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
-  const pass: Pass = { ...options, system, action, pace, report, unchecked: new Set() }
-  const resolve = action === 'redrive' ? createRedrive(system, entry, options.as) : createDiscard(system, entry)
+  const checkWaits = createWaitCheck(system, select.ids !== undefined)
+  const pass: Pass = { ...options, system, action, pace, report, checkWaits, unchecked: new Set() }
   // Does not read the queues without need, because that hides their messages from others.
-  const { hidden, leftover, cleared } = selectsRowsOnly(select)
+  const { hidden, leftover, cleared, woken } = selectsRowsOnly(select)
     ? { hidden: 0, leftover: 0 }
-    : await actOnLetters(pass, resolve)
+    : await actOnLetters(pass, entry)
   await actOnRows(pass, entry)
   return {
     ...counts,
     hidden,
+    ...given({ counts: taken.read(), spared: spared.read(), woken }),
     ...given({ cleared, leftover: leftover || undefined, missing: ifAny(missing), unchecked: ifAny(pass.unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }
@@ -169,7 +186,7 @@ const SHARED: Result = {
 const CHANGED: Result = { outcome: 'kept', note: 'somebody else has changed it' }
 
 async function actOnRows(
-  { system, action, select, dryRun, signal, pace, report, unchecked }: Pass,
+  { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits }: Pass,
   entry: HistoryEntry,
 ): Promise<void> {
   const change = action === 'redrive' ? redriveDeadRow : discardRow
@@ -178,7 +195,8 @@ async function actOnRows(
     const { item, isShared } = await nameRow({ system, select, unchecked }, row)
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
-    const warning = given({ overtaken: action === 'redrive' ? await checkOrder(item) : undefined })
+    const warning =
+      action === 'redrive' && given({ overtaken: await checkOrder(item), queuedBehind: await checkWaits(item) })
     await pace()
     if (signal?.aborted) return
     if (dryRun) return report([item], { outcome: 'planned', ...warning })
@@ -199,6 +217,6 @@ async function discardRow(system: CheckedSystem, row: RowSummary, entry: History
   const change = await discardDeadRow(system, row, entry)
   const found = change === 'written' && row.origin !== undefined ? await readRow(system, row) : undefined
   for (const one of found === undefined ? [] : (await readEverywhere(system, eventIdOf(found))).handlings)
-    if (one.parts === 0 && isGivenUp(one.row)) await close(one, 'discarded', entry)
+    if (one.parts === 0 && isGivenUp(one.row)) await discardHandling(one, entry)
   return change
 }

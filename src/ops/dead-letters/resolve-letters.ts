@@ -1,11 +1,11 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isOutboxError } from '../../errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
-import { close, recordAct, reopen, tidy } from '../../ledger/change-handling.ts'
+import { markRedriven, moveHandling, recordAct, reopen, tidy } from '../../ledger/change-handling.ts'
 import { type Handling, readEvent, readHandling } from '../../ledger/handlings.ts'
-import { isDead, isDone, isGivenUp, nextRound, stateOf } from '../../ledger/state.ts'
+import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/state.ts'
 import type { HistoryEntry } from '../inspect/row-summary.ts'
-import { type CheckedSystem, consumerOf } from '../system.ts'
+import type { CheckedSystem } from '../system.ts'
 import { rememberBody } from './each-copy.ts'
 import type { Copy } from './judge-copy.ts'
 import { copyAgain, createOrderedSend, letterAgain } from './send-again.ts'
@@ -14,30 +14,22 @@ import { copyId, type DeadLetter } from './stored-letters.ts'
 /** A selected dead letter. `copy`: only if there is no stored letter. */
 export type Target = { readonly letter: DeadLetter; readonly copy?: Copy }
 
-/** `left`: it has changed since it was listed, and is no longer what was selected. */
-export type Resolution = { readonly outcome: 'done' | 'kept' | 'left' | 'planned'; readonly note?: string }
+/**
+ * `left`: it has changed since it was listed, and is no longer what was selected. `spared`: it matches the selection, but
+ * `discard` does not take it in its state.
+ */
+export type Resolution = { readonly outcome: 'done' | 'kept' | 'left' | 'spared' | 'planned'; readonly note?: string }
 
 /** Acts on up to ten dead letters, those of a group in order. */
 export type Resolve = (targets: readonly Target[]) => Promise<readonly Resolution[]>
 
-export function createDiscard(system: CheckedSystem, act: HistoryEntry): Resolve {
-  const discardOne = async ({ letter, copy }: Target): Promise<Resolution> => {
-    if (copy !== undefined) {
-      // A message that SQS moved is for all handlers of its consumer that have not ended.
-      const isForIt = (one: Handling): boolean =>
-        one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
-      for (const one of copy.handlings) if (one.parts === 0 && isForIt(one)) await close(one, 'discarded', act)
-      return { outcome: 'done' }
-    }
-    const found = await readHandling(letter.ledger, letter)
-    rememberBody(letter, found)
-    return { outcome: found !== undefined && (await close(found, 'discarded', act)) ? 'done' : 'left' }
-  }
-  return (targets) => Promise.all(targets.map(discardOne))
+type Prepared = {
+  readonly message: Message
+  /** What follows once SQS has the message. */
+  readonly sent?: () => Promise<void>
+  /** What follows if SQS has refused it, or it was not sent because of an earlier one. */
+  readonly unsent?: () => Promise<unknown>
 }
-
-/** `moved`: the old row of an event that will run under another id or name. It is closed once SQS has the message. */
-type Prepared = { readonly message: Message; readonly moved: Handling | undefined }
 
 const REFUSED: Resolution = { outcome: 'kept', note: 'the queue did not accept it, or an earlier event of its group' }
 
@@ -49,19 +41,29 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
 
   /** The handler may know the event under its new name already, from a replay. Then it must not finish it again. */
   const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Pick<Rerun, 'handlers' | 'round'>> => {
-    const { row } = (await readHandling(ledger, { id, name })) ?? {}
-    if (row === undefined) return { handlers: [name], round: 0 }
+    const known = await readHandling(ledger, { id, name })
+    if (known?.row === undefined) return { handlers: [name], round: 0 }
+    if (isGivenUp(known.row)) await markRedriven(known, act)
     // The event was moved away from this name before, and now comes back.
-    return { handlers: [name], round: stateOf(row) === 'moved' ? row.round + 1 : nextRound(row) }
+    if (stateOf(known.row) === 'moved') return { handlers: [name], round: known.row.round + 1 }
+    return { handlers: [name], round: nextRound(known.row) }
+  }
+
+  /** The old row is closed only once SQS has the message. Otherwise a crash in between would lose the event. */
+  const moving = async (message: Message, found: Handling, keepsLetter: boolean): Promise<Prepared> => {
+    await recordAct(found, act)
+    return { message, sent: () => moveHandling(found, act, { movedTo: as, keepsLetter }) }
   }
 
   const prepareCopy = async (letter: DeadLetter, { message, handlings, items }: Copy): Promise<Prepared> => {
     const named = handlings.filter(({ name }) => items.some(({ handler }) => handler === name))
-    for (const one of named) await recordAct(one, act)
-    if (as === undefined) return { message: copyAgain(message), moved: undefined }
+    const moved = as === undefined ? undefined : named.find(({ name }) => name === letter.name)
+    const marks = await Promise.all(named.filter((one) => one !== moved).map((one) => markRedriven(one, act)))
+    const unsent = (): Promise<unknown> => Promise.all(marks.map(({ undo }) => undo()))
+    if (as === undefined) return { message: copyAgain(message), unsent }
     const handlers = items.map(({ handler }) => (handler === letter.name ? as : handler))
-    const moved = named.find(({ name }) => name === letter.name)
-    return { message: copyAgain(message, { ...(moved && (await renamed(letter, as))), handlers }), moved }
+    const again = copyAgain(message, { ...(moved && (await renamed(letter, as))), handlers })
+    return { message: again, unsent, ...(moved && (await moving(again, moved, false))) }
   }
 
   const prepareStored = async (listed: DeadLetter): Promise<Prepared | Resolution> => {
@@ -90,16 +92,20 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
       id,
       ...(as !== undefined && (await renamed(listed, as))),
     }
-    // In a hold, an earlier message may have been deleted without a run. SQS must not drop this one as its duplicate.
-    const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined
+    const hasOwnId = !id.includes(letter.messageId)
+    // SQS must not drop it as a duplicate if an earlier message is gone: purged, or in a hold deleted without a run.
+    const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = letterAgain(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
-    const isMoved = as !== undefined || id.includes(letter.messageId)
-    await recordAct(found, act)
-    const hasRound = message.MessageAttributes?.[RERUN_ATTRIBUTE] !== undefined
-    if (hasEnded && !hasRound && !isMoved && !(await reopen(ledger, row)))
-      return { outcome: 'kept', note: 'somebody else has changed it' }
-    return { message, moved: isMoved ? found : undefined }
+    if (as !== undefined || !hasOwnId) return moving(message, found, hasOwnId)
+    if (hasEnded && message.MessageAttributes?.[RERUN_ATTRIBUTE] === undefined) {
+      await recordAct(found, act)
+      return (await reopen(ledger, row)) ? { message } : { outcome: 'kept', note: 'somebody else has changed it' }
+    }
+    const { last, undo } = await markRedriven(found, act)
+    if (isDone(last?.row)) return { outcome: stateOf(last?.row) === 'handled' ? 'done' : 'left' }
+    const hasDiedAgain = last?.row !== undefined && isGivenUp(last.row) && last.row.round >= round
+    return hasDiedAgain ? { outcome: 'left' } : { message, unsent: undo }
   }
 
   return async (targets) => {
@@ -119,8 +125,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
       const messages = some.map(({ message }) => message)
       if (consumer !== undefined) accepted.push(...(await sendInOrder({ ...consumer, client: system.sqs }, messages)))
     }
-    for (const { message, moved } of ready)
-      if (moved !== undefined && accepted.includes(message)) await close(moved, 'moved', undefined, as)
+    for (const { plan } of plans)
+      if ('message' in plan) await (accepted.includes(plan.message) ? plan.sent : plan.unsent)?.()
     return plans.map(({ plan }) =>
       'outcome' in plan ? plan : accepted.includes(plan.message) ? { outcome: 'done' } : REFUSED,
     )

@@ -1,17 +1,12 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { rerunAttributes } from '../../consumer/dead-letter.ts'
 import { toAttributes } from '../../consumer/sqs-queue.ts'
-import { OutboxError } from '../../errors.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
-import { firstInHold } from '../../ledger/dynamo-reads.ts'
 import type { Letter } from '../../ledger/letter.ts'
-import { isGivenUp } from '../../ledger/state.ts'
 import { isFifo } from '../../options.ts'
-import { type DeadLetterQueue, queueName, send } from '../sqs-queues.ts'
-import type { CheckedSystem } from '../system.ts'
+import { type DeadLetterQueue, send } from '../sqs-queues.ts'
 import { planRedrive } from './plan-requests.ts'
 import { groupOf } from './read-copy.ts'
-import type { DeadLetter } from './stored-letters.ts'
 
 /** A stored letter as it is sent back to its queue. */
 export function letterAgain(letter: Letter, rerun: Rerun, queueUrl: string, deduplicationId: string): Message {
@@ -59,24 +54,5 @@ export function createOrderedSend(): OrderedSend {
       for (const message of free) if (!accepted.includes(message)) stuck.add(groupIn(message))
     }
     return accepted
-  }
-}
-
-/**
- * Lets held groups go on after these events have left them. Parked events have no message, so the first one that remains
- * is sent. If the process dies before, they are still listed, and a redrive sends them.
- */
-export async function wakeHolds(system: CheckedSystem, left: readonly DeadLetter[]): Promise<void> {
-  for (const [hold, { ledger, consumer, name }] of new Map(left.map((letter) => [letter.hold, letter]))) {
-    const { row, letter } = (hold === undefined ? undefined : await firstInHold(ledger, hold)) ?? {}
-    if (row === undefined || letter === undefined || isGivenUp(row)) continue
-    const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
-    const { queueUrl = row.queue ?? '' } = consumer ?? {}
-    const message = letterAgain(letter, rerun, queueUrl, system.clock.id())
-    if (consumer !== undefined && (await send({ ...consumer, client: system.sqs }, [message])).length > 0) continue
-    throw new OutboxError(
-      'UNAVAILABLE',
-      `A group of ${name} can go on, but its next event was not sent to queue ${queueName(queueUrl)}. Redrive its parked events.`,
-    )
   }
 }

@@ -3,7 +3,7 @@ import type { Handling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
 import { groupAt } from '../../ledger/open-index.ts'
-import { isActive, isDone, openState, placeInHold } from '../../ledger/state.ts'
+import { isActive, isDone, openState, placeInHold, stateOf } from '../../ledger/state.ts'
 import { given } from '../../options.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
@@ -55,6 +55,7 @@ export function storedLetter(system: CheckedSystem, found: Found): DeadLetter {
     state,
     ...namesOf(found.event),
     ...given({ attempts: row?.attempts, queueUrl: consumer?.deadLetterQueueUrl }),
+    ...(found.redrivenAt !== undefined && { redriven: true }),
   }
   const place = {
     groupHash,
@@ -107,7 +108,9 @@ export async function readStored(system: CheckedSystem, reading: Reading): Promi
   for (const id of ids) {
     const { handlings } = await readEverywhere(system, id)
     const open = handlings.filter(({ row }) => !isDone(row))
-    isExact &&= open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
+    // An event that was moved may have left parked ones behind, which only the index shows.
+    const wasMoved = handlings.some(({ row }) => stateOf(row) === 'moved')
+    isExact &&= !wasMoved && open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
     named.push(...handlings)
   }
   for (const ledger of isExact ? [] : ledgers(system)) {
@@ -147,11 +150,11 @@ function withHeads(letters: readonly DeadLetter[]): readonly DeadLetter[] {
   })
 }
 
-function byHold(letters: readonly DeadLetter[]): ReadonlyMap<string | undefined, readonly DeadLetter[]> {
+export function byHold(letters: readonly DeadLetter[]): ReadonlyMap<string | undefined, readonly DeadLetter[]> {
   const held = letters.filter(({ hold }) => hold !== undefined)
   return Map.groupBy(held, ({ hold }) => hold)
 }
 
-function headOf(members: readonly DeadLetter[]): DeadLetter {
+export function headOf(members: readonly DeadLetter[]): DeadLetter {
   return members.reduce((first, other) => ((other.position ?? 0) < (first.position ?? 0) ? other : first))
 }

@@ -10,11 +10,17 @@ type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 const SHOWN_OF_GROUP = 10
 /** After this many groups in a row without a message, the search ends: somebody else is reading the queue. */
 const SILENT_GROUPS = 3
+/** A search may spend this many requests in vain for each page of the first pass. That took two: receive and release. */
+const VAIN_PER_PAGE = 1.6
+/** So a small queue is always searched completely. */
+const VAIN_AT_LEAST = 16
 
 type WalkOptions = {
   readonly signal?: AbortSignal | undefined
   /** How many messages of a group are expected, and were not seen yet. That spares asking all other groups. */
   readonly expected?: (group: string) => number
+  /** Called once before a long search: `expected` may learn of messages that have come during the first pass. */
+  readonly refresh?: () => Promise<void>
   /** Does not search for other messages that the first pass has missed. */
   readonly onlyExpected?: boolean | undefined
 }
@@ -24,59 +30,112 @@ type WalkOptions = {
  * to others again.
  *
  * In a FIFO queue, SQS returns no more messages of a group while some of them are in flight. So the first pass may see
- * only a part of each group. If the queue has more messages than were seen, each group is released and read again, by
- * itself. That shows the first ten messages of a group. `hidden` counts the messages behind them, and those that somebody
- * else is reading, by SQS's approximate count.
+ * only a part of each group. If messages are missing, groups are released and read again. That shows the first ten
+ * messages of a group. `hidden` counts the messages behind them, and those that somebody else is reading.
+ *
+ * SQS's count can be a minute old. So messages that the ledger expects are missing whatever it says, and a count below the
+ * number of messages in hand is not used. A search that finds nothing costs less than the first pass.
  *
  * An abort ends it after the current page. Throws errors of `visit` and of the AWS SDK unchanged.
  */
 export async function walkDeadLetters(
   queue: DeadLetterQueue,
   visit: Visit,
-  { signal, expected = () => 0, onlyExpected }: WalkOptions = {},
+  { signal, expected = () => 0, refresh, onlyExpected }: WalkOptions = {},
 ): Promise<{ readonly hidden: number }> {
   const inHand = createHand()
   let seen = 0
-  const readPage = async (): Promise<{ readonly received: number; readonly fresh: number }> => {
+  let requests = 0
+  const readPage = async (): Promise<{ readonly page: readonly Message[]; readonly fresh: number }> => {
     const page = await receive(queue)
     const fresh = inHand.take(page)
+    requests += 1
     seen += fresh.length
     if (fresh.length > 0) inHand.drop(await visit(fresh))
-    return { received: page.length, fresh: fresh.length }
+    return { page, fresh: fresh.length }
   }
   const isFull = (group: string): boolean => inHand.handles(group).length >= SHOWN_OF_GROUP
   let silent = 0
-  const readGroup = async (group: string): Promise<void> => {
-    while (!isFull(group) && silent < SILENT_GROUPS && !signal?.aborted) {
-      const handles = inHand.handles(group)
-      await release(queue, handles)
-      const { received, fresh } = await readPage()
-      silent = received === 0 && handles.length > 0 ? silent + 1 : 0
-      if (fresh === 0) return
-    }
+  const canGoOn = (): boolean => silent < SILENT_GROUPS && !signal?.aborted
+
+  /** Releases groups that fit into one page, and receives them again. Returns whether that showed new messages. */
+  const readAgain = async (groups: readonly string[]): Promise<boolean> => {
+    const [handles, before] = [groups.flatMap(inHand.handles), seen]
+    await release(queue, handles)
+    requests += 1
+    let known = 0
+    do {
+      const { page, fresh } = await readPage()
+      silent = page.length === 0 && handles.length > 0 ? silent + 1 : 0
+      if (page.length === 0) break
+      known += page.length - fresh
+    } while (known < handles.length && groups.length > 1 && !signal?.aborted)
+    return seen > before
+  }
+  let inVain = 0
+  const search = async (groups: readonly string[]): Promise<void> => {
+    const before = requests
+    if (groups.some(isFull) || !canGoOn()) return
+    if (!(await readAgain(groups))) inVain += requests - before
+    else for (const group of groups) while (!isFull(group) && canGoOn() && (await readAgain([group])));
   }
 
   try {
     const before = await countMessages(queue)
+    /** The last group of a full page is the most likely to have more. */
+    const cut = new Set<string>()
     // In a long pass, messages become visible and come again. After a whole round of known ones, there are no new ones.
     for (let known = 0; known <= inHand.size() && !signal?.aborted; ) {
-      const { received, fresh } = await readPage()
-      if (received === 0) break
-      known = fresh > 0 ? 0 : known + received
+      const { page, fresh } = await readPage()
+      if (page.length === 0) break
+      for (const last of page.slice(SHOWN_OF_GROUP - 1)) cut.add(groupOf(last) ?? '')
+      known = fresh > 0 ? 0 : known + page.length
     }
     if (signal?.aborted) return { hidden: 0 }
+    const allowed = Math.max(VAIN_AT_LEAST, requests * VAIN_PER_PAGE)
     const groups = isFifo(queue.queueUrl) ? inHand.groups() : []
-    const total = seen - inHand.size() + ((await countMessages(queue)) ?? Number.POSITIVE_INFINITY)
-    for (const group of groups) if (seen < total && expected(group) > 0) await readGroup(group)
-    const explained = groups.reduce((sum, group) => sum + expected(group), 0)
-    for (const group of groups) if (!onlyExpected && seen + explained < total) await readGroup(group)
-    const full = groups.filter(isFull).length
-    if (!Number.isFinite(total)) return { hidden: full === 0 ? 0 : explained + full }
+    const count = (await countMessages(queue)) ?? -1
+    const total = count < inHand.size() ? Number.POSITIVE_INFINITY : seen - inHand.size() + count
+    const explained = (some = groups): number => some.reduce((sum, group) => sum + expected(group), 0)
+    const searchExpected = async (some: readonly string[]): Promise<void> => {
+      for (const group of some) if (expected(group) > 0 && (seen < total || inVain < allowed)) await search([group])
+    }
+    const isMissing = (): boolean => !onlyExpected && seen + explained() < total
+
+    await searchExpected(groups)
+    if (groups.length > VAIN_AT_LEAST && isMissing()) {
+      const calm = groups.filter((group) => expected(group) === 0)
+      await refresh?.()
+      await searchExpected(calm)
+    }
+    const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
+    for (const some of inPages(likelyFirst, (group) => inHand.handles(group).length)) {
+      if (inVain >= allowed || !isMissing()) break
+      await search(some)
+    }
+    const full = groups.filter(isFull)
+    if (!Number.isFinite(total)) return { hidden: full.length === 0 ? 0 : explained() + full.length }
     // SQS may still count what was just deleted. If no group hides anything, the count from before limits that error.
-    return { hidden: Math.max(0, (full > 0 ? total : Math.min(total, before ?? total)) - seen) }
+    const counted = full.length > 0 ? total : Math.min(total, before ?? total)
+    return { hidden: Math.max(explained(full), counted - seen) }
   } finally {
     await release(queue, inHand.groups().flatMap(inHand.handles))
   }
+}
+
+/** Packs groups so that a page has room for all their messages, and for one more. */
+function inPages(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
+  const pages: string[][] = []
+  let size = SHOWN_OF_GROUP
+  for (const group of groups) {
+    size += sizeOf(group)
+    if (size >= SHOWN_OF_GROUP) {
+      pages.push([])
+      size = sizeOf(group)
+    }
+    pages.at(-1)?.push(group)
+  }
+  return pages
 }
 
 type Hand = {

@@ -1,6 +1,6 @@
 import { checkOptions, given } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
-import { wakeHolds } from '../dead-letters/send-again.ts'
+import { wakeHolds } from '../dead-letters/holds.ts'
 import { checkRef, type EventRef, type FoundEvent } from '../inspect/find-event.ts'
 import { NO_LEDGER } from '../inspect/list-retries.ts'
 import { historyEntry } from '../inspect/row-summary.ts'
@@ -113,10 +113,10 @@ export async function forget(
   const copies = erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search)
   const keeps = after.length === 0 ? [] : await readKeeps(checked)
   const queued = await Promise.all(checked.consumers.map((consumer) => inQueue(checked, consumer, after, keeps)))
-  await wakeHolds(
-    checked,
-    erased.flatMap(({ letters }) => letters),
-  )
+  await wakeHolds(checked, {
+    left: erased.flatMap(({ letters }) => letters),
+    named: erased.length === 0 ? [] : events.flatMap(({ handlings }) => handlings),
+  })
   const unfound = named.filter((event) => !exists(event))
   const remains = [
     ...[...after, ...unfound].flatMap((event) => inTables(checked, event)),

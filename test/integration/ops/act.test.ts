@@ -40,7 +40,7 @@ describe('redrive', () => {
     const done: string[] = []
     const onOutcome = ({ id, outcome }: { id: string; outcome: string }) => done.push(`${id} ${outcome}`)
     const summary = await redrive(world.system, { select, by: 'ann', reason: 'quota raised', onOutcome })
-    expect(summary).toEqual({ ...NOTHING, done: 2, left: 2 })
+    expect(summary).toEqual({ ...NOTHING, done: 2, left: 2, counts: { 'shop/mail': { dead: 2 } } })
     expect(done.toSorted()).toEqual([`${idOf(1)} done`, `${idOf(2)} done`].toSorted())
     expect(world.depths()).toMatchObject({ queue: { visible: 2 }, deadLetters: { visible: 1, invisible: 0 } })
     const act = { action: 'redrive', by: 'ann', reason: 'quota raised', at: expect.any(Number) }
@@ -56,7 +56,7 @@ describe('redrive', () => {
     const select = { handler: 'relay', failure: 'no' }
     const order: string[] = []
     const summary = await redrive(world.system, { select, by: 'ann', onOutcome: ({ id }) => order.push(id) })
-    expect(summary).toEqual({ ...NOTHING, done: 2, left: 1 })
+    expect(summary).toEqual({ ...NOTHING, done: 2, left: 1, counts: { relay: { dead: 2 } } })
     expect(order).toEqual([eventId(inGroup(1)), eventId(inGroup(2))])
     const shard = expect.stringMatching(/^p#/)
     const history = [{ action: 'redrive', by: 'ann' }]
@@ -71,11 +71,12 @@ describe('redrive', () => {
     const outcomes: string[] = []
     const onOutcome = ({ outcome }: { outcome: string }) => outcomes.push(outcome)
     const planned = await redrive(world.system, { ...options, dryRun: true, onOutcome })
-    expect([planned, outcomes]).toEqual([{ ...NOTHING, planned: 2, left: 2 }, ['planned', 'planned']])
+    const counts = { relay: { dead: 1 }, 'shop/stock': { dead: 1 } }
+    expect([planned, outcomes]).toEqual([{ ...NOTHING, counts, planned: 2, left: 2 }, ['planned', 'planned']])
     expect(world.depths()).toEqual(before)
     expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
     expect(await world.row(event4)).not.toHaveProperty('redrives')
-    expect(await redrive(world.system, options)).toEqual({ ...NOTHING, done: 2, left: 2 })
+    expect(await redrive(world.system, options)).toEqual({ ...NOTHING, counts, done: 2, left: 2 })
     expect(await world.row(event4)).toMatchObject({ redrives: 1 })
     expect(world.arrived()).toHaveLength(1)
   })
@@ -119,7 +120,7 @@ describe('discard', () => {
     await dieOfThreeCauses()
     const sqs = addFaults(world.system.sqs)
     const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
-    expect(await discard(world.system, options)).toEqual({ ...NOTHING, done: 1 })
+    expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
     expect(sqs.calls, 'messages were not selected').toEqual([])
     const row = await world.row(event4)
     const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]

@@ -198,7 +198,10 @@ describe('forget', () => {
     shop.skip(20 * DAY)
     shop.deploy({ handlers: [shop.named('charge')] })
     await redrive(shop.system, { ...of('c/pay'), as: 'c/charge' })
-    await staysInQueueUntilHandled(shop, id)
+    expect((await forget(shop.system, { id }, ANN)).remains).toMatchObject([{ where: 'queue' }])
+    await shop.run(MINUTE)
+    expect((await forget(shop.system, { id }, ANN)).remains).toBeUndefined()
+    expect(await shop.search('secret')).toEqual([])
   })
 
   it('deletes all of a redriven message by its new id, and says so for the old one', async () => {

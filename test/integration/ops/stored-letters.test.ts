@@ -105,7 +105,14 @@ describe('redrive', () => {
     await shop.run()
     expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
     shop.fix()
-    expect(await redrive(shop.system, ALL)).toEqual({ done: 1, kept: 0, planned: 0, left: 0, hidden: 0 })
+    expect(await redrive(shop.system, ALL)).toEqual({
+      done: 1,
+      kept: 0,
+      planned: 0,
+      left: 0,
+      hidden: 0,
+      counts: { 'c/pay': { dead: 1 } },
+    })
     await redrive(shop.system, ALL)
     await shop.run()
     expect(shop.done).toEqual(['pay big'])
@@ -212,7 +219,14 @@ describe('copies without a letter', () => {
     await shop.order([14], 'g')
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 12 }, hidden: 2 })
     shop.fix()
-    expect(await redrive(shop.system, ALL)).toEqual({ done: 14, kept: 0, planned: 0, left: 0, hidden: 0 })
+    expect(await redrive(shop.system, ALL)).toEqual({
+      done: 14,
+      kept: 0,
+      planned: 0,
+      left: 0,
+      hidden: 0,
+      counts: { 'c/pay': { dead: 14 } },
+    })
     await shop.run()
     expect(shop.done).toEqual(paid(upTo(14)))
   })

@@ -1,0 +1,78 @@
+import { discardHandling } from '../../ledger/change-handling.ts'
+import { type Handling, noHandling, readHandling } from '../../ledger/handlings.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import { isDead } from '../../ledger/state.ts'
+import { given } from '../../options.ts'
+import type { HistoryEntry } from '../../table/history.ts'
+import { scanLedger } from '../ledger/open-lists.ts'
+import { consumerOf } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import type { Choice, Judge } from './choose-letters.ts'
+import { rememberBody } from './each-copy.ts'
+import type { Copy } from './judge-copy.ts'
+import { readDeadLetter } from './read-copy.ts'
+import type { Resolution, Resolve, Target } from './resolve-letters.ts'
+import { type DeadLetter, storedLetter } from './stored-letters.ts'
+
+const DENIED =
+  'a replay may run discarded messages that had no ledger row: that needs dynamodb:UpdateItem on the ledger'
+
+/** The listing is a moment old. So each row is judged again as it is read for its write. */
+export function createDiscard(
+  { system, unchecked }: Choice & { readonly unchecked: Unchecked },
+  act: HistoryEntry,
+  judge: Judge,
+): Resolve {
+  const samples = new Map<string, Promise<ReadonlySet<string>>>()
+
+  /** The name in the system may differ from that in `createConsumer`, which only the ledger shows. */
+  const consumerNames = async ({ ledger, consumer }: DeadLetter): Promise<readonly string[]> => {
+    if (!samples.has(ledger.tableName)) samples.set(ledger.tableName, sampleConsumers(ledger))
+    const names = [...((await samples.get(ledger.tableName)) ?? [])]
+    const own = names.filter((name) => consumerOf(system, { ledger, name }) === consumer)
+    return own.length > 0 || consumer === undefined ? own : [consumer.name]
+  }
+
+  /** Closes a row for each handler that has none. `consumer/-` stands for all handlers of a message that names none. */
+  const closeUnstarted = async (letter: DeadLetter, { message, handlings }: Copy): Promise<void> => {
+    const { handlers, event, hasId } = readDeadLetter(message)
+    // No replay can bring a message that is not an event.
+    if (event === undefined && !hasId) return
+    const names = handlers.length > 0 ? handlers : (await consumerNames(letter)).map((name) => `${name}/-`)
+    for (const name of names.filter((wanted) => !handlings.some((one) => one.name === wanted))) {
+      const none = { ...noHandling(letter.ledger, { id: letter.id, name }), ...given({ event }) }
+      await ifAllowed(
+        discardHandling(none, act, ({ row }) => row === undefined),
+        DENIED,
+        unchecked,
+      )
+    }
+  }
+
+  const discardCopy = async (letter: DeadLetter, copy: Copy): Promise<Resolution> => {
+    const takes = ({ redrivenAt }: Handling): boolean =>
+      redrivenAt === undefined || judge({ item: { ...letter.item, handler: letter.name, redriven: true } }) === 'chosen'
+    // A message that SQS moved is for all handlers of its consumer that have not ended.
+    const isForIt = (one: Handling): boolean =>
+      one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
+    for (const one of copy.handlings.filter((found) => found.parts === 0 && isForIt(found)))
+      if ((await discardHandling(one, act, takes)) === 'refused') return { outcome: 'left' }
+    await closeUnstarted(letter, copy)
+    return { outcome: 'done' }
+  }
+
+  const discardOne = async ({ letter, copy }: Target): Promise<Resolution> => {
+    if (copy !== undefined) return discardCopy(letter, copy)
+    const found = await readHandling(letter.ledger, letter)
+    rememberBody(letter, found)
+    const takes = (current: Handling): boolean => judge(storedLetter(system, current)) === 'chosen'
+    return { outcome: found !== undefined && (await discardHandling(found, act, takes)) === 'closed' ? 'done' : 'left' }
+  }
+  return (targets) => Promise.all(targets.map(discardOne))
+}
+
+async function sampleConsumers(ledger: LedgerTable): Promise<ReadonlySet<string>> {
+  const names = new Set<string>()
+  await scanLedger(ledger, ({ name }) => names.add(name.replace(/\/.*/, '')))
+  return names
+}
