@@ -8,6 +8,8 @@ import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { createAppTables } from '../../../src/testing/dynamodb/app-tables.ts'
 import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
 import { bodyFor } from '../../support/identity.ts'
+import { atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { HOUR, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/handle-events.md'
@@ -122,4 +124,49 @@ it.each([true, false])('one trace spans three services (their outboxes have trac
     'handle paid': isTraced ? 'handle placed' : 'place order',
     'handle sent': isTraced ? 'handle paid' : 'place order',
   })
+})
+
+async function prepareWarehouse(status: number) {
+  const { reserveStock } = await import(join(await writePage(PAGE), 'reserve-stock.ts'))
+  const warehouse = vi.fn(async () => new Response('', { status }))
+  vi.stubGlobal('fetch', warehouse)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  const open = async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: reserveStock.maxAttempts }, ignore: ['reservation.failed'] })
+    shop.handle = ({ event, ctx }) => reserveStock.run(event, ctx)
+    await shop.write({ key: 'k' })
+    return shop
+  }
+  return { open, warehouse }
+}
+
+const failures = ({ outboxRows }: WiredShop) =>
+  outboxRows.items().filter(({ type }) => type?.S === 'reservation.failed').length
+
+it.each([
+  [200, 1, 0],
+  [500, 2, 1],
+])('a warehouse that answers %i is called %i times, and %i reservations fail', async (status, calls, failed) => {
+  const { open, warehouse } = await prepareWarehouse(status)
+  const shop = await open()
+  await shop.run(HOUR)
+  expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
+})
+
+it.each<[string, (shop: WiredShop) => Trouble]>([
+  ['fails', () => refused()],
+  ['loses its answer', () => unanswered],
+  ['is the last of its process', (shop) => followedBy(shop.crash)],
+])('the failure is written exactly once if any one request %s', async (_, trouble) => {
+  const { open } = await prepareWarehouse(500)
+  await atEachRequest(
+    open,
+    (shop) => shop.consumer,
+    (shop) => shop.run(HOUR),
+    async (shop, match, where) => {
+      shop.consumer.once(match, trouble(shop))
+      await shop.run(3 * HOUR)
+      expect([failures(shop), await shop.listed()], where).toEqual([1, []])
+    },
+  )
 })

@@ -38,3 +38,20 @@ it.each([
     await kit.redriveAll()
   }
 })
+
+it('handlers of one name share a hold, so an order is not shipped before it is placed', async () => {
+  const kit = createConsumerKit({
+    handlers: (await open('track-order.ts')).trackOrder,
+    consumer: {
+      around: ({ type }, { redriven }, next) =>
+        type === 'order.placed' && !redriven ? Promise.reject(new Error('no')) : next(),
+    },
+  })
+  const written = () => kit.committer.requests.flatMap(({ writes }) => writes)
+  await kit.send({ group: 'o-1', n: 1, type: 'order.placed' }, { group: 'o-1', n: 2, type: 'order.shipped' })
+  await kit.drain()
+  expect([written(), kit.left()]).toEqual([[], 0])
+  await kit.redriveAll()
+  await kit.drain()
+  expect(written()).toMatchObject(['placed', 'shipped'].map((status) => ({ Put: { Item: { pk: 'o-1', status } } })))
+})
