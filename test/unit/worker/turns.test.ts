@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { discard, listDeadLetters, pause, redrive, resume, showEvent } from '../../../src/ops/index.ts'
-import { asks, readsIndex, refused } from '../../support/wire.ts'
+import { asks, precededBy, readsIndex, refused } from '../../support/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
 
 const MINUTE = 60_000
@@ -190,10 +190,22 @@ describe('a worker', () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(30_000))])
-    await kit.pass(1000)
+    await kit.until(() => kit.runs.length === 1)
     const before = ledgerRequests(kit)
     await kit.pass(20_000)
     expect(ledgerRequests(kit)).toBe(before)
+    await worker.stop()
+  })
+
+  it('has marked its last row when it ends, even if the table is slow', async () => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    kit.wire.once(
+      asks('BatchExecuteStatement', 'K#shop/a'),
+      precededBy(() => kit.clock.sleep(1000)),
+    )
+    const worker = kit.start([kit.handler('h', () => kit.clock.sleep(1000))])
+    await kit.until(() => kit.runs.length === 1)
     await worker.stop()
     expect(kit.waiting()).toBe(0)
   })

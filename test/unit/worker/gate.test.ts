@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createGate } from '../../../src/worker/gate.ts'
+
+it('nothing runs beside a task that runs alone, also if one comes later or fails', async () => {
+  const clock = createManualClock()
+  const gate = createGate()
+  const story: string[] = []
+  const start = (how: 'alone' | 'beside', name: string) =>
+    gate[how](async () => {
+      story.push(`+${name}`)
+      await clock.sleep(10)
+      story.push(`-${name}`)
+      throw new Error(name)
+    }).catch(({ message }) => message)
+  const ends = [
+    start('beside', 'a'),
+    start('alone', 'B'),
+    start('beside', 'c'),
+    start('alone', 'D'),
+    start('beside', 'e'),
+  ]
+  await clock.advance(100)
+  expect(await Promise.all(ends)).toEqual(['a', 'B', 'c', 'D', 'e'])
+  expect(story.slice(0, 6)).toEqual(['+a', '-a', '+B', '-B', '+D', '-D'])
+  expect(story.slice(6, 8).sort()).toEqual(['+c', '+e'])
+})
