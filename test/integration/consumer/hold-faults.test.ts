@@ -201,6 +201,7 @@ describe('after a discard of the head', () => {
 it('a discard of a parked event does not run the dead one before it', async () => {
   const shop = await held()
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
+  expect(shop.queue.depth().visible).toBe(0)
   await shop.run(HOUR)
   expect([shop.runs, await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
 })
@@ -210,3 +211,36 @@ it('a replay with `missing` leaves dead and parked events to the redrive', async
   const options = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], missing: true }
   expect(await replay(shop.system, options)).toMatchObject({ replayed: 0, left: 3 })
 })
+
+it('an event that also comes in another message group is either parked or finishes its run, at any request', () =>
+  atEachRequest(
+    async () => {
+      const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
+      await shop.order([1], 'g')
+      await shop.run(HOUR)
+      await shop.write({ key: '2', group: 'g' })
+      const row = shop.outboxRows.items().find(({ body }) => body?.S?.includes('secret-2'))
+      shop.send(row?.['body']?.S ?? '', 'another group')
+      await shop.deliver()
+      shop.skip(MINUTE)
+      shop.handle = ({ ctx }) => ctx.commit([])
+      return shop
+    },
+    (shop) => shop.consumer,
+    (shop) => shop.deliver(),
+    async (shop, match, where) => {
+      const before = shop.runs.length
+      let isParked = false
+      const comeInGroup = async (): Promise<void> => {
+        shop.deploy()
+        await shop.relayPending()
+        await shop.deliver()
+        isParked = (await shop.listed()).length === 2
+      }
+      shop.consumer.once(match, precededBy(comeInGroup))
+      await shop.deliver()
+      await shop.run(HOUR)
+      const runs = isParked ? [] : ['pay 2']
+      expect([shop.runs.slice(before), shop.done], where).toEqual([runs, runs])
+    },
+  ))

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { retryLater } from '../../../src/consumer/index.ts'
+import { createLedger, retryLater } from '../../../src/consumer/index.ts'
 import { listRetries, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
 import { asks, atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
@@ -246,5 +246,59 @@ describe('a pause', () => {
     shop.consumer.always(readsPauses, refused())
     await shop.run(HOUR)
     expect(shop.runs).toEqual([])
+  })
+})
+
+it('a read that began before a handler paused itself does not end that pause', async () => {
+  const { clock, consumer, direct } = openWiredShop()
+  const { pauses } = createLedger({ client: consumer.tap(direct.dynamo), tableName: 'ledger-c', clock })
+  const until = clock.now() + HOUR
+  consumer.once(
+    asks('BatchGetItem'),
+    followedBy(() => pauses?.extend('c/pay', until, 'an-event')),
+  )
+  await pauses?.refresh(['c/pay'])
+  expect(pauses?.until('c/pay')).toBe(until)
+})
+
+it('the row that leads to the event of a second source is kept as long, even if any one request fails', () => {
+  const body = (source: string) =>
+    JSON.stringify({ specversion: '1.0', id: '9d1c4f0e-6a3b-4c57-8e21-0b7f5a2d9c34', source, type: 'order.placed' })
+  return atEachRequest(
+    async () => {
+      const shop = openWiredShop()
+      shop.fix()
+      shop.send(body('crm'))
+      await shop.run(20 * DAY)
+      shop.send(body('billing'))
+      return shop
+    },
+    (shop) => shop.consumer,
+    (shop) => shop.run(),
+    async (shop, match, where) => {
+      shop.consumer.once(match, refused())
+      await shop.run(HOUR)
+      const rows = shop.rows.items().filter(({ sk }) => sk?.S === 'c/pay')
+      const days = rows.map(({ expires }) => Math.round((Number(expires?.N) * 1000 - shop.clock.now()) / DAY))
+      expect(days, where).toEqual([30, 30])
+    },
+  )
+})
+
+describe('a retried event is no longer listed', () => {
+  it.each([true, false])('when its handler is done (with a commit: %s)', async (commits) => {
+    const shop = openWiredShop({ handler: { maxAttempts: 2 } })
+    await shop.order([1])
+    shop.handle = ({ ctx }) => commits && ctx.commit([])
+    await shop.run(HOUR)
+    expect(shop.rows.items().filter(({ openShard }) => openShard !== undefined)).toEqual([])
+  })
+
+  it('when an older version has finished it, and left it in the index', async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: 2 } })
+    const [id] = await shop.order([1])
+    expect((await listRetries(shop.system)).items).toHaveLength(1)
+    shop.rows.put({ ...shop.rows.get(id, 'c/pay'), status: { S: 'done' } })
+    expect((await listRetries(shop.system)).items).toEqual([])
   })
 })

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { discard, forget, listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { transactionCanceled } from '../../support/faults.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../support/wire.ts'
 import { ANN, DAY, entriesRefused, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/wired-shop.ts'
 
@@ -217,6 +218,45 @@ describe('a redrive', () => {
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0, cleared: 2 })
     await shop.run(HOUR)
     expect([shop.runs, copies(shop)]).toEqual([['pay 1', 'pay 2'], 0])
+  })
+
+  it('leaves an event that has died again since it was listed', async () => {
+    const shop = openWiredShop()
+    await shop.order([1])
+    shop.operator.once(
+      asks('ReceiveMessage'),
+      precededBy(() => redrive(shop.direct, ALL).then(() => shop.run())),
+    )
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0 })
+    await shop.run(HOUR)
+    expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
+  })
+
+  it('of a message without room for its round counts it only if it runs, even if any one write is refused', () =>
+    atEachRequest(
+      async () => {
+        const shop = openWiredShop({ decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
+        shop.send('x'.repeat(1_048_576))
+        await shop.run(HOUR)
+        shop.fix()
+        return shop
+      },
+      (shop) => shop.operator,
+      (shop) => redrive(shop.system, ALL),
+      async (shop, match, where) => {
+        shop.operator.once(match, () => Promise.reject(transactionCanceled('ConditionalCheckFailed')))
+        const { done } = await redrive(shop.system, ALL)
+        await shop.run(HOUR)
+        expect([shop.done.length, copies(shop)], where).toEqual([done, 1 - done])
+      },
+      (request) => !asks('TransactWriteItems')(request),
+    ))
+
+  it('says that messages may be hidden if SQS does not count them', async () => {
+    const shop = openWiredShop({ withoutLetters: true })
+    await shop.order([...Array(11).keys()], 'g')
+    shop.operator.always(asks('GetQueueAttributes'), refused('AccessDenied'))
+    expect((await redrive(shop.system, { ...ALL, dryRun: true })).hidden).toBeGreaterThan(0)
   })
 
   it('gives an event that is being retried no new attempts', async () => {

@@ -1,0 +1,115 @@
+import { describe, expect, it } from 'vitest'
+import { discard, redrive } from '../../../src/ops/index.ts'
+import { asks, atEachRequest, precededBy, refused } from '../../support/wire.ts'
+import { ANN, fail, HOUR, MINUTE, openWiredShop, type Run, WHY, type WiredShop } from '../../support/wired-shop.ts'
+
+const ALL = { ...ANN, select: { all: true } } as const
+
+/** Writes a receipt. Each run has its own, so that a second commit shows. */
+const commit = (shop: WiredShop) => (run: Run) => {
+  const Item = { pk: { S: `receipt ${run.event.key} ${shop.runs.length}` }, sk: { S: '-' } }
+  return run.ctx.commit([{ Put: { TableName: 'outbox', Item } }])
+}
+const receipts = ({ outboxRows }: WiredShop): string[] =>
+  outboxRows
+    .items()
+    .map(({ pk }) => pk?.S?.split(' ') ?? [])
+    .filter(([kind]) => kind === 'receipt')
+    .sort((a, b) => Number(a[2]) - Number(b[2]))
+    .map(([, key = '']) => key)
+const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
+
+describe('a process that freezes before any one request, while others go on,', () => {
+  const freeze = (
+    open: () => Promise<WiredShop>,
+    meanwhile: (shop: WiredShop) => Promise<unknown>,
+    check: (shop: WiredShop, where: string) => Promise<void>,
+  ) =>
+    atEachRequest(
+      open,
+      (shop) => shop.consumer,
+      (shop) => shop.deliver(),
+      async (shop, match, where) => {
+        const others = async (): Promise<void> => {
+          shop.deploy()
+          await shop.run(HOUR)
+          await meanwhile(shop)
+        }
+        shop.consumer.once(match, precededBy(others))
+        await shop.run(2 * HOUR)
+        await check(shop, where)
+      },
+    )
+  const dying = async (): Promise<WiredShop> => {
+    const shop = openWiredShop()
+    await shop.write({ key: '1' })
+    await shop.relayPending()
+    return shop
+  }
+
+  it('does not bring back a letter that was redriven and handled', () =>
+    freeze(
+      dying,
+      async (shop) => {
+        shop.handle = commit(shop)
+        await redrive(shop.system, ALL)
+        await shop.run()
+      },
+      async (shop, where) => {
+        shop.moveCopies()
+        await shop.run(HOUR)
+        expect([receipts(shop), await shop.listed(), letters(shop)], where).toEqual([['1'], [], 0])
+      },
+    ))
+
+  it('does not bring back a letter that was discarded', () =>
+    freeze(
+      dying,
+      async (shop) => {
+        await discard(shop.system, { ...ALL, ...WHY })
+        shop.handle = commit(shop)
+      },
+      async (shop, where) => {
+        shop.moveCopies()
+        await shop.run(HOUR)
+        expect([receipts(shop), await shop.listed(), letters(shop)], where).toEqual([[], [], 0])
+      },
+    ))
+
+  it('does not free a group that is held again', () =>
+    freeze(
+      async () => {
+        const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+        const [id] = await shop.order([1, 2], 'g')
+        shop.handle = (run) => (run.event.key === '3' ? fail(run) : commit(shop)(run))
+        await redrive(shop.system, { ...ANN, select: { ids: [id] } })
+        return shop
+      },
+      (shop) => shop.order([3, 4], 'g'),
+      async (shop, where) => {
+        await shop.order([5], 'g')
+        expect([receipts(shop), await shop.listed()], where).toEqual([
+          ['1', '2'],
+          ['3 dead', '4 parked', '5 parked'],
+        ])
+        shop.handle = commit(shop)
+        await redrive(shop.system, ALL)
+        await shop.run(HOUR)
+        expect(receipts(shop), where).toEqual(['1', '2', '3', '4', '5'])
+      },
+    ))
+})
+
+it('a last run that seems to have crashed gets no letter while its claim cannot be ended', async () => {
+  const shop = openWiredShop()
+  shop.handle = shop.crash
+  await shop.order([1])
+  await shop.run(70_000)
+  expect(shop.runs).toHaveLength(2)
+  const end = shop.consumer.always(asks('BatchExecuteStatement', 'UPDATE', '{"S":"failed"}'), refused())
+  await shop.run(10 * MINUTE)
+  expect([shop.deadLetters.depth().visible, letters(shop)]).toEqual([0, 0])
+  end()
+  await shop.run(HOUR)
+  expect([shop.runs.length, await shop.listed()]).toEqual([2, ['1 dead']])
+})
