@@ -1,17 +1,25 @@
 import { cp, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { eachAtOnce } from '../../../src/pool.ts'
 import { readCommands } from '../../support/pages.ts'
 import { packTarball } from '../../support/tarball.ts'
-import { installEmulator, startEmulator } from '../deploy/emulator/start.ts'
+import { installEmulator, PYTHON, startEmulator } from '../deploy/emulator/start.ts'
 import { ROOT, type } from '../deploy/shell.ts'
+import { tryThreeServices } from './three-services.ts'
 
-/** `npm run test:examples` compiles the examples with the last build, and types the commands of their pages on an emulator. */
+/**
+ * `npm run test:examples [-- --only <example>]` compiles the examples with the last build, and types the commands of their
+ * pages on an emulator.
+ */
+const { only } = parseArgs({ options: { only: { type: 'string', multiple: true } } }).values
 const folder = await mkdtemp(join(tmpdir(), 'outbox-examples-'))
 await installEmulator()
 const { env, stop } = await startEmulator(folder)
 Object.assign(process.env, env, {
+  // The AWS CLI is installed with the emulator.
+  PATH: [dirname(PYTHON), process.env['PATH']].join(delimiter),
   CDK_REQUIRE_APPROVAL: 'never',
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',
@@ -21,11 +29,20 @@ try {
   process.env['OUTBOX_PACKAGE'] = await packTarball(folder)
   await type(`${ROOT}/node_modules/.bin/cdk bootstrap "aws://$CDK_DEFAULT_ACCOUNT/$CDK_DEFAULT_REGION"`, folder)
   const files = await readdir(join(ROOT, 'examples'), { withFileTypes: true })
-  const examples = files.filter((file) => file.isDirectory())
+  const examples = files.filter((file) => file.isDirectory() && (only?.includes(file.name) ?? true))
+  if (examples.length === 0) throw new Error('--only must be the name of a folder in examples.')
+  // The longest one starts first.
+  examples.sort((a, b) => Number(b.name === 'three-services') - Number(a.name === 'three-services'))
   await eachAtOnce(examples, 2, async ({ name }) => {
     for (const line of await readCommands(`examples/${name}/README.md`)) await type(line, join(folder, name))
     await type('npm run check', join(folder, name))
     console.log(`${name}: installed, tested, deployed, compiled`)
+    if (name !== 'three-services') return
+    const started = performance.now()
+    await tryThreeServices(join(folder, name))
+    console.log(
+      `${name}: an order and a new type are handled, also from \`template\`, ${Math.round((performance.now() - started) / 1000)} s`,
+    )
   })
 } finally {
   await stop()
