@@ -4,6 +4,7 @@ import { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../../src/clock.ts'
 import { type ConsumerOptions, createConsumer } from '../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
+import { deriveRoutes, outlineOf } from '../../src/declaration.ts'
 import type { NewEvent } from '../../src/event/event.ts'
 import { createLedger } from '../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../src/outbox/create-outbox.ts'
@@ -64,14 +65,13 @@ export async function openOnCall(dynamo: DynamoDBClient, services: Record<string
         queue: createSqsQueue({ client: sqs, ...urls }),
       })
     }
-    const route = {
-      type: service.handlers.flatMap(({ types }) => types),
-      to: createSqsPublisher({ client: sqs, queueUrl: queue.url }),
-    }
+    const to = createSqsPublisher({ client: sqs, queueUrl: queue.url })
+    const routesOf = (options: Service) => deriveRoutes(outlineOf({ ...options, name }), to)
     return {
       queue,
       deadLetters,
-      route,
+      routesOf,
+      routes: routesOf(service),
       build,
       service,
       invoke: build(service),
@@ -82,12 +82,9 @@ export async function openOnCall(dynamo: DynamoDBClient, services: Record<string
   for (const { ledgerTable } of consumers) await createTables({ client: dynamo, outboxTable, ledgerTable })
   const first = parts[0] as (typeof parts)[number]
   const context = { getRemainingTimeInMillis: () => 600_000 }
-  const relay = createRelay({
-    ...common,
-    client: dynamo,
-    tableName: outboxTable,
-    routes: parts.map(({ route }) => route),
-  })
+  const buildRelay = () =>
+    createRelay({ ...common, client: dynamo, tableName: outboxTable, routes: parts.flatMap(({ routes }) => routes) })
+  let relay = buildRelay()
 
   const relayPending = async (): Promise<void> => {
     const { Items = [] } = await dynamo.send(new ScanCommand({ TableName: outboxTable, IndexName: 'pending' }))
@@ -123,6 +120,11 @@ export async function openOnCall(dynamo: DynamoDBClient, services: Record<string
     deadLetters: first.deadLetters,
     deploy: (change: Partial<Service> = {}) => {
       first.invoke = first.build({ ...first.service, ...change })
+    },
+    /** Gives the relay the routes of another version of the first consumer. */
+    deployRoutes: (change: Partial<Service>) => {
+      first.routes = first.routesOf({ ...first.service, ...change })
+      relay = buildRelay()
     },
     sqsEndpoint: server.endpoint,
     clock,

@@ -48,7 +48,7 @@ export async function followDeployPage(folder: string): Promise<void> {
   await mkdir(folder)
   await writeFile(join(folder, 'app.ts'), APP)
   await writeFile(join(folder, 'cdk.json'), '{ "app": "npx tsx app.ts", "requireApproval": "never" }')
-  await type('mkdir src && cp ../events.ts ../*-order.ts src', folder)
+  await type('cp ../events.ts ../place-order.ts .', folder)
   await follow('docs/deploy.md#deploy-with-aws-cdk', folder, {
     'outbox doctor': 'outbox doctor --system Shop',
   })

@@ -29,7 +29,7 @@ new ShopStack(new App(), 'Shop')
 `
 
 it('the stack sends the events of one function to the other', { timeout: 60_000 }, async () => {
-  const functions = { 'src/place-order.ts': '', 'src/ship-order.ts': '' }
+  const functions = { 'place-order.ts': '' }
   expectShop((await synthesizeApp(PAGE, 'app.ts', { 'app.ts': APP, ...functions }))('Shop'))
 })
 

@@ -1,0 +1,161 @@
+import { expect, it } from 'vitest'
+import { z } from 'zod'
+import { type Handled, type Handler, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
+import { defineEvent } from '../../../src/index.ts'
+import { MINUTE } from '../../support/on-call.ts'
+import { openDrill } from './drill.ts'
+
+/* One drill for each section of docs/changes.md. `runs` has `<handler> <key>` for each run that succeeded. */
+
+const PAST_AN_HOUR = 70 * MINUTE
+const LONG_RETRY = { backoff: { firstSeconds: 600 } }
+
+function createHandlers() {
+  const runs: string[] = []
+  const handler = (name: string, type: Handled = 'order.placed', options: HandlerOptions = {}): Handler =>
+    on(type, name, ({ key }) => void runs.push(`${name} ${key}`), options)
+  /** Gives up the event `dead`, and fails the event `retrying`. */
+  const failing = (name: string, type = 'order.placed'): Handler => {
+    const handle = ({ key }: { readonly key?: string }): void => {
+      if (key === 'dead') throw permanentError('refused')
+      if (key === 'retrying') throw new Error('down')
+      runs.push(`${name} ${key}`)
+    }
+    return on(type, name, handle, LONG_RETRY)
+  }
+  return { runs, handler, failing }
+}
+
+async function open(section: string, handlers: readonly Handler[], names: Record<string, string> = {}) {
+  const drill = await openDrill({ shop: { handlers } })
+  const release = (version: Parameters<typeof drill.deployRoutes>[0]): void => {
+    drill.deployRoutes(version)
+    drill.deploy(version)
+  }
+  const expectCalm = async (): Promise<void> =>
+    expect((await drill.type('status')).words).toContain('Nothing needs attention.')
+  return { ...drill, release, expectCalm, next: await drill.read(`changes.md#${section}`, names) }
+}
+
+it('a type is added', async () => {
+  const { runs, handler } = createHandlers()
+  const before = [handler('pay')]
+  const after = { handlers: [...before, handler('track', 'parcel.lost')] }
+  const drill = await open('add-a-type', before)
+  const lose = (key: string) => drill.write({ type: 'parcel.lost', key })
+  await lose('long-before-its-route')
+  await drill.run(PAST_AN_HOUR)
+  await drill.run()
+  await lose('before-its-route')
+  await drill.run(30 * MINUTE)
+  drill.deployRoutes(after)
+  await drill.run(20 * MINUTE)
+  await lose('just-before-its-handler')
+  await drill.run(2 * MINUTE)
+  drill.deploy(after)
+  await drill.run(10 * MINUTE)
+  expect(runs).toEqual(['track just-before-its-handler'])
+
+  await drill.next('redrive --handler shop/-')
+  await drill.run(MINUTE)
+  await drill.next('redrive --handler relay')
+  await drill.run(MINUTE)
+  expect(runs.slice(1)).toEqual(['track before-its-route', 'track long-before-its-route'])
+  await drill.expectCalm()
+})
+
+it('a handler is added, and filled with past events', async () => {
+  const { runs, handler } = createHandlers()
+  const drill = await open('add-a-handler', [handler('pay')], { 'shipping/prepare-parcel': 'shop/index' })
+  for (const key of ['1', '2']) await drill.write({ key, group: 'g' })
+  await drill.run()
+  await drill.write({ key: '3', group: 'g' })
+  await drill.relayPending()
+  drill.release({ handlers: [handler('pay'), handler('index')] })
+  await drill.run(MINUTE)
+  expect(runs.splice(0).sort()).toEqual(['index 3', 'pay 1', 'pay 2', 'pay 3'])
+
+  await drill.next('replay')
+  await drill.run(MINUTE)
+  expect(runs).toEqual(['index 1', 'index 2', 'index 3'])
+})
+
+it('a handler is renamed', async () => {
+  const { runs, handler, failing } = createHandlers()
+  const drill = await open('rename-a-handler', [failing('confirm')])
+  for (const key of ['done', 'dead', 'retrying']) await drill.write({ key })
+  await drill.run(MINUTE)
+  drill.release({ handlers: [handler('send-confirmation')] })
+  await drill.next('redrive')
+  await drill.next('discard')
+  await drill.run(20 * MINUTE)
+  expect(runs).toEqual(['confirm done', 'send-confirmation dead', 'send-confirmation retrying'])
+  await drill.expectCalm()
+})
+
+it('a handler is removed', async () => {
+  const { runs, handler, failing } = createHandlers()
+  const drill = await open('remove-a-handler', [handler('pay'), failing('confirm', 'mail')])
+  for (const key of ['dead', 'retrying']) await drill.write({ type: 'mail', key })
+  await drill.run(MINUTE)
+  await drill.write({ type: 'mail', key: 'queued' })
+  await drill.relayPending()
+  drill.release({ handlers: [handler('pay')], ignore: ['mail'] })
+  await drill.write({ type: 'mail', key: 'later' })
+  await drill.next('discard')
+  await drill.run(PAST_AN_HOUR)
+  await drill.run()
+  expect(runs).toEqual([])
+  await drill.expectCalm()
+
+  drill.release({ handlers: [handler('pay')] })
+  await drill.write({ type: 'mail', key: 'not-ignored' })
+  await drill.run(PAST_AN_HOUR)
+  await drill.run()
+  expect((await drill.type('dead-letters', 1)).words).toContain('no route takes')
+})
+
+it('a schema is changed', async () => {
+  const { runs, handler } = createHandlers()
+  const version = (schema: z.ZodType) => ({
+    handlers: [handler('send-confirmation', defineEvent({ type: 'order.placed', schema }))],
+  })
+  const drill = await open('change-a-schema', version(z.object({})).handlers)
+  await drill.write({ key: 'old' })
+  await drill.relayPending()
+  drill.release(version(z.object({ currency: z.string() })))
+  await drill.write({ key: 'new', data: { currency: 'EUR' } })
+  await drill.run()
+  expect((await drill.type('dead-letters', 1)).words).toContain('does not fit the schema')
+
+  drill.release(version(z.object({ currency: z.string().default('EUR') })))
+  await drill.next('redrive')
+  await drill.run(MINUTE)
+  expect(runs).toEqual(['send-confirmation new', 'send-confirmation old'])
+  await drill.expectCalm()
+})
+
+it('a deployment is rolled back, and deployed again', async () => {
+  const { runs, handler } = createHandlers()
+  const older = [handler('pay')]
+  const newer = [...older, handler('send-confirmation'), handler('track', 'parcel.lost')]
+  const drill = await open('roll-back', newer)
+  await drill.write({ key: 'before' })
+  await drill.run()
+  await drill.write({ type: 'parcel.lost', key: 'queued' })
+  await drill.relayPending()
+  await drill.write({ type: 'parcel.lost', key: 'in-the-table' })
+  drill.release({ handlers: older })
+  await drill.write({ key: 'during' })
+  await drill.run(PAST_AN_HOUR)
+  await drill.run()
+  drill.release({ handlers: newer })
+  await drill.run(MINUTE)
+  expect(runs.splice(0).sort()).toEqual(['pay before', 'pay during', 'send-confirmation before'])
+
+  for (const command of ['redrive --handler shop/-', 'redrive --handler relay', 'replay --missing'])
+    await drill.next(command)
+  await drill.run(MINUTE)
+  expect(runs.sort()).toEqual(['send-confirmation during', 'track in-the-table', 'track queued'])
+  await drill.expectCalm()
+})
