@@ -13,7 +13,7 @@ concurrency: aws
 jobs:
   deploy:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 330
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -25,20 +25,21 @@ jobs:
         with:
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
           aws-region: ${{ vars.AWS_REGION }}
+          role-duration-seconds: 14400 # the role's maximum session duration must allow 4 hours
+      # A new index can take over 25 minutes, and so can a restored table. This limit ends before the credentials do.
       - run: npm run test:deploy -- --target aws
-        timeout-minutes: 40
-      - name: Delete everything, also after a failed or canceled run
+        timeout-minutes: 230
+      - name: Show the report
+        if: always() && hashFiles('deploy-report.md') != ''
+        run: cat deploy-report.md >> "$GITHUB_STEP_SUMMARY"
+      - uses: aws-actions/configure-aws-credentials@e6de054238d6b7531b4efff3b6587d9aade6a06c # v6.2.3
         if: always() && steps.credentials.outcome == 'success'
-        timeout-minutes: 15
-        run: |
-          # A stack goes before the one whose exports it uses.
-          for stack in OutboxSample Shop Upgraded BlueShop BlueShipping GreenShipping GreenShop; do
-            # CloudFormation does not delete a stack while it updates it.
-            until aws cloudformation delete-stack --stack-name $stack; do sleep 15; done
-            aws cloudformation wait stack-delete-complete --stack-name $stack
-          done
-          # Lambda has created the log groups of README's functions, not the stack.
-          for prefix in place-order Shop-; do
-            aws logs describe-log-groups --log-group-name-prefix /aws/lambda/$prefix --query 'logGroups[].[logGroupName]' --output text |
-              xargs -r -n 1 aws logs delete-log-group --log-group-name
-          done
+        with:
+          role-to-assume: ${{ vars.AWS_ROLE_ARN }}
+          aws-region: ${{ vars.AWS_REGION }}
+          role-duration-seconds: 14400
+          unset-current-credentials: true
+      - name: Delete what a killed run has left
+        if: always() && steps.credentials.outcome == 'success'
+        timeout-minutes: 90
+        run: npm run test:deploy -- --target aws --clean-up

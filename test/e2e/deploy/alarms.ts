@@ -1,10 +1,9 @@
 import { CloudWatchClient, SetAlarmStateCommand } from '@aws-sdk/client-cloudwatch'
 import { SNSClient, SubscribeCommand } from '@aws-sdk/client-sns'
 import { CreateQueueCommand, DeleteQueueCommand, ReceiveMessageCommand, SQSClient } from '@aws-sdk/client-sqs'
+import { PAGER } from './parts.ts'
 import { output, resourceId } from './sample.ts'
 import { eventually } from './shell.ts'
-
-const PAGER = 'outbox-sample-pager'
 
 /** Subscribes a queue to the topic of the sample, and sets off an alarm. The subscription stays, for `doctor`. */
 export async function hearAlarm(): Promise<void> {
@@ -25,14 +24,10 @@ export async function hearAlarm(): Promise<void> {
     await new CloudWatchClient().send(
       new SetAlarmStateCommand({ AlarmName, StateValue: 'ALARM', StateReason: 'a drill' }),
     )
-    await eventually(
-      'the alarm',
-      async () => {
-        const { Messages = [] } = await sqs.send(new ReceiveMessageCommand({ QueueUrl, MaxNumberOfMessages: 10 }))
-        return Messages.some(({ Body }) => Body?.includes('a drill'))
-      },
-      60,
-    )
+    await eventually('the alarm', async () => {
+      const { Messages = [] } = await sqs.send(new ReceiveMessageCommand({ QueueUrl, MaxNumberOfMessages: 10 }))
+      return Messages.some(({ Body }) => Body?.includes('a drill'))
+    })
   } finally {
     await sqs.send(new DeleteQueueCommand({ QueueUrl }))
   }

@@ -1,48 +1,120 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import {
-  BatchExecuteStatementCommand,
+  type BatchExecuteStatementInput,
+  type BatchExecuteStatementOutput,
+  type BatchStatementError,
   type BatchStatementRequest,
-  DeleteTableCommand,
-  DynamoDBClient,
+  type DynamoDBClient,
   GetItemCommand,
+  PutItemCommand,
   TransactWriteItemsCommand,
 } from '@aws-sdk/client-dynamodb'
-import { createTables } from '../../../src/index.ts'
-import { guardedStatement } from '../../../src/table/guard.ts'
+import { thrownReason } from '../../../src/errors.ts'
+import { type Item, type Prepared, STATEMENT_CASES, type Tables } from './statement-cases.ts'
+import { changesOf, shapeOf } from './statement-shape.ts'
 
-/** Asks DynamoDB directly about behavior that the code relies on. Only a run with `--target aws` confirms it. */
-export async function checkAssumptions(): Promise<void> {
-  const client = new DynamoDBClient()
-  const TableName = `outbox-assumptions-${randomUUID()}`
-  const Key = { pk: { S: 'row' }, sk: { S: '-' } }
-  const read = async () => (await client.send(new GetItemCommand({ TableName, Key, ConsistentRead: true }))).Item
-  const errorOf = async (statement: BatchStatementRequest) =>
-    (await client.send(new BatchExecuteStatementCommand({ Statements: [statement] }))).Responses?.[0]?.Error
-  await createTables({ client, outboxTable: TableName })
-  try {
-    const insert = { Statement: `INSERT INTO "${TableName}" VALUE {'pk': 'row', 'sk': '-', 'shard': 'p#00', 'due': 1}` }
-    assert.equal(await errorOf(insert), undefined)
-    assert.equal((await errorOf(insert))?.Code, 'DuplicateItem')
+/** `problem`: undefined if DynamoDB did what the product expects. `shape`: undefined if no statement was sent. */
+export type CaseResult = { readonly name: string; readonly shape?: string; readonly problem?: string }
 
-    // SET and REMOVE in one statement, as the relay marks a row. One removed attribute does not exist.
-    const set = { first: { N: '1' }, second: { N: '2' } }
-    const row = { pk: 'row', sk: '-', shard: 'p#00', redrives: 0 }
-    const mark = guardedStatement(TableName, row, { set, remove: ['shard', 'due', 'accepted'] })
-    assert.equal(await errorOf(mark), undefined)
-    assert.deepEqual(await read(), { ...Key, ...set })
-    assert.equal((await errorOf(mark))?.Code, 'ConditionalCheckFailed')
+/** A statement, DynamoDB's answer, and the row right after it. */
+type Exchange = {
+  readonly statement: BatchStatementRequest
+  readonly error: BatchStatementError | undefined
+  readonly row: Item | undefined
+}
 
-    const Update = {
-      TableName,
-      Key,
-      UpdateExpression: 'ADD runs :one',
-      ExpressionAttributeValues: { ':one': { N: '1' } },
-    }
-    const transaction = { ClientRequestToken: randomUUID(), TransactItems: [{ Update }] }
-    for (const _time of [1, 2]) await client.send(new TransactWriteItemsCommand(transaction))
-    assert.deepEqual((await read())?.['runs'], { N: '1' })
-  } finally {
-    await client.send(new DeleteTableCommand({ TableName }))
+const CONDITION_CODES: readonly unknown[] = ['ConditionalCheckFailed', 'DuplicateItem']
+
+/**
+ * Runs each case twice: once as it is, and once with another process changing the row just before the statement. Goes on
+ * after a case that fails. Only a run with `--target aws` confirms the results for DynamoDB.
+ */
+export async function* checkStatements(tables: Tables): AsyncGenerator<CaseResult> {
+  for (const name of Object.keys(STATEMENT_CASES)) yield await checkCase(tables, name)
+}
+
+async function checkCase(tables: Tables, name: string): Promise<CaseResult> {
+  const { client } = tables
+  const prepare = () => STATEMENT_CASES[name]?.(tables, randomUUID()) ?? assert.fail(name)
+  const all: Exchange[] = []
+  let checked: BatchStatementRequest | undefined
+  /** Returns what the product has said, and the exchanges of this call. */
+  const watched = async <Result>(call: () => Promise<Result>, watch: Watch = {}): Promise<[Result, Exchange[]]> => {
+    const from = all.length
+    using _ = watchStatements(client, all, watch)
+    const result = await call()
+    // The product may get over a refusal with another form of the statement. The check must still report it.
+    assert(all.every(isUnderstood))
+    return [result, all.slice(from)]
   }
+  try {
+    const [holding] = await watched(prepare)
+    const [wasApplied, sent] = await watched(holding.act, { row: holding })
+    const at = sent.findIndex(({ error }) => error === undefined)
+    const { statement, row } = sent[at] ?? assert.fail('No statement was applied, although its condition holds')
+    checked = statement
+    for (const [attribute, value] of changesOf(statement))
+      assert.deepEqual(row?.[attribute], value, `The statement was accepted, but "${attribute}" is not as it says`)
+    assert(wasApplied, 'The statement was applied, but the product did not see that')
+
+    const [failing] = await watched(prepare)
+    const [seemsApplied, refused] = await watched(failing.act, { row: failing, rivalAt: all.length + at })
+    assert(refused[at]?.error, 'The statement was applied, although its condition fails')
+    assert.deepEqual(refused[at].row, failing.rival, 'The statement was refused, but has changed the row')
+    assert(!seemsApplied, 'The statement was refused, but the product did not see that')
+    return { name, shape: shapeOf(statement) }
+  } catch (thrown) {
+    const { statement = checked ?? all.at(-1)?.statement, error } = all.find((one) => !isUnderstood(one)) ?? {}
+    const reason = error === undefined ? thrownReason(thrown) : `${error.Code}: ${error.Message}`
+    if (statement === undefined) return { name, problem: reason }
+    return { name, shape: shapeOf(statement), problem: `${statement.Statement}\n${reason}` }
+  }
+}
+
+function isUnderstood({ error }: Exchange): boolean {
+  return error === undefined || CONDITION_CODES.includes(error.Code)
+}
+
+/** `rivalAt`: before the exchange with this index, the rival's row is stored. */
+type Watch = { readonly row?: Prepared; readonly rivalAt?: number }
+
+/** Adds each statement of the client to `exchanges`. */
+function watchStatements(client: DynamoDBClient, exchanges: Exchange[], { row, rivalAt }: Watch): Disposable {
+  const name = 'watchStatements'
+  client.middlewareStack.add(
+    (next) => async (request) => {
+      const [statement] = (request.input as Partial<BatchExecuteStatementInput>).Statements ?? []
+      if (statement === undefined) return next(request)
+      if (row !== undefined && exchanges.length === rivalAt)
+        await client.send(new PutItemCommand({ TableName: row.TableName, Item: row.rival }))
+      const answer = await next(request).catch((error: Error) => {
+        exchanges.push({ statement, error: { Code: error.name as never, Message: error.message }, row: undefined })
+        throw error
+      })
+      const error = (answer.output as BatchExecuteStatementOutput).Responses?.[0]?.Error
+      exchanges.push({ statement, error, row: row && (await readRow(client, row)) })
+      return answer
+    },
+    { name, step: 'initialize' },
+  )
+  return { [Symbol.dispose]: () => void client.middlewareStack.remove(name) }
+}
+
+async function readRow(client: DynamoDBClient, { TableName, Key }: Pick<Prepared, 'TableName' | 'Key'>) {
+  return (await client.send(new GetItemCommand({ TableName, Key, ConsistentRead: true }))).Item
+}
+
+/** A transaction that is repeated with its token is applied once. */
+export async function checkRepeatedTransaction({ client, outboxTable: TableName }: Tables): Promise<void> {
+  const Key = { pk: { S: randomUUID() }, sk: { S: '-' } }
+  const Update = {
+    TableName,
+    Key,
+    UpdateExpression: 'ADD runs :one',
+    ExpressionAttributeValues: { ':one': { N: '1' } },
+  }
+  const transaction = { ClientRequestToken: randomUUID(), TransactItems: [{ Update }] }
+  for (const _time of [1, 2]) await client.send(new TransactWriteItemsCommand(transaction))
+  assert.deepEqual((await readRow(client, { TableName, Key }))?.['runs'], { N: '1' })
 }

@@ -3,6 +3,7 @@ import { CloudWatchClient, DeleteAlarmsCommand } from '@aws-sdk/client-cloudwatc
 import {
   GetEventSourceMappingCommand,
   type GetEventSourceMappingCommandOutput,
+  GetFunctionConfigurationCommand,
   UpdateEventSourceMappingCommand,
   UpdateFunctionConfigurationCommand,
 } from '@aws-sdk/client-lambda'
@@ -11,7 +12,7 @@ import type { Finding } from '../../../src/ops/index.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { lambda, output, resourceId } from './sample.ts'
-import { eventually } from './shell.ts'
+import { eventually, untilQueueHasChanged } from './shell.ts'
 
 const sqs = new SQSClient()
 
@@ -42,7 +43,10 @@ export async function findNothing(isEmulator: boolean): Promise<void> {
 export async function fixDrifts(folder: string): Promise<string> {
   const [relay, shop] = [await output('RelayMapping'), await resourceId('OrdersMapping')]
   const [queue, deadLetterQueue] = [await output('OrdersQueue'), await output('OrdersDeadLetterQueue')]
-  const settings = () => Promise.all([mappingOf(relay), mappingOf(shop), queueOf(queue), queueOf(deadLetterQueue)])
+  const settings = async () => {
+    await untilQueueHasChanged()
+    return Promise.all([mappingOf(relay), mappingOf(shop), queueOf(queue), queueOf(deadLetterQueue)])
+  }
   await changeMapping(relay, { BatchSize: 70 })
   await changeQueue(queue, { DelaySeconds: '1' })
   const before = await settings()
@@ -74,7 +78,11 @@ export async function findWhatNeedsDeployment(): Promise<void> {
   const AlarmNames = [await resourceId('OldestPending')]
   await new CloudWatchClient().send(new DeleteAlarmsCommand({ AlarmNames }))
   const Environment = { Variables: { OUTBOX_TABLE: 'another' } }
-  await lambda.send(new UpdateFunctionConfigurationCommand({ FunctionName: await output('Relay'), Environment }))
+  const FunctionName = await output('Relay')
+  await lambda.send(new UpdateFunctionConfigurationCommand({ FunctionName, Environment }))
+  await eventually('the function to change', async () => {
+    return (await lambda.send(new GetFunctionConfigurationCommand({ FunctionName }))).LastUpdateStatus !== 'InProgress'
+  })
   const { findings } = await doctor('--fix', '--yes')
   assert.match(
     findings.join('\n'),

@@ -13,7 +13,7 @@ import {
   requestMails,
   resourceId,
 } from './sample.ts'
-import { eventually } from './shell.ts'
+import { eventually, untilQueueHasChanged } from './shell.ts'
 
 const MAILS = 100
 const HANDLER = 'shop/send-confirmation'
@@ -48,6 +48,7 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
     return pending.count === 0 && consumers.some(({ queue }) => queue.visible === 3)
   })
   await new SQSClient().send(new PurgeQueueCommand({ QueueUrl }))
+  await untilQueueHasChanged()
   await enableMapping(UUID, true)
   await follow('docs/operate.md#after-a-queue-was-purged', shop)
   await expectEffects({ ...mailsAsked(2), purged: 'MAIL 1, MAIL 1, MAIL 1' })

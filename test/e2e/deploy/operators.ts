@@ -5,7 +5,8 @@ import type { OutboxStatus } from '../../../src/ops/index.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { deleteShopItem, expectEffects, output, putShopItem, requestMails } from './sample.ts'
-import { eventually, type } from './shell.ts'
+import { eventually, untilQueueHasChanged } from './shell.ts'
+import { table as tableNamed } from './things.ts'
 
 /** The id that the pages print. */
 const ID = '3fa9c1d2-0000-4000-8000-000000000000'
@@ -25,9 +26,9 @@ export async function followPagesForOperators(shop: string): Promise<void> {
   await follow('docs/workers.md', `${shop}/workers`)
   await follow('docs/several-stacks.md', `${shop}/several-stacks`, { 'eu-central-1': process.env['AWS_REGION'] ?? '' })
   await follow('docs/restore.md', shop, names)
-  await type('aws dynamodb delete-table --table-name restored')
+  await tableNamed('restored').remove()
   await follow('docs/runbook.md', shop, names)
-  await type('aws dynamodb delete-table --table-name ledger')
+  await tableNamed('ledger').remove()
 
   const queues = [await output('OrdersQueue'), await output('OrdersDeadLetterQueue')]
   await follow('docs/operate.md', shop, {
@@ -67,8 +68,10 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
 /** The queue refuses a long event, until it takes messages of any length again. */
 async function followAboutDeadRows(shop: string): Promise<void> {
   const QueueUrl = await output('OrdersQueue')
-  const limit = (MaximumMessageSize: string) =>
-    new SQSClient().send(new SetQueueAttributesCommand({ QueueUrl, Attributes: { MaximumMessageSize } }))
+  const limit = async (MaximumMessageSize: string) => {
+    await new SQSClient().send(new SetQueueAttributesCommand({ QueueUrl, Attributes: { MaximumMessageSize } }))
+    await untilQueueHasChanged()
+  }
   await limit('1024')
   await requestMails(LONG, ['order/19'])
   await expectDead(1)

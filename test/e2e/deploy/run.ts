@@ -1,43 +1,37 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
-import { mkdtemp, readFile } from 'node:fs/promises'
+import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
-import { inspect, parseArgs } from 'node:util'
+import { parseArgs } from 'node:util'
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { thrownReason } from '../../../src/errors.ts'
+import { createTables } from '../../../src/index.ts'
 import { hearAlarm } from './alarms.ts'
-import { checkAssumptions } from './assumptions.ts'
+import { checkRepeatedTransaction, checkStatements } from './assumptions.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
 import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
 import { dieAHundredTimes, killRedrives, redriveAll, repairPurgedQueue, replayAll } from './operate.ts'
 import { followPagesForOperators } from './operators.ts'
 import { deliverBySweeper, placeDocumentedOrder, placeOrders } from './orders.ts'
 import { findNoOthers } from './pages.ts'
+import { CHECK_TABLES, createdBy, PARTS, type Part } from './parts.ts'
 import { followDeployPage, followFirstPages, installShop } from './readme.ts'
+import { rehearse } from './rehearsal.ts'
+import { renderReport } from './report.ts'
 import { destroy, typeForSample, updateInPlace } from './sample.ts'
-import { ROOT } from './shell.ts'
+import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
+import { createSteps } from './steps.ts'
 import { deployTemplate } from './template.ts'
+import { removeAll } from './things.ts'
 import { deployTwoStacksTwice } from './two-stacks.ts'
 import { upgradeStack } from './upgrade.ts'
 
-/** The parts that can run alone. */
-const PARTS = {
-  assumptions: 'what the code assumes about DynamoDB',
-  'first-pages': 'README and docs/get-started.md',
-  upgrade: 'an upgrade of a released stack',
-  stacks: 'consumers in other stacks, and the role of an operator',
-  deployments: 'docs/deploy.md and docs/without-cdk.md',
-  alarms: 'an alarm of the sample reaches its topic',
-  doctor: 'doctor on the sample, after `alarms`',
-  sweeper: 'the sample without its stream',
-  operators: 'redrive, replay and the pages for operators, on the sample',
-}
-type Part = keyof typeof PARTS
-
 /**
  * `npm run test:deploy`: deploys the app of docs/get-started.md and the sample, and uses them. With `--target aws` in the
- * AWS account of the environment, else on an emulator on this machine, which `--install` installs first. Stops at the
- * first step that fails, unless `--keep-going`, and deletes what it has deployed. `--only` runs some of the parts that
- * `--list` names.
+ * AWS account of the environment, else on an emulator on this machine, which `--install` installs first. `--only` runs some
+ * of the parts that `--list` names. A part ends at its first failed step, unless `--keep-going`, and the others go on. At the
+ * end, and after Ctrl-C, it deletes what it has created, and writes `--report`. `--clean-up` only deletes.
  */
 const { values } = parseArgs({
   options: {
@@ -45,27 +39,71 @@ const { values } = parseArgs({
     target: { type: 'string' },
     only: { type: 'string', multiple: true },
     list: { type: 'boolean' },
-    'keep-going': { type: 'boolean' },
+    'keep-going': { type: 'boolean', default: false },
+    'clean-up': { type: 'boolean' },
+    report: { type: 'string', default: join(ROOT, 'deploy-report.md') },
   },
 })
+const print = (text: string): void => void process.stdout.write(`${text}\n`)
+// After Ctrl-C, a program such as `tee` no longer reads. The clean-up must go on.
+process.stdout.on('error', () => {})
 const only = values.only?.flatMap((names) => names.split(','))
 if (values.list || only?.some((name) => !Object.hasOwn(PARTS, name))) {
-  process.stdout.write('--only takes these parts:\n')
-  for (const [name, about] of Object.entries(PARTS)) process.stdout.write(`  ${name.padEnd(13)}${about}\n`)
+  print('--only takes these parts:')
+  for (const [name, { about }] of Object.entries(PARTS)) print(`  ${name.padEnd(13)}${about}`)
   process.exit(values.list ? 0 : 2)
 }
-const onAws = values.target === 'aws'
-if (values.target !== undefined && (!onAws || process.env['AWS_ENDPOINT_URL']))
-  throw new Error('The only target is aws, and then AWS_ENDPOINT_URL must not be set.')
+const { target = 'emulator' } = values
+const endpoint = process.env['AWS_ENDPOINT_URL'] ?? ''
+const TARGETS = {
+  emulator: true,
+  aws: endpoint === '',
+  'running-emulator': /^https?:\/\/127\.0\.0\.1:\d+$/.test(endpoint),
+}
+if (!Object.entries(TARGETS).some(([name, fits]) => name === target && fits)) {
+  print('--target takes aws if AWS_ENDPOINT_URL is not set, or running-emulator if it is a port of 127.0.0.1.')
+  process.exit(2)
+}
+const onAws = target === 'aws'
+if (onAws) Object.assign(pace, AWS_PACE)
+const ALL = Object.keys(PARTS) as readonly Part[]
+const SAMPLE: readonly Part[] = ['alarms', 'doctor', 'sweeper', 'operators']
+/** They need an emulator that this run has started. The protected tables of `deployments` end only with it. */
+const LOCAL: readonly Part[] = ['deployments', 'rehearsal']
+const wanted = ALL.filter((part) => (only?.includes(part) ?? true) && (target === 'emulator' || !LOCAL.includes(part)))
+if (wanted.length === 0) {
+  print(`${LOCAL.join(' and ')} run only without --target.`)
+  process.exit(2)
+}
+const things = createdBy(wanted)
+const names = things.map(({ name }) => `  ${name}`).join('\n')
+
 const started = performance.now()
 const folder = await mkdtemp(join(tmpdir(), 'outbox-deploy-'))
 /** The app of docs/get-started.md. Whoever reads other pages works here too. */
 const shop = join(folder, 'shop')
-const leftBehind = ['outputs.json', 'order.json', 'answer.json'].map((file) => join(ROOT, file))
+const usesSample = wanted.some((part) => SAMPLE.includes(part))
+const leftBehind = usesSample ? ['outputs.json', 'order.json', 'answer.json'].map((file) => join(ROOT, file)) : []
 process.once('exit', () => {
   for (const path of [folder, ...leftBehind]) rmSync(path, { recursive: true, force: true })
 })
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1))
+
+const stop = new AbortController()
+const INTERRUPTED = 130
+/** npm passes on the signal that the terminal has sent already. */
+const SAME_SIGNAL_MS = 2000
+let stoppedAt = 0
+function interrupt(): void {
+  if (!stop.signal.aborted) {
+    stoppedAt = performance.now()
+    print('Interrupted. Deleting what was created, which can take minutes. Press Ctrl-C again to leave it.')
+    stop.abort()
+  } else if (performance.now() - stoppedAt > SAME_SIGNAL_MS) {
+    print(`These may be left. The same command with --clean-up deletes them:\n${names}`)
+    process.exit(INTERRUPTED)
+  }
+}
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, interrupt)
 
 // The commands find this Node, and the AWS CLI that is installed with the emulator.
 const PATH = [dirname(process.execPath), dirname(PYTHON), process.env['PATH']].join(delimiter)
@@ -73,30 +111,35 @@ const cdk = { CI: 'true', CDK_HOME: join(folder, 'cdk-home'), CDK_DISABLE_CLI_TE
 Object.assign(process.env, { PATH, ...cdk, npm_config_yes: 'true' })
 // Hundreds of short processes load the same code.
 process.env['NODE_COMPILE_CACHE'] ??= join(folder, 'compiled')
-if (values.install && !onAws) await installEmulator()
-const emulator = onAws ? undefined : await startEmulator(folder)
+if (values.install && target === 'emulator') await installEmulator()
+const emulator = target === 'emulator' ? await startEmulator(folder) : undefined
 Object.assign(process.env, emulator?.env)
 
-const ALL = Object.keys(PARTS) as readonly Part[]
-const SAMPLE: readonly Part[] = ['alarms', 'doctor', 'sweeper', 'operators']
-const failed: string[] = []
+const { step, results } = createSteps({
+  wanted,
+  keepGoing: values['keep-going'],
+  signal: stop.signal,
+  print,
+  ...(emulator && { explain: async () => `The log ends:\n${(await readFile(emulator.log, 'utf8')).slice(-4000)}` }),
+})
+const statements: string[] = []
 
-/** Runs a step if one of these parts is wanted. */
-async function step(parts: readonly Part[], title: string, run: () => Promise<unknown>): Promise<void> {
-  if (only !== undefined && !parts.some((part) => only.includes(part))) return
-  if (failed.length > 0 && !values['keep-going']) return
-  const began = performance.now()
-  process.stdout.write(`… ${title}\n`)
-  try {
-    const found = await run()
-    const seconds = Math.round((performance.now() - began) / 1000)
-    process.stdout.write(`✓ ${title}, ${seconds} s${typeof found === 'string' && found !== '' ? `: ${found}` : ''}\n`)
-  } catch (error) {
-    failed.push(title)
-    process.stdout.write(`✗ ${title}: ${inspect(error)}\n`)
-    if (emulator !== undefined)
-      process.stdout.write(`The log ends:\n${(await readFile(emulator.log, 'utf8')).slice(-4000)}\n`)
+/** Prints one line for each shape of statement. */
+async function checkAssumptions(): Promise<string> {
+  const tables = { client: new DynamoDBClient(), ...CHECK_TABLES }
+  await createTables(tables)
+  const failed: string[] = []
+  for await (const { name, shape = 'no statement', problem } of checkStatements(tables)) {
+    const line =
+      problem === undefined ? `✓ ${name}: ${shape}` : `✗ ${name}: ${shape}\n${problem.replace(/^/gm, '      ')}`
+    statements.push(line)
+    print(`  ${line}`)
+    if (problem !== undefined) failed.push(name)
+    throwIfStopped()
   }
+  await checkRepeatedTransaction(tables)
+  if (failed.length > 0) throw new Error(`These statements do not work as the product expects: ${failed.join('; ')}`)
+  return `${statements.length} shapes, each where its condition holds and where it fails`
 }
 
 /** The emulator writes down which permissions the functions used, and which of them they lacked. */
@@ -113,13 +156,14 @@ async function checkPermissions(log: string): Promise<string> {
 /** These have their own stacks, so they run while the sample waits for its sweeper. */
 async function deployOthers(): Promise<void> {
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
-  // Their protected tables would stay.
-  if (onAws) return
   await step(['deployments'], 'docs/deploy.md, word by word', () => followDeployPage(join(shop, 'deploy')))
   await step(['deployments'], 'docs/without-cdk.md, word by word', () => deployTemplate(join(shop, 'without-cdk')))
 }
 
-try {
+async function runSteps(): Promise<void> {
+  // First, because it needs the names that later steps use.
+  if (emulator !== undefined)
+    await step(['rehearsal'], 'this test reports a refused statement, and cleans up', () => rehearse(folder, emulator))
   await step(['assumptions'], 'DynamoDB does what the code assumes', checkAssumptions)
   await step(['first-pages'], 'README and docs/get-started.md, word by word', () => followFirstPages(shop))
   await step(['deployments', 'doctor', 'operators'], 'the package is installed', () => installShop(shop))
@@ -132,12 +176,12 @@ try {
   await step(['operators'], 'the order of docs/deploy.md is handled', placeDocumentedOrder)
   await step(['doctor'], 'a changed setting is deployed in place', updateInPlace)
   await step(SAMPLE, 'orders are handled once, those of a customer in order', placeOrders)
-  await step(['alarms', 'doctor', 'operators'], 'an alarm reaches a subscriber', hearAlarm)
+  await step(['alarms', 'doctor', 'operators'], 'an alarm reaches a subscriber', hearAlarm, ['alarms', 'doctor'])
   // Here, because `doctor` would only wait for the sample's first sweep.
   await step(['upgrade'], 'an upgrade from a141603 loses no waiting event and no dead letter', () =>
     upgradeStack(folder),
   )
-  await step(['doctor', 'operators'], 'doctor finds nothing', () => findNothing(!onAws))
+  await step(['doctor', 'operators'], 'doctor finds nothing', () => findNothing(!onAws), ['doctor'])
   await step(['doctor'], 'doctor finds changed settings, and fixes them', () => fixDrifts(shop))
   await step(['operators'], 'events that fail for good are dead-lettered', dieAHundredTimes)
   await step(['operators'], 'redrives are killed', killRedrives)
@@ -150,18 +194,66 @@ try {
     repairPurgedQueue(shop),
   )
   await step(['operators'], 'the pages for operators, word by word', () => followPagesForOperators(shop))
-  const withRoles = ALL.filter((part) => part !== 'assumptions')
-  if (emulator !== undefined) await step(withRoles, 'no role lacks a permission', () => checkPermissions(emulator.log))
+  const withRoles = ALL.filter((part) => part !== 'assumptions' && part !== 'rehearsal')
+  if (emulator !== undefined)
+    await step(withRoles, 'no role lacks a permission', () => checkPermissions(emulator.log), [])
   await step(['doctor'], 'doctor finds what only a deployment can fix', findWhatNeedsDeployment)
   await step(SAMPLE, 'cdk destroy, as in docs/deploy.md', destroy)
-  if (!onAws) await step([], 'no command of the documentation is left', findNoOthers)
-  const seconds = Math.round((performance.now() - started) / 1000)
-  if (failed.length === 0) process.stdout.write(`${only?.join(', ') ?? 'All'} passed in ${seconds} s.\n`)
-  else {
-    process.exitCode = 1
-    process.stdout.write(`Failed: ${failed.join('; ')}.\n`)
-    if (onAws) await typeForSample('npx cdk destroy')
+  const isWhole = wanted.length === ALL.length && results.every(({ status }) => status === 'passed')
+  if (isWhole) await step(ALL, 'no command of the documentation is left', findNoOthers)
+}
+
+/** Returns the exit code. */
+async function test(): Promise<number> {
+  const region = await new DynamoDBClient().config.region()
+  print(`In ${region} on ${onAws ? 'AWS' : 'the emulator'}, this test creates and then deletes:\n${names}`)
+  if (wanted.some((part) => part !== 'assumptions' && part !== 'rehearsal'))
+    print('It also runs cdk bootstrap. The stack CDKToolkit stays, with the code that was uploaded to its bucket.')
+  // The clean-up goes by name, so it would delete what belongs to someone else.
+  const taken = await Promise.all(things.map(async ({ name, exists }) => ((await exists()) ? [name] : [])))
+  if (taken.flat().length > 0) {
+    print(`Nothing was done, because these exist already: ${taken.flat().join(', ')}.`)
+    print(
+      'Use another Region or account. If they are from an earlier run, the same command with --clean-up deletes them.',
+    )
+    return 2
   }
+  let left: readonly string[]
+  try {
+    await runSteps()
+  } finally {
+    left = await cleanUp()
+  }
+  const { out: commit } = await run('git', ['describe', '--always', '--dirty']).catch(() => ({ out: 'unknown' }))
+  const facts = { target, region, commit: commit.trim(), node: process.version, parts: wanted.join(', ') }
+  await writeFile(values.report, renderReport({ facts, statements, results, left }))
+  print(`The report is in ${values.report}.`)
+  const failed = results.filter(({ status }) => status === 'failed').map(({ title }) => title)
+  const skipped = results.filter(({ status }) => status === 'skipped').length
+  if (failed.length > 0) print(`Failed: ${failed.join('; ')}. Skipped: ${skipped} steps.`)
+  if (stop.signal.aborted) return INTERRUPTED
+  if (failed.length + left.length > 0) return 1
+  print(
+    `${only === undefined ? 'All' : wanted.join(', ')} passed in ${Math.round((performance.now() - started) / 1000)} s.`,
+  )
+  return 0
+}
+
+async function cleanUp(): Promise<readonly string[]> {
+  const left = await removeAll(things)
+  if (left.length === 0) print('All that the test creates is deleted.')
+  else
+    print(
+      `Could not delete these. Try the same command with --clean-up:\n${left.map((line) => `  ${line}`).join('\n')}`,
+    )
+  return left
+}
+
+try {
+  process.exitCode = values['clean-up'] ? Math.min(1, (await cleanUp()).length) : await test()
+} catch (error) {
+  print(`The test could not run. Check your Region, your credentials and the AWS CLI. ${thrownReason(error)}`)
+  process.exitCode = 2
 } finally {
   await emulator?.stop()
 }

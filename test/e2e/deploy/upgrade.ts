@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { ScanCommand } from '@aws-sdk/lib-dynamodb'
 import type { OutboxStatus, RedriveSummary } from '../../../src/ops/index.ts'
 import { folderOf, load } from '../../support/released.ts'
 import { outbox } from './outbox-command.ts'
 import { dynamo, enableMapping, resourceId, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
+import { removeStack, untilTableRests } from './things.ts'
 
 const RELEASE = 'a141603'
 const STACK = 'Upgraded'
@@ -35,6 +37,8 @@ export async function upgradeStack(folder: string): Promise<string> {
     const before = await resourceIds(STACK)
 
     await cdk(deploy, 'main')
+    // CloudFormation may finish before the ledger's new index can be read.
+    await untilTableRests(new DynamoDBClient(), await resourceId('OutboxShopLedger', STACK))
     assert.partialDeepStrictEqual(await resourceIds(STACK), before)
     for (const mapping of Object.values(mappings)) await enableMapping(mapping, true)
     const { code, json } = await outbox<RedriveSummary>('redrive', '--all', '--yes', ...SYSTEM)
@@ -49,7 +53,7 @@ export async function upgradeStack(folder: string): Promise<string> {
     })
     return `${keys.length} events were handled once, and ${Object.keys(before).length} resources are the same`
   } finally {
-    await cdk('destroy --force', 'main')
+    await removeStack(STACK)
   }
 }
 

@@ -8,10 +8,12 @@
 - an update of a `GlobalTable` lacks its logical id, so the table gets a new name: CloudFormation adds an index in place;
 - with TLS it would open port 443 too: only the port it was given.
 
+While its folder has a file `refused-statements`, it refuses the PartiQL that matches the regular expression in that file.
 It writes each pair of principal and action to its log, once, and whether it was allowed. It listens where BIND_HOST and GATEWAY_PORT say.
 """
 
 import json
+import os
 import re
 
 from ministack import app
@@ -26,6 +28,7 @@ as_it_was = {
     "checks": iam_actions.dynamodb_transaction_checks,
     "bus": eventbridge._describe_event_bus,
     "conditions": dynamodb._pq_conditions,
+    "parse": dynamodb._parse_partiql,
 }
 
 STATEMENT = re.compile(r'\s*(SELECT|INSERT|UPDATE|DELETE)\b[^"]*"([^"]+)"(?:\s*\.\s*"([^"]+)")?', re.IGNORECASE)
@@ -89,12 +92,22 @@ def conditions(where):
     return as_it_was["conditions"](where)
 
 
+def parse_statement(statement, *more, **named):
+    if os.path.exists("refused-statements"):
+        with open("refused-statements") as file:
+            if re.search(file.read(), statement):
+                place = f"{os.environ['MINISTACK_REGION']}:{os.environ['MINISTACK_ACCOUNT_ID']}"
+                raise ValueError(f"The emulator was told to refuse this on arn:aws:dynamodb:{place}:table/*")
+    return as_it_was["parse"](statement, *more, **named)
+
+
 iam_evaluator.enforce = enforce
 iam_actions.extract_iam_action = iam_action
 iam_actions.extract_resource_arn = iam_resource
 iam_actions.dynamodb_transaction_checks = iam_checks
 eventbridge._describe_event_bus = describe_event_bus
 dynamodb._pq_conditions = conditions
+dynamodb._parse_partiql = parse_statement
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
     update=provisioners._ddb_update, update_with_logical_id=True
 )

@@ -26,6 +26,8 @@ export async function installEmulator(): Promise<void> {
 
 export type Emulator = {
   readonly log: string
+  /** While this file exists, DynamoDB refuses the statements that match the regular expression in it. */
+  readonly refusedStatements: string
   /** What other processes need in their environment to use it. */
   readonly env: Readonly<Record<string, string>>
   readonly stop: () => Promise<void>
@@ -58,7 +60,8 @@ export async function startEmulator(folder: string): Promise<Emulator> {
     return child.exitCode !== null || text.includes('Running on https://127.0.0.1:')
   })
   if (child.exitCode !== null) throw new Error('The emulator did not start.')
-  return { log, env: await clientEnvironment(home, port), stop: () => stop(child, kill) }
+  const refusedStatements = join(home, 'refused-statements')
+  return { log, refusedStatements, env: await clientEnvironment(home, port), stop: () => stop(child, kill) }
 }
 
 async function stop(child: ChildProcess, kill: () => void): Promise<void> {

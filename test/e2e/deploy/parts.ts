@@ -1,0 +1,40 @@
+import { logGroups, queue, stacks, type Thing, table } from './things.ts'
+
+export const CHECK_TABLES = { outboxTable: 'dynamodb-outbox-check', ledgerTable: 'dynamodb-outbox-check-ledger' }
+export const PAGER = 'outbox-sample-pager'
+
+const SAMPLE = stacks('OutboxSample')
+const SHOP = [stacks('Shop'), table('shop'), logGroups('place-order'), logGroups('Shop', { generated: true })]
+
+/** The parts that can run alone, with everything that they create. Tables and logs come after the stacks that use them. */
+export const PARTS = {
+  assumptions: {
+    about: 'every shape of PartiQL that the product sends. It needs two tables, and no CDK',
+    creates: Object.values(CHECK_TABLES).map(table),
+  },
+  'first-pages': { about: 'README and docs/get-started.md', creates: SHOP },
+  upgrade: {
+    about: 'an upgrade of a released stack',
+    creates: [stacks('Upgraded'), logGroups('Upgraded', { generated: true })],
+  },
+  stacks: {
+    about: 'consumers in other stacks, and the role of an operator',
+    creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],
+  },
+  deployments: { about: 'docs/deploy.md and docs/without-cdk.md. Only on the emulator', creates: [] },
+  alarms: { about: 'an alarm of the sample reaches its topic', creates: [SAMPLE, queue(PAGER)] },
+  doctor: { about: 'doctor on the sample, after `alarms`', creates: [SAMPLE, queue(PAGER)] },
+  sweeper: { about: 'the sample without its stream', creates: [SAMPLE] },
+  operators: {
+    about: 'redrive, replay and the pages for operators, on the sample',
+    creates: [SAMPLE, queue(PAGER), ...['outbox', 'ledger', 'restored'].map(table)],
+  },
+  rehearsal: { about: 'this test with a refused statement, and with Ctrl-C. Only on the emulator', creates: [] },
+} satisfies Record<string, { readonly about: string; readonly creates: readonly Thing[] }>
+
+export type Part = keyof typeof PARTS
+
+export function createdBy(parts: readonly Part[]): readonly Thing[] {
+  const all = parts.flatMap((part): readonly Thing[] => PARTS[part].creates)
+  return [...new Map(all.map((thing) => [thing.name, thing])).values()]
+}

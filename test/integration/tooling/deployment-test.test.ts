@@ -1,0 +1,92 @@
+import { readFileSync } from 'node:fs'
+import { describe, expect, it, vi } from 'vitest'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { renderReport } from '../../e2e/deploy/report.ts'
+import { AWS_PACE, eventually, type } from '../../e2e/deploy/shell.ts'
+import { createSteps } from '../../e2e/deploy/steps.ts'
+import { removeAll, type Thing, untilTableRests } from '../../e2e/deploy/things.ts'
+
+const pass = async () => {}
+const fail = () => Promise.reject(new Error('no'))
+
+function setUp(keepGoing = false) {
+  const stop = new AbortController()
+  const { step, results } = createSteps({ wanted: ['a', 'b'], keepGoing, signal: stop.signal, print: () => {} })
+  return { step, stop, statuses: () => results.map(({ title, status }) => `${title} ${status}`) }
+}
+
+describe('the steps of the deployment test', () => {
+  it.each([
+    [false, 'skipped'],
+    [true, 'passed'],
+  ])('go on after a failed part (--keep-going: %s)', async (keepGoing, later) => {
+    const { step, statuses } = setUp(keepGoing)
+    await step(['a', 'b'], 'first', fail, ['a'])
+    await step(['a', 'c'], 'later', pass)
+    await step(['a', 'b'], 'shared', pass)
+    await step(['c'], 'unwanted', fail)
+    expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
+  })
+
+  it('end their waits and all their programs when they are interrupted', async () => {
+    const { step, stop, statuses } = setUp()
+    // The inner program keeps the output open, so the step ends only if that one ends too.
+    const running = [
+      step(['a'], 'program', () => type('sleep 100 & wait')),
+      step(['b'], 'wait', () => eventually('nothing', async () => false)),
+    ]
+    await type('true')
+    stop.abort()
+    await Promise.all(running)
+    await step(['a'], 'later', pass)
+    expect(statuses().toSorted()).toEqual(['later skipped', 'program interrupted', 'wait interrupted'])
+  })
+})
+
+it('the clean-up deletes stacks first, goes on after a failure, and names what is left', async () => {
+  const removed: string[] = []
+  const thing = (name: string, more: Partial<Thing> = {}): Thing => ({
+    name,
+    exists: async () => true,
+    remove: async () => void removed.push(name),
+    ...more,
+  })
+  const all = [thing('table'), thing('stuck', { isStack: true, remove: fail }), thing('stack', { isStack: true })]
+  expect([await removeAll(all), removed]).toEqual([['stuck: Error: no'], ['stack', 'table']])
+})
+
+it('the deployment test waits until a new index can be read, but not after a refusal', async () => {
+  const fake = createFakeDynamo()
+  fake.table('ledger').setIndexState('open', 'backfilling')
+  const rests = untilTableRests(fake.client, 'ledger')
+  await vi.waitFor(() => expect(fake.requests.length).toBeGreaterThan(1), { timeout: 4000 })
+  fake.table('ledger').setIndexState('open', 'active')
+  await rests
+  const { client } = createFakeDynamo({ failRequest: () => ({ code: 'AccessDeniedException' }) })
+  await expect(untilTableRests(client, 'ledger')).rejects.toMatchObject({ name: 'AccessDeniedException' })
+})
+
+it('the report has no account id, credential or name of a person', () => {
+  const text = [
+    'arn:aws:sts::123456789012:assumed-role/Admin/ann@example.com, arn:aws:iam::123456789012:user/team/ann',
+    'cdk-hnb659fds-assets-123456789012-eu-central-1 at 1766692800000',
+    `ASIA${'A'.repeat(16)} "SecretAccessKey": "abc/def"`,
+  ].join('\n')
+  const results = [{ title: 'deploy', status: 'failed', seconds: 1, text }] as const
+  const report = renderReport({ facts: {}, statements: [], results, left: ['stack Shop: in 123456789012'] })
+  expect(report).not.toMatch(/123456789012|ann|ASIA|abc/)
+  expect(report).toContain('assets-<account>-eu-central-1 at 1766692800000')
+  expect(report).toContain('stack Shop: in <account>')
+})
+
+it('the limits on AWS outlast a new index, and the credentials of the workflow outlast its steps', () => {
+  const workflow = readFileSync('.github/workflows/aws.yml', 'utf8')
+  const numbers = (name: string) =>
+    Array.from(workflow.matchAll(new RegExp(`${name}: (\\d+)`, 'g')), ([, n]) => Number(n))
+  const [job = 0, test = 0, cleanUp = 0] = numbers('timeout-minutes')
+  expect(AWS_PACE.changeSeconds).toBeGreaterThan(30 * 60)
+  expect(Math.min(test, cleanUp) * 60).toBeGreaterThan(AWS_PACE.changeSeconds)
+  expect(job).toBeGreaterThan(test + cleanUp)
+  const [forTest = 0, forCleanUp = 0] = numbers('role-duration-seconds')
+  expect([forTest > test * 60, forCleanUp > cleanUp * 60]).toEqual([true, true])
+})
