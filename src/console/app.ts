@@ -117,11 +117,12 @@ function addActions(app: Hono, system: OutboxSystem, { send, retry }: DevTools):
   act('retry', ({ id }: { readonly id: string }) => retry(id))
   const by = 'console'
   act('redrive', async (choice: Omit<RedriveOptions, 'by'>) => {
-    let overtaken = 0
+    let [overtaken, queuedBehind] = [0, 0]
     const onOutcome = (outcome: RedriveOutcome): void => {
       if (outcome.overtaken !== undefined) overtaken += 1
+      if (outcome.queuedBehind !== undefined) queuedBehind += 1
     }
-    return { ...(await redrive(system, { ...choice, by, onOutcome })), overtaken }
+    return { ...(await redrive(system, { ...choice, by, onOutcome })), overtaken, queuedBehind }
   })
   act('discard', (choice: Omit<RedriveOptions, 'by'>) => discard(system, { ...choice, by }))
 }

@@ -6,7 +6,7 @@ import { roundFrom } from '../event/hashed-id.ts'
 import { readVariables, withVariable } from '../first-use.ts'
 import { type Claim, failureOf, type LedgerWriteOutcome } from '../ledger/ledger.ts'
 import { nameEvent } from '../ledger/ledger-row.ts'
-import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../options.ts'
+import { checkBackoff, checkOptions, checkShortName, given, inRange, RANGES } from '../options.ts'
 import { logPatterns, patternsInRoutes } from '../patterns.ts'
 import { openLane, relayRows } from '../relay/relay-rows.ts'
 import type { Answer, RelayRun } from '../relay/run.ts'
@@ -115,7 +115,14 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         suspect = { pk: row.pk, sk: row.sk, due: 0 }
         return { status: 'unsent' }
       case 'unavailable': {
-        const { claim, reason } = outcome
+        const { claim, reason, detail } = outcome
+        table.telemetry.count('ledgerUnavailable')
+        table.logger.warn('ledger unavailable', {
+          handler: name,
+          reason,
+          ...given({ detail }),
+          table: ledger.tableName,
+        })
         // The claim may exist although its answer was lost. If it is for an event that must run alone, it would cost an
         // attempt when its lease ends.
         if (claim !== undefined) await ledger.release(claim, { due: clock.now(), reason })

@@ -6,7 +6,9 @@ import { HANDLER_MISSING_MS, planJobs } from '../consumer/jobs.ts'
 import { decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { roundFrom } from '../event/hashed-id.ts'
+import type { Unavailable } from '../ledger/ledger.ts'
 import { nameEvent } from '../ledger/ledger-row.ts'
+import { given } from '../options.ts'
 import type { Answer, Destination } from '../relay/run.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { createGate } from './gate.ts'
@@ -70,7 +72,7 @@ export function createHandling(handling: Handling): Destination {
       const first = { id, round: roundFrom(life, 0), lease: clock.now() + leaseMs, alone: false }
       const requests = jobs.map((job) => ({ ...job, ...first, about: { event: event && nameEvent(event) } }))
       const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
-      if ('status' in decisions) return postpone(handling, row, unavailable(handling, id, decisions.reason))
+      if ('status' in decisions) return postpone(handling, row, unavailable(handling, id, decisions))
       const ends: Ends = new Map()
       for (const [n, { name }] of jobs.entries()) {
         const decision = decisions[n]
@@ -95,9 +97,13 @@ export function createHandling(handling: Handling): Destination {
 const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
 
 /** Reports that the ledger did not answer. Returns when to try again. */
-function unavailable({ telemetry, logger, ledger, clock }: Handling, eventId: string, reason: string): number {
+function unavailable(
+  { telemetry, logger, ledger, clock }: Handling,
+  eventId: string,
+  { reason, detail }: Unavailable,
+): number {
   telemetry.count('ledgerUnavailable')
-  logger.warn('ledger unavailable', { eventId, reason, table: ledger.tableName })
+  logger.warn('ledger unavailable', { eventId, reason, ...given({ detail }), table: ledger.tableName })
   return clock.now() + IGNORE_MS
 }
 
@@ -119,7 +125,7 @@ async function runJob(
   const round = roundFrom(life, row.redrives)
   const delivery = { id, event, round, receiveCount: 1, redriven: row.redrives > 0 }
   const running = runHandler(handling, { ...delivery, ...invocation, job: { ...job, run }, alone })
-  const giveUp = (): RunOutcome => ({ status: 'retry', due: unavailable(handling, id, NO_ANSWER.reason) })
+  const giveUp = (): RunOutcome => ({ status: 'retry', due: unavailable(handling, id, NO_ANSWER) })
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(invocation.end)
   if (outcome.status !== 'retry') return outcome
   // During a pause, an event waits as long as it is old. So its row is read less and less often.
@@ -152,7 +158,7 @@ async function settle(handling: Handling, { row, id, life, jobs }: Task, ends: E
     // The row keeps the event until it is marked as dead. So nothing is lost if the process crashes here.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status !== 'written')
-      return postpone(handling, row, marked.status === 'stale' ? 0 : unavailable(handling, id, marked.reason))
+      return postpone(handling, row, marked.status === 'stale' ? 0 : unavailable(handling, id, marked))
     telemetry.count('deadLettered')
     handling.logger.error('event became a dead letter', {
       eventId: id,

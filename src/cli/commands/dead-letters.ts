@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { itemState } from '../../ops/dead-letters/dead-item.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import type { Selection } from '../../ops/dead-letters/selection.ts'
 import { holdText } from '../../ops/inspect/concerns.ts'
@@ -73,9 +74,9 @@ function renderGroups({ groups }: DeadLetters, width: number): string {
 function renderEach({ items }: DeadLetters, width: number): string {
   const entries = items
     .toSorted((a, b) => a.since - b.since)
-    .map(({ id, handler, reason, since, state = 'dead' }) => ({
-      cells: [shellWord(id), time(since), state],
-      text: `${handler}: ${reason}`,
+    .map((item) => ({
+      cells: [shellWord(item.id), time(item.since), itemState(item)],
+      text: `${item.handler}: ${item.reason}`,
     }))
   return renderEntries(['event', 'since', 'state'], entries, width)
 }
@@ -89,6 +90,7 @@ function renderSummary(found: DeadLetters, { each, seen, flags }: Listed, width:
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
   const parked = items.filter(({ state }) => state === 'parked').length
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
+  const redriven = items.filter((item) => item.redriven).length
   const nothing =
     seen === 0
       ? 'No dead letters.'
@@ -97,7 +99,11 @@ function renderSummary(found: DeadLetters, { each, seen, flags }: Listed, width:
   const some = `${count(items.length - parked, 'dead letter')} with ${count(groups.length, 'cause')}${parked > 0 ? `, and ${count(parked, 'parked event')}` : ''}.`
   return [
     renderLines(
-      [items.length === 0 ? none : some, retried > 0 && `${count(retried, 'is', 'are')} being tried again.`],
+      [
+        items.length === 0 ? none : some,
+        retried > 0 && `${count(retried, 'is', 'are')} being tried again.`,
+        redriven > 0 && `${count(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
+      ],
       width,
     ),
     renderFirst(holds, (first) =>

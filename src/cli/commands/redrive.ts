@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { type HandlerCounts, itemState } from '../../ops/dead-letters/dead-item.ts'
 import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
 import { resolveIds } from '../../ops/inspect/resolve-ids.ts'
 import { readPauses } from '../../ops/pause.ts'
@@ -21,6 +22,7 @@ type Options = FilterFlags &
     readonly as?: string
     readonly perSecond?: string
     readonly retrying?: boolean
+    readonly parked?: boolean
     readonly scan?: boolean
   }
 
@@ -50,7 +52,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
     { name, ...about, changes: true },
     io,
     async ({ system, target, options, args }) => {
-      const { all, as, retrying, reason, yes = false } = options
+      const { all, as, retrying, parked, reason, yes = false } = options
       const filter = filterOf(options)
       const isNarrowed = args.length + Object.keys(filter).length > 0
       if (!isNarrowed && !all)
@@ -67,7 +69,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const summary = await act(system, {
         select: { ...filter, ...given({ ids, all }) },
         by: whoActs(options.by, io),
-        ...given({ reason, as, retrying, perSecond }),
+        ...given({ reason, as, retrying, parked, perSecond }),
         dryRun: !yes,
         signal: io.signal,
         onProgress: progress.seen,
@@ -78,13 +80,16 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       if (summary === undefined) return EXIT.incomplete
       const left = name === 'redrive' && !isNarrowed ? 'failed again, and came back' : 'not selected'
       // Ids are looked up, so the other dead letters were not counted.
-      const counts = ids === undefined ? summary : { ...summary, left: 0 }
+      const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
       const hints = [
         outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
         name === 'discard' &&
           !retrying &&
+          !summary.spared &&
           summary.missing &&
           'For an event that is still being retried, add --retrying.',
+        ...sparedNotes(summary.spared, ids !== undefined),
+        summary.woken !== undefined && `${count(summary.woken, 'held group goes', 'held groups go')} on.`,
         ...(name === 'redrive'
           ? await pauseNotes(
               system,
@@ -117,7 +122,12 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
   addFilter(command.argument('[id...]', 'event ids, or their first characters'))
     .option('--all', 'all dead letters')
     .option('--scan', SCAN_HELP)
-  if (name === 'discard') return addActOptions(command.option('--retrying', 'also events that are still being retried'))
+  if (name === 'discard') {
+    command
+      .option('--retrying', 'also events that are being retried, or were redriven')
+      .option('--parked', 'also events that are parked in a held group')
+    return addActOptions(command)
+  }
   command
     .option('--as <consumer/handler>', 'the new name of --handler, if it was renamed')
     .option('--per-second <events>', 'at most this many events per second')
@@ -133,8 +143,24 @@ function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[],
 
 function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
   const tally = createTally()
-  for (const { handler, state = 'dead', outcome } of outcomes) if (outcome !== 'kept') tally.add(handler, state)
+  for (const one of outcomes) if (one.outcome !== 'kept') tally.add(one.handler, itemState(one))
   return tally
+}
+
+function totalOf(counts: HandlerCounts = {}): number {
+  return Object.values(counts)
+    .flatMap((states) => Object.values(states))
+    .reduce((sum, events) => sum + events, 0)
+}
+
+/** Says what `discard` has left although it matched the selection, and how to take that too. */
+function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {
+  return Object.entries(spared).flatMap(([handler, states]) =>
+    Object.entries(states).map(([state, events]) => {
+      const forParked = byId ? `--handler ${shellWord(handler)}` : '--parked'
+      return `Left alone in ${handler}: ${count(events, `${state} event`)}. To discard ${events === 1 ? 'it' : 'them'} too, add ${state === 'parked' ? forParked : '--retrying'}.`
+    }),
+  )
 }
 
 function renderOutcomes(outcomes: readonly RedriveOutcome[], width: number): string {
@@ -165,12 +191,17 @@ function renderWarnings(outcomes: readonly RedriveOutcome[], repair: Repair, wid
   const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
   const stillParked = (id: string): string =>
     `! Parked events do not run before ${shellWord(id)}. Redrive or discard that one.`
+  const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
+  const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
+    `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which waits in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
   return (
+    renderFirst([...blocked.values()], (first) => renderLines(first.map(behindWaiting), width), NAMED_GROUPS) +
     renderFirst(
       [...groups.values()],
       (first) => first.map((one) => renderOvertaken(one, repair, width)).join(''),
       NAMED_GROUPS,
-    ) + renderFirst([...heads], (first) => renderLines(first.map(stillParked), width), NAMED_GROUPS)
+    ) +
+    renderFirst([...heads], (first) => renderLines(first.map(stillParked), width), NAMED_GROUPS)
   )
 }
 

@@ -7,7 +7,14 @@ import { Act, Command, useAbout } from './parts.tsx'
 import { act } from './server.ts'
 
 type Action = 'redrive' | 'discard'
-type Plan = Pick<RedriveSummary, 'planned'> & { readonly action: Action; readonly overtaken?: number }
+/** What a discard takes besides dead letters. */
+type Also = { readonly retrying?: boolean; readonly parked?: boolean }
+type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared'> & {
+  readonly action: Action
+  readonly also: Also
+  readonly overtaken?: number
+  readonly queuedBehind?: number
+}
 
 /** Redrives or discards dead letters after a dry run. For a deployed system, it shows the command instead. */
 export function Resolve({ select }: { readonly select: Pick<Selection, 'ids' | 'handler' | 'failure'> }) {
@@ -18,8 +25,12 @@ export function Resolve({ select }: { readonly select: Pick<Selection, 'ids' | '
     return (
       <Command args={['redrive', ...ids, ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])]} />
     )
-  const dryRun = async (action: Action): Promise<void> => {
-    plan.value = { ...(await act<RedriveSummary>(action, { select, dryRun: true, reason: 'dry run' })), action }
+  const dryRun = async (action: Action, also: Also = {}): Promise<void> => {
+    plan.value = {
+      ...(await act<RedriveSummary>(action, { select, ...also, dryRun: true, reason: 'dry run' })),
+      action,
+      also,
+    }
   }
   const close = (): void => {
     plan.value = undefined
@@ -27,19 +38,35 @@ export function Resolve({ select }: { readonly select: Pick<Selection, 'ids' | '
   return (
     <div class="buttons">
       <Act run={() => dryRun('redrive')}>Redrive …</Act> <Act run={() => dryRun('discard')}>Discard …</Act>
-      {plan.value && <Confirm plan={plan.value} select={select} close={close} />}
+      {plan.value && <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} />}
     </div>
   )
 }
 
-type ConfirmProps = { readonly plan: Plan; readonly select: Selection; readonly close: () => void }
+type ConfirmProps = {
+  readonly plan: Plan
+  readonly select: Selection
+  readonly close: () => void
+  readonly dryRun: (action: Action, also: Also) => Promise<void>
+}
 
-function Confirm({ plan: { action, planned, overtaken = 0 }, select, close }: ConfirmProps) {
+function statesOf(counts: RedriveSummary['counts'] = {}): readonly (readonly [string, string])[] {
+  return Object.entries(counts).flatMap(([handler, states]) =>
+    Object.entries(states).map(([state, events]) => [state, `${events} ${state} in ${handler}`] as const),
+  )
+}
+
+function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
+  const { action, also, planned, counts, spared, overtaken = 0, queuedBehind = 0 } = plan
   const dialog = useRef<HTMLDialogElement>(null)
   const reason = useRef<HTMLInputElement>(null)
   useEffect(() => dialog.current?.showModal(), [])
   const confirm = async (): Promise<void> => {
-    const { done, kept } = await act<RedriveSummary>(action, { select, reason: reason.current?.value || undefined })
+    const { done, kept } = await act<RedriveSummary>(action, {
+      select,
+      ...also,
+      reason: reason.current?.value || undefined,
+    })
     if (kept > 0 || done === 0)
       throw new Error(`Only ${done} of ${count(planned, 'dead letter')} moved. Close this, and look again.`)
     close()
@@ -48,6 +75,20 @@ function Confirm({ plan: { action, planned, overtaken = 0 }, select, close }: Co
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={close}>
       <h2 id="question">{action === 'redrive' ? `Send ${letters} again?` : `Give up ${letters}?`}</h2>
+      <p>
+        {statesOf(counts)
+          .map(([, text]) => text)
+          .join(', ')}
+      </p>
+      {statesOf(spared).map(([state, text]) => (
+        <p key={text}>
+          Left alone: {text}.{' '}
+          <Act run={() => dryRun(action, { ...also, [state === 'parked' ? 'parked' : 'retrying']: true })}>Include</Act>
+        </p>
+      ))}
+      {queuedBehind > 0 && (
+        <p class="failure">An event of the same group waits in the queue. If it waits for this one, neither runs.</p>
+      )}
       {overtaken > 0 && (
         <p class="failure">Later events of the same group may have been handled. Then this overwrites a newer state.</p>
       )}

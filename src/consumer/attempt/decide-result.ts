@@ -79,6 +79,12 @@ export function errorFields({ logErrorMessages }: RunDependencies, error: unknow
   return { ...thrownFields(error), ...(logErrorMessages && { reason: thrownReason(error) }) }
 }
 
+/**
+ * One message brings all parked events of a hold, and each wait of any of them is a receive of that message. So a parked
+ * event waits by its own runs, until these receives are used up. The rest of SQS's 1,000 still last for 14 days.
+ */
+const SHARED_RECEIVES = 500
+
 const WAITS = 'event waits; no attempt is used up'
 
 /**
@@ -89,7 +95,7 @@ const WAITS = 'event waits; no attempt is used up'
  */
 function decideWait(
   { ledger, clock, logger }: RunDependencies,
-  { receiveCount, late, signal }: HandlerRun,
+  { receiveCount: receives, parked, late, signal }: HandlerRun,
   { claim, commit, thrown }: Ended,
 ): Result | undefined {
   const waiting = (due: number, write: Result['write']): Result => ({
@@ -98,6 +104,7 @@ function decideWait(
     counts: ['deferred'],
   })
 
+  const receiveCount = parked === undefined ? receives : Math.max(claim.runs, receives - SHARED_RECEIVES)
   const asked = planWait(thrown?.error, receiveCount, clock)
   if (asked !== undefined) {
     const { due, pauseUntil } = asked

@@ -14,6 +14,7 @@ import {
 } from '../../ledger/ledger.ts'
 import { type LedgerKey, nameEvent } from '../../ledger/ledger-row.ts'
 import { hasLetter, isDead, isDone, nextTry } from '../../ledger/state.ts'
+import { given } from '../../options.ts'
 import type { Logger } from '../../telemetry.ts'
 import { refusing } from '../jobs.ts'
 import { createCommitContext } from './commit-context.ts'
@@ -281,12 +282,13 @@ export function notWritten(
 export function waitForLedger(
   { telemetry, clock, logger, ledger }: RunDependencies,
   { id, receiveCount, claim }: Unwritten,
-  { reason }: Unavailable,
+  { reason, detail }: Unavailable,
 ): Extract<RunOutcome, { status: 'retry' }> {
   telemetry.count('ledgerUnavailable')
   const hint = reason === 'SyntaxError' && {
     hint: 'the answer is not JSON; moto, for example, lacks the PartiQL of the ledger',
   }
-  logger.warn('ledger unavailable', { eventId: id, handler: claim.name, reason, table: ledger.tableName, ...hint })
+  const why = { reason, ...given({ detail }), ...hint }
+  logger.warn('ledger unavailable', { eventId: id, handler: claim.name, table: ledger.tableName, ...why })
   return { status: 'retry', due: Math.max(clock.now() + waitSeconds(receiveCount) * 1000, claim.lease ?? 0) }
 }

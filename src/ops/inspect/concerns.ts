@@ -72,23 +72,27 @@ const SWEEPER_LATE_MS = 180_000
 const OLD_MESSAGE_MS = 300_000
 const NAMED_HOLDS = 5
 
-/** Decides what needs attention. */
+/** Decides what needs attention. `leftover`: messages in the dead-letter queues that are copies of resolved dead letters. */
 export function judgeStatus(
   facts: StatusFacts,
   backlogs: readonly Backlog[],
   system: Pick<OutboxSystem, 'outboxTable'>,
+  leftover = 0,
 ): Verdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
   return {
-    concerns: [...aboutOutbox(facts, system), ...aboutHandlers(facts), ...aboutQueues(facts, backlogs)],
-    notes: unexplained.map(
-      ({ name, inFlight, visibilityMs }) =>
-        `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
-        `not start, as after a bad deployment, they and their groups wait for the queue's visibility timeout` +
-        `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback.`,
-    ),
+    concerns: [...aboutOutbox(facts, system), ...aboutHandlers(facts, leftover), ...aboutQueues(facts, backlogs)],
+    notes: [
+      ...aboutLeftovers(leftover),
+      ...unexplained.map(
+        ({ name, inFlight, visibilityMs }) =>
+          `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
+          `not start, as after a bad deployment, they and their groups wait for the queue's visibility timeout` +
+          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback.`,
+      ),
+    ],
   }
 }
 
@@ -131,7 +135,12 @@ function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'o
     }
 }
 
-function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts): Generator<Concern> {
+function* aboutLeftovers(leftover: number): Generator<string> {
+  if (leftover > 0)
+    yield `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. \`redrive --all --yes\` deletes such copies.`
+}
+
+function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts, leftover: number): Generator<Concern> {
   for (const pause of pauses) {
     const command = pause.operator && `resume ${pause.name}`
     yield { kind: 'paused', text: pauseText(pause), ...given({ since: pause.operator?.since, command }) }
@@ -158,10 +167,18 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts)
   const more =
     stored > 0 && copies > stored ? `, and ${count(copies - stored, 'more message')} in the dead-letter queues` : ''
   const since = stored === 0 ? undefined : Math.min(...failed.map((handler) => handler.since))
-  if (stored + copies > 0)
+  const redriven = failed.reduce((sum, handler) => sum + (handler.redriven ?? 0), 0)
+  const sent = redriven === 0 ? '' : ` (${redriven.toLocaleString('en')} redriven)`
+  if (leftover > 0 && copies > leftover)
+    yield {
+      kind: 'unread',
+      text: `${count(copies - leftover, 'message')} in the dead-letter queues, behind copies of resolved dead letters`,
+      command: 'dead-letters',
+    }
+  if (leftover === 0 && stored + copies > 0)
     yield {
       kind: 'dead',
-      text: count(stored || copies, 'dead letter') + more,
+      text: count(stored || copies, 'dead letter') + sent + more,
       command: 'dead-letters',
       ...given({ since }),
     }

@@ -13,6 +13,8 @@ export type HandlerStatus = {
   /** Events that wait without using up attempts. */
   readonly waiting: number
   readonly dead: number
+  /** Those of `dead` that were sent again, and that no consumer has claimed since. Absent if there are none. */
+  readonly redriven?: number
   readonly parked: number
   /** Retrying and waiting events that have been open for more than a minute, or have failed three times. */
   readonly overdue: number
@@ -74,6 +76,7 @@ function summarize(name: string, retries: readonly Retry[], letters: readonly De
     retrying: retries.length - waiting,
     waiting,
     dead: dead.length,
+    ...given({ redriven: dead.filter(({ redriven }) => redriven).length || undefined }),
     parked: letters.length - dead.length,
     overdue: retries.filter(({ since, attempts }) => now - since > OVERDUE_MS || attempts >= OVERDUE_ATTEMPTS).length,
     late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,

@@ -9,6 +9,7 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts
 import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
+import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
 
 export type { Pulse, RowCount } from './status-facts.ts'
@@ -43,7 +44,11 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
     readPauses(checked, unchecked),
   ])
   const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses }
-  const verdict = judgeStatus(facts, await readBacklogs(checked, facts, unchecked), checked)
+  const [backlogs, leftover] = await Promise.all([
+    readBacklogs(checked, facts, unchecked),
+    countResolvedCopies(checked, facts),
+  ])
+  const verdict = judgeStatus(facts, backlogs, checked, leftover)
   return { ...facts, ...verdict, pull: workers, ...given({ unchecked: ifAny(unchecked) }) }
 }
 

@@ -199,7 +199,7 @@ describe('forget', () => {
     shop.deploy({ handlers: [shop.named('charge')] })
     await redrive(shop.system, { ...of('c/pay'), as: 'c/charge' })
     expect((await forget(shop.system, { id }, ANN)).remains).toMatchObject([{ where: 'queue' }])
-    await shop.run(MINUTE)
+    await shop.run(60 * MINUTE)
     expect((await forget(shop.system, { id }, ANN)).remains).toBeUndefined()
     expect(await shop.search('secret')).toEqual([])
   })

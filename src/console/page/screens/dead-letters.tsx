@@ -49,7 +49,7 @@ export function DeadLettersScreen() {
             Type: EventLink,
             Key: nameOf,
             Handler: ({ handler }) => handler,
-            State: ({ state = 'dead' }) => <State name={state} />,
+            State: ({ state = 'dead', redriven }) => <State name={redriven ? 'redriven' : state} />,
             Since: ({ since }) => <Time at={since} />,
           }}
         />

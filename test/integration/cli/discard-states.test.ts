@@ -1,0 +1,39 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { on, retryLater } from '../../../src/consumer/index.ts'
+import { permanentError } from '../../../src/errors.ts'
+import { connectCommand, runCommand } from '../../support/command-line.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+import { openOnCall } from '../../support/on-call.ts'
+
+it('says what discard leaves alone and how to take it, and warns of a redrive behind a waiting event', async () => {
+  const engine = await startDynamo()
+  onTestFinished(engine.stop)
+  const handle = ({ key }: { readonly key?: string }): void => {
+    throw key === 'waits' ? retryLater({ seconds: 3600 }) : permanentError('refused')
+  }
+  const hold = on('order.placed', 'hold', (event) => event.group === 'held' && handle(event), { onDeadLetter: 'hold' })
+  const pay = on('order.placed', 'pay', (event) => event.group !== 'held' && handle(event))
+  const world = await openOnCall(engine.client, { c: { handlers: [hold, pay] } })
+  onTestFinished(world.stop)
+  const resources = await connectCommand(world.system)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const type = async (line: string): Promise<string> => {
+    const { code, out } = await runCommand([...line.split(' '), ...resources])
+    return `${out.replace(/\s+/g, ' ')}exit ${code}`
+  }
+  for (const key of ['1', '2', '3']) await world.write({ key, group: 'held' })
+  const [dead, waiting] = [await world.write({ key: '4', group: 'g' }), await world.write({ key: 'waits', group: 'g' })]
+  await world.run()
+
+  expect(await type('redrive --handler c/pay --yes')).toMatch(
+    new RegExp(`! ${dead} goes to the end of its group, behind ${waiting}, which waits in c/pay.*exit 0`),
+  )
+  expect(await type('dead-letters --each')).toMatch(/ redriven .*1 was redriven, and has not run yet/)
+  const plan = await type('discard --all --reason test')
+  expect(plan).toMatch(/c\/hold: 1 dead 1 dead letter would be discarded\. .*exit 0/)
+  expect(plan).toContain('Left alone in c/hold: 2 parked events. To discard them too, add --parked.')
+  expect(plan).toContain('Left alone in c/pay: 1 redriven event. To discard it too, add --retrying.')
+  expect(await type('discard --handler c/pay --retrying --reason test')).toContain('c/pay: 1 redriven, 1 waiting')
+  expect(await type('discard --all --reason test --yes')).toContain('1 held group goes on.')
+  expect(await type('discard --all --parked --reason test --yes')).toMatch(/c\/hold: 2 parked .*exit 0/)
+})

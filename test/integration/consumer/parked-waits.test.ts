@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest'
+import { retryLater } from '../../../src/consumer/index.ts'
+import { pause, redrive, resume } from '../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+
+const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
+
+async function openHeld(events: number) {
+  const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+  const [id] = await shop.order(upTo(events), 'g')
+  return { shop, release: () => redrive(shop.system, { ...ANN, select: { ids: [id] } }) }
+}
+
+it('1,000 parked events run within ten minutes if each fourth is told once to wait a second', {
+  timeout: 120_000,
+}, async () => {
+  const { shop, release } = await openHeld(1000)
+  const told = new Set<unknown>()
+  shop.handle = ({ event: { key } }) => {
+    if (Number(key) % 4 > 0 || told.has(key)) return
+    told.add(key)
+    throw retryLater({ seconds: 1 })
+  }
+  await release()
+  await shop.run(10 * MINUTE)
+  expect(shop.done).toEqual(upTo(1000).map((key) => `pay ${key}`))
+})
+
+it('the message of a hold stays below 1,000 receives if one event after another waits for hours', async () => {
+  const { shop, release } = await openHeld(12)
+  await pause(shop.system, { ...ANN, name: 'c/pay' })
+  shop.skip(MINUTE)
+  await release()
+  await shop.run(DAY)
+  const runs = new Map<unknown, number>()
+  shop.handle = ({ event: { key } }) => {
+    runs.set(key, (runs.get(key) ?? 0) + 1)
+    if (Number(runs.get(key)) < 90) throw retryLater({ seconds: 1 })
+  }
+  await resume(shop.system, { name: 'c/pay' })
+  const before = shop.runs.length
+  await shop.run(6 * HOUR)
+  // The pause has taken about 230 receives. By their own runs alone, the events would take 1,068 more in half an hour.
+  expect(shop.runs.length - before).toBeGreaterThan(300)
+  expect(shop.runs.length - before).toBeLessThan(600)
+})
