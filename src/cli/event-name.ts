@@ -20,7 +20,7 @@ export type NameFlags = {
 
 export const SCAN_HELP = 'search whole tables, if nothing else leads to the event'
 
-export const NOT_FOUND =
+const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
 
 /** {@link NOT_FOUND}, and for a name that looks like a list, that it is not one. */

@@ -6,7 +6,7 @@ import { showEvent } from '../../ops/inspect/show-event.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
-import { addEventName, type NameFlags, NOT_FOUND, readEventName, searchOptions } from '../event-name.ts'
+import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderFirst, renderLines, renderUnchecked } from '../render.ts'
 import { namesText, renderEvent } from '../render-event.ts'
@@ -39,13 +39,19 @@ export function forgetCommand(io: Io): Command {
       if (options.json) printJson(io, withTarget(report, target, tally))
       else
         io.out(
-          renderTarget(target, tally, io.columns) + renderDone(report, isGroup(ref) || related === true, io.columns),
+          renderTarget(target, tally, io.columns) +
+            renderDone(
+              report,
+              { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) },
+              io.columns,
+            ),
         )
       // A consumer that was left alone may still have the data.
       const isWhole = (report.remains ?? report.unchecked) === undefined && target.leftAlone.length === 0
       return isFound(report) && isWhole ? EXIT.ok : EXIT.incomplete
     }
-    if (report.events?.length === 0) throw usageError([NOT_FOUND, ...(report.unchecked ?? [])].join('\nNot checked: '))
+    if (report.events?.length === 0)
+      throw usageError([notFound(args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
     const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
     if (options.json)
       printJson(
@@ -95,14 +101,15 @@ function renderPlan(report: ForgetReport, { undelivered }: Options, width: numbe
   )
 }
 
-function renderDone(report: ForgetReport, mayBeMany: boolean, width: number): string {
+/** `none`: what to say if no event was found. */
+type Asked = { readonly mayBeMany: boolean; readonly none: string }
+
+function renderDone(report: ForgetReport, { mayBeMany, none }: Asked, width: number): string {
   const { events = [], entries, messages, remains = [] } = report
   const row = report.row === 'forgotten' ? 'Deleted the data in the row' : 'No row was found'
   const what = mayBeMany || events.length > 1 ? `Deleted the data of ${count(events.length, 'event')}` : row
   const others = `${count(entries, 'ledger row')} and ${count(messages, 'message')} in dead-letter queues`
-  const lines = isFound(report)
-    ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH]
-    : [`Nothing was deleted. ${NOT_FOUND}`]
+  const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH] : [`Nothing was deleted. ${none}`]
   return (
     renderLines(lines, width) +
     renderEvents(

@@ -4,7 +4,7 @@ import { namesOf } from '../../ops/dead-letters/dead-item.ts'
 import type { ChainEvent } from '../../ops/inspect/chain.ts'
 import { pauseText } from '../../ops/inspect/concerns.ts'
 import type { EventRef } from '../../ops/inspect/find-event.ts'
-import { resolveIds } from '../../ops/inspect/resolve-ids.ts'
+import { oneId, resolveIds } from '../../ops/inspect/resolve-ids.ts'
 import type { HistoryEntry } from '../../ops/inspect/row-summary.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/inspect/search.ts'
 import { type EventView, showEvent } from '../../ops/inspect/show-event.ts'
@@ -44,8 +44,7 @@ async function refOf(system: CheckedSystem, query: Query, search: SearchOptions)
     return group === undefined
       ? { source, key, exact: exact !== undefined }
       : { source, group, sequence: Number(sequence) }
-  const [whole = id] = await resolveIds(system, [id], search)
-  return { id: whole }
+  return { id: oneId(await resolveIds(system, [id], search)) }
 }
 
 /** The handlers in `dev` that take this type, and have not started. */

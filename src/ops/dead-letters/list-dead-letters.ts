@@ -2,10 +2,12 @@ import type { LedgerTable } from '../../ledger/items.ts'
 import { checkOptionsLeniently } from '../../lenient-options.ts'
 import { given } from '../../options.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
+import { readPastedSelection } from '../inspect/resolve-ids.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import type { ProgressOptions } from '../progress.ts'
+import { handlerRanges } from '../several.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { type DeadItem, failureKind } from './dead-item.ts'
@@ -59,8 +61,9 @@ const DEFAULT_PAGE = 100
 export async function listDeadLetters(system: OutboxSystem, options: DeadLetterOptions = {}): Promise<DeadLetters> {
   const checked = checkSystem('listDeadLetters', system)
   checkOptionsLeniently('listDeadLetters', options, OPTIONS)
-  const { select = { all: true }, limit, after, signal, onProgress } = options
-  checkSelection('listDeadLetters.select', select)
+  const { select: typed = { all: true }, limit, after, signal, onProgress } = options
+  checkSelection('listDeadLetters.select', typed)
+  const select = await readPastedSelection(checked, typed, signal)
   let seen = 0
   const wants = (item: DeadItem): boolean => {
     seen += 1
@@ -137,9 +140,9 @@ async function listPage(listing: Listing, { limit = DEFAULT_PAGE, after, select 
         if (wants(item)) yield [item, position]
       }
     }
-  const lettersOf = (ledger: LedgerTable): ListPart<DeadItem> =>
+  const lettersOf = (ledger: LedgerTable, handler: string | undefined): ListPart<DeadItem> =>
     async function* (start) {
-      const range = { list: 'dead', handler: select?.handler, after: start, pageSize: 2 * (limit + 1), signal } as const
+      const range = { list: 'dead', handler, after: start, pageSize: 2 * (limit + 1), signal } as const
       for await (const entry of openEntries(ledger, range, unchecked)) {
         const { item } = storedLetter(system, { ...entry, ledger })
         if (entry.parts > 0 && entry.state !== 'done' && wants(item)) yield [item, entry.cursor]
@@ -150,7 +153,10 @@ async function listPage(listing: Listing, { limit = DEFAULT_PAGE, after, select 
     const placed = queues.items.map((item) => [item, `${item.since} ${item.id} ${item.handler}`] as const)
     yield* placed.filter(([, position]) => position > start).sort(([, a], [, b]) => (a < b ? -1 : 1))
   }
-  const page = await readPage([...ALL_DEAD_SHARDS.map(rowsOf), ...ledgers(system).map(lettersOf), copies], limit, after)
+  const letters = ledgers(system).flatMap((ledger) =>
+    handlerRanges(select?.handler).map((name) => lettersOf(ledger, name)),
+  )
+  const page = await readPage([...ALL_DEAD_SHARDS.map(rowsOf), ...letters, copies], limit, after)
   return { ...queues, ...page }
 }
 

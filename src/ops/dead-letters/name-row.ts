@@ -4,6 +4,7 @@ import { readRow } from '../dynamo-outbox-rows.ts'
 import { eventIdOf, mayHaveOtherId } from '../inspect/find-event.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
+import { valuesOf } from '../several.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { type DeadItem, rowItem } from './dead-item.ts'
@@ -19,16 +20,17 @@ type NamedRow = { readonly item: DeadItem; readonly isShared: boolean }
  * body. A worker's row stands for all handlers that gave it up: its reason names one, and the ledger has the others.
  */
 export async function nameRow({ system, select, unchecked }: Selecting, row: RowSummary): Promise<NamedRow> {
-  const { ids, handler = '' } = select
+  const { ids } = select
   const id = ids === undefined || ids.includes(row.id) ? row.id : await readEventId(system, row)
   const item = { ...rowItem(row), id }
   const [stated = ''] = item.reason.split(': ', 1)
-  const [consumer = ''] = handler.split('/', 1)
-  if (item.handler !== 'worker' || !HANDLER.test(stated) || !covers(consumer, stated)) return { item, isShared: false }
-  if (handler === consumer) return { item: { ...item, handlers: [stated] }, isShared: false }
+  const [consumer = ''] = stated.split('/', 1)
+  const named = valuesOf(select.handler).filter((name) => covers(consumer, name))
+  if (item.handler !== 'worker' || !HANDLER.test(stated) || named.length === 0) return { item, isShared: false }
+  if (named.includes(consumer)) return { item: { ...item, handlers: [stated] }, isShared: false }
   const { handlings } = await readEverywhere(system, await readEventId(system, row))
   const dead = handlings.filter((one) => isGivenUp(one.row)).map(({ name }) => name)
-  if (dead.length === 0 && stated !== handler)
+  if (dead.length === 0 && !named.includes(stated))
     unchecked.add('which handlers gave up the dead rows of workers: add --ledger-table, or use --handler worker')
   return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared: dead.length !== 1 }
 }

@@ -5,10 +5,12 @@ import { eachAtOnce } from '../../pool.ts'
 import { readRow } from '../dynamo-outbox-rows.ts'
 import { discardDeadRow, type RowChange, redriveDeadRow } from '../dynamo-row-changes.ts'
 import { eventIdOf } from '../inspect/find-event.ts'
+import { readPastedSelection } from '../inspect/resolve-ids.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../inspect/row-summary.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
+import { valuesOf } from '../several.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { actOnLetters, type Pass, type Result } from './act-on-letters.ts'
@@ -16,7 +18,7 @@ import { createCounts, type DeadItem, type HandlerCounts } from './dead-item.ts'
 import { eachDeadRow } from './dead-rows.ts'
 import { nameRow } from './name-row.ts'
 import { createOrderCheck } from './overtaken.ts'
-import { checkSelection, isSelected, type Selection, selectsRowsOnly } from './selection.ts'
+import { checkSelection, isSelected, refuseLists, type Selection, selectsRowsOnly } from './selection.ts'
 import { createWaitCheck } from './waiting-ahead.ts'
 
 export type RedriveOptions = ProgressOptions & {
@@ -112,12 +114,13 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
   const { as, ...others } = options
   if (as === undefined) return act('redrive', system, others)
   if (!HANDLER.test(as)) throw invalidSetting('as', 'must be the new name of a handler, as "consumer/handler"')
-  if (!HANDLER.test(options.select?.handler ?? ''))
+  const [handler = '', ...more] = valuesOf(options.select?.handler)
+  if (!HANDLER.test(handler) || more.length > 0)
     throw invalidSetting(
       'select.handler',
       'must be the old name of the handler, as "consumer/handler", if you set `as`',
     )
-  return act('redrive', system, as === options.select.handler ? others : options)
+  return act('redrive', system, as === handler ? others : options)
 }
 
 /**
@@ -143,10 +146,12 @@ async function act(
   options: RedriveOptions & RenameOptions & DiscardOptions,
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
-  const { select, by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
-  checkSelection(`${action}.select`, select)
+  const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
+  checkSelection(`${action}.select`, options.select)
+  if (action === 'discard') refuseLists('discard.select', options.select)
   inRange('perSecond', perSecond, PER_SECOND)
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
+  const select = await readPastedSelection(system, options.select, signal)
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
   const [taken, spared] = [createCounts(), createCounts()]
   const missing = new Set(select.ids)
@@ -163,7 +168,7 @@ async function act(
   }
   const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
   const checkWaits = createWaitCheck(system, select.ids !== undefined)
-  const pass: Pass = { ...options, system, action, pace, report, checkWaits, unchecked: new Set() }
+  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, unchecked: new Set() }
   // Does not read the queues without need, because that hides their messages from others.
   const { hidden, leftover, cleared, woken } = selectsRowsOnly(select)
     ? { hidden: 0, leftover: 0 }

@@ -3,6 +3,7 @@ import { eachAtOnce } from '../../pool.ts'
 import { wakeHolds } from '../dead-letters/holds.ts'
 import { checkRef, type EventRef, type FoundEvent } from '../inspect/find-event.ts'
 import { NO_LEDGER } from '../inspect/list-retries.ts'
+import { readPastedRef } from '../inspect/resolve-ids.ts'
 import { historyEntry } from '../inspect/row-summary.ts'
 import type { Search, SearchOptions } from '../inspect/search.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
@@ -90,7 +91,7 @@ export async function forget(
   const search: Search = { ...options, unchecked: new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : []) }
   if (checked.outboxTable === undefined) search.unchecked.add('the outbox table: none is known (--outbox-table)')
 
-  const { events: named, isWhole } = await findNamed(checked, ref, search)
+  const { events: named, isWhole } = await findNamed(checked, await readPastedRef(checked, ref, search), search)
   for (const event of named) for (const what of outOfSight(checked, event)) search.unchecked.add(what)
   const { causes, effects } = await findRelated(checked, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]

@@ -1,5 +1,6 @@
 import { OutboxError } from '../../errors.ts'
-import { invalidSetting, isText } from '../../options.ts'
+import { given, invalidSetting, isText } from '../../options.ts'
+import type { Selection } from '../dead-letters/selection.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { eventIdOf, mayHaveOtherId, onlyId } from './find-event.ts'
@@ -34,7 +35,7 @@ export async function resolveIds(
 }
 
 /** For functions that take whole ids. It only undoes what pasting has added, and reads nothing for a plain id. */
-export function readPastedIds(
+function readPastedIds(
   system: CheckedSystem,
   ids: readonly string[],
   options: SearchOptions,
@@ -42,6 +43,17 @@ export function readPastedIds(
   return resolveEach(system, ids, async (text) =>
     spellingsOf(text).length > 1 ? resolveId(system, text, { ...options, unchecked: new Set() }, false) : text,
   )
+}
+
+/** The same for the ids in a selection. */
+export async function readPastedSelection(
+  system: CheckedSystem,
+  select: Selection,
+  signal: AbortSignal | undefined,
+): Promise<Selection> {
+  return select.ids === undefined
+    ? select
+    : { ...select, ids: await readPastedIds(system, select.ids, given({ signal })) }
 }
 
 /** The same for a reference to one event. Throws `INVALID_SETTING` if its id is a list. */
