@@ -9,7 +9,7 @@ import { renderLines } from './render.ts'
 type Values = Readonly<Record<string, readonly string[] | undefined>>
 
 /** How a command takes several values: by a repeated flag, or by one run for each. */
-type Lists = 'repeat' | 'one-by-one'
+export type Lists = 'repeat' | 'one-by-one'
 
 /** Reads a selection of a command that destroys data. It refuses a second value, and so never takes more than you meant. */
 export function onlyOnce(command: Command, flag: string): (text: string, before: string | undefined) => string {

@@ -1,15 +1,18 @@
 import type { Command } from 'commander'
+import type { DeadItem } from '../../ops/dead-letters/dead-item.ts'
 import { itemState } from '../../ops/dead-letters/dead-item.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
-import type { Selection } from '../../ops/dead-letters/selection.ts'
+import { isSelected, type Selection } from '../../ops/dead-letters/selection.ts'
 import { holdText } from '../../ops/inspect/concerns.ts'
+import { valuesOf } from '../../ops/several.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { systemCommand } from '../command.ts'
 import { sameSystem } from '../find-system.ts'
-import { wholeNumber } from '../flags.ts'
+import { collect, wholeNumber } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress } from '../io.ts'
 import { renderEntries, renderFirst, renderLines, renderNext, renderUnchecked } from '../render.ts'
+import { type Lists, onlyOnce, printHints, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 export type FilterFlags = Omit<Selection, 'ids' | 'all'>
 
@@ -42,6 +45,8 @@ export function deadLettersCommand(io: Io): Command {
         (each ? renderEach : renderGroups)(found, io.columns) +
           renderSummary(found, { each, seen, flags: sameSystem(options) }, io.columns),
       )
+    if ((found.next ?? after ?? found.aborted) === undefined)
+      printHints(io, options, filterHints(options, items, 'repeat'))
     return items.length + found.hidden === 0 ? EXIT.ok : EXIT.incomplete
   })
   return addFilter(command.option('--each', 'show each dead letter, not only each cause'))
@@ -50,12 +55,26 @@ export function deadLettersCommand(io: Io): Command {
 }
 
 /** Adds the options that select dead letters. */
-export function addFilter(command: Command): Command {
+export function addFilter(command: Command, lists: Lists = 'repeat'): Command {
+  const flags = {
+    'handler <consumer/handler>': 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS',
+    'failure <text>': 'only those with this text in the failure',
+    'source <source>': 'only events of this source',
+    'group <group>': 'only events of this group',
+  }
+  for (const [flag, help] of Object.entries(flags))
+    if (lists === 'repeat') command.option(`--${flag}`, `${help}; can be repeated`, collect)
+    else command.option(`--${flag}`, help, onlyOnce(command, flag.replace(/ .*/, '')))
   return command
-    .option('--handler <consumer/handler>', 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS')
-    .option('--failure <text>', 'only those with this text in the failure')
-    .option('--source <source>', 'only events of this source')
-    .option('--group <group>', 'only events of this group')
+}
+
+/** Names the values that no selected item has, if they stand in a list or have a comma. */
+export function filterHints(flags: FilterFlags, items: readonly DeadItem[], lists: Lists): readonly string[] {
+  const unmatched = Object.entries(filterOf(flags)).map(([flag, names]) => [
+    flag,
+    unmatchedIn(items, valuesOf(names), (item, name) => isSelected({ [flag]: name }, item)),
+  ])
+  return unmatchedHints(Object.fromEntries(unmatched), lists)
 }
 
 export function filterOf({ handler, failure, source, group }: FilterFlags): FilterFlags {

@@ -3,6 +3,7 @@ import { type HandlerCounts, itemState } from '../../ops/dead-letters/dead-item.
 import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
 import { resolveIds } from '../../ops/inspect/resolve-ids.ts'
 import { readPauses } from '../../ops/pause.ts'
+import { valuesOf } from '../../ops/several.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { count, groupText, shellWord } from '../../ops/words.ts'
 import { given, HANDLER } from '../../options.ts'
@@ -13,8 +14,9 @@ import { sameSystem } from '../find-system.ts'
 import { perSecondOf } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { renderEntries, renderFirst, renderLines, renderUnchecked } from '../render.ts'
+import { lastOf, printHints } from '../selections.ts'
 import { announce, createTally, isLeftAlone, renderTarget, type Tally, withTarget } from '../target.ts'
-import { addFilter, type FilterFlags, filterOf, queueNotes, SEE_ALL } from './dead-letters.ts'
+import { addFilter, type FilterFlags, filterHints, filterOf, queueNotes, SEE_ALL } from './dead-letters.ts'
 
 type Options = FilterFlags &
   ActFlags & {
@@ -30,6 +32,7 @@ const COMMANDS = {
   redrive: {
     act: redrive,
     done: 'redriven',
+    lists: 'repeat',
     summary: 'send dead letters again (needs --yes)',
     examples: [
       'redrive 3fa9c1',
@@ -40,20 +43,24 @@ const COMMANDS = {
   discard: {
     act: discard,
     done: 'discarded',
+    lists: 'one-by-one',
     summary: 'give dead letters up, with a reason (needs --yes)',
     examples: ['discard 3fa9c1 --reason "a test"', 'discard --handler shop/mail --reason "a test" --yes'],
   },
 } as const
 
+const IDS_WITH_COMMA = 'A comma is part of an id. For several, put spaces between them.'
+
 /** Creates the command `redrive` or `discard`. */
 export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
-  const { act, done, ...about } = COMMANDS[name]
+  const { act, done, lists, ...about } = COMMANDS[name]
   const command = systemCommand<Options>(
     { name, ...about, changes: true },
     io,
     async ({ system, target, options, args }) => {
       const { all, as, retrying, parked, reason, yes = false } = options
-      const filter = filterOf(options)
+      const renamed = as === undefined ? undefined : lastOf(io, 'handler', valuesOf(options.handler))
+      const filter = filterOf({ ...options, ...given({ handler: renamed }) })
       const isNarrowed = args.length + Object.keys(filter).length > 0
       if (!isNarrowed && !all)
         throw usageError(
@@ -114,12 +121,16 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       ]
       if (options.json) printJson(io, { ...withTarget(summary, target, tally), outcomes })
       else io.out(text.join(''))
+      printHints(io, options, [
+        ...(summary.aborted ? [] : filterHints(filter, outcomes, lists)),
+        ...(summary.missing?.some((id) => id.includes(',')) ? [IDS_WITH_COMMA] : []),
+      ])
       const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
-      const isElsewhere = outcomes.length === 0 && [filter.handler ?? []].flat().some((one) => isLeftAlone(target, one))
+      const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
       return isWhole && summary.kept === 0 && !isElsewhere ? EXIT.ok : EXIT.incomplete
     },
   )
-  addFilter(command.argument('[id...]', 'event ids, or their first characters'))
+  addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists)
     .option('--all', 'all dead letters')
     .option('--scan', SCAN_HELP)
   if (name === 'discard') {

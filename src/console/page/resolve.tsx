@@ -9,6 +9,7 @@ import { act } from './server.ts'
 type Action = 'redrive' | 'discard'
 /** What a discard takes besides dead letters. */
 type Also = { readonly retrying?: boolean; readonly parked?: boolean }
+type Chosen = Pick<Selection, 'ids'> & { readonly handler?: string; readonly failure?: string }
 type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared'> & {
   readonly action: Action
   readonly also: Also
@@ -17,7 +18,7 @@ type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared'> & {
 }
 
 /** Redrives or discards dead letters after a dry run. For a deployed system, it shows the command instead. */
-export function Resolve({ select }: { readonly select: Pick<Selection, 'ids' | 'handler' | 'failure'> }) {
+export function Resolve({ select }: { readonly select: Chosen }) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)
   const { ids = [], ...flags } = select

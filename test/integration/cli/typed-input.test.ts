@@ -1,0 +1,233 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { findEvents } from '../../../src/console/views/event-lists.ts'
+import { on } from '../../../src/consumer/handler.ts'
+import { permanentError } from '../../../src/errors.ts'
+import { discard, forget, listDeadLetters, listRetries, redrive, replay, showEvent } from '../../../src/ops/index.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+const TYPES = ['a', 'b', 'c', 'c,d']
+
+/** One event of each type, in a group of that name. The handlers `shop/one` to `shop/three` throw what `fail` returns. */
+async function openShop(fail?: () => Error) {
+  const ran: string[] = []
+  const handlers = ['one', 'two', 'three'].map((name) =>
+    on(TYPES, name, ({ type }) => {
+      if (fail) throw fail()
+      ran.push(`${name} ${type}`)
+    }),
+  )
+  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const ids: string[] = []
+  for (const type of TYPES) ids.push(await world.write({ type, key: type, group: type }))
+  await world.run()
+  ran.length = 0
+  const type = async (line: string, ...more: readonly string[]) => {
+    const result = await runCommand([...line.split(' '), ...more, ...world.where])
+    return { ...result, said: (result.out + result.err).replaceAll(/\s+/g, ' ') }
+  }
+  const json = async (line: string, ...more: readonly string[]) => JSON.parse((await type(line, ...more, '--json')).out)
+  const dead = async () => (await listDeadLetters(world.system)).items.length
+  return { ...world, ran, ids, type, json, dead }
+}
+
+const refused = () => permanentError('refused')
+const REPLAY = 'replay --source shop --handler shop/one'
+
+describe('a repeated selection', () => {
+  it('means all its values in a replay, which is the same one in any order', async () => {
+    const { type, json, run, ran, write } = await openShop()
+    expect(await type(`${REPLAY} --type a --type b --yes`)).toMatchObject({ code: EXIT.ok })
+    await run()
+    expect(ran.splice(0).sort()).toEqual(['one a', 'one b'])
+    expect(await json(`${REPLAY} --type b --type a --type b --yes`)).toHaveProperty('ended')
+    expect(await json(`${REPLAY} --type b --yes`)).toMatchObject({ replayed: 1 })
+    await write({ source: 'other', type: 'a', group: 'a' })
+    await run()
+    expect(await json(`${REPLAY} --group a --group c`)).toMatchObject({ replayed: 2 })
+    expect(await json(`${REPLAY} --source other --group a`)).toMatchObject({ replayed: 2 })
+    expect(await json(`${REPLAY} --source other --scan`)).toMatchObject({ replayed: 5 })
+    expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
+  })
+
+  it('continues the replay that a single name has started in the library', async () => {
+    const { system, clock, json } = await openShop()
+    await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
+    expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
+  })
+
+  it('means all its values in dead-letters and redrive, also page by page', async () => {
+    const { json, type } = await openShop(refused)
+    const selection = '--handler shop/one --handler shop/two --group a --group b --failure refused --failure other'
+    expect(await json(`dead-letters ${selection}`)).toMatchObject({ total: 4 })
+    expect(await json(`redrive ${selection}`)).toMatchObject({ planned: 4 })
+    expect((await type(`dead-letters ${selection}`)).said).toContain('Nothing matches --failure other.')
+    const first = await json(`dead-letters ${selection} --limit 3`)
+    const second = await json(`dead-letters ${selection} --limit 3 --after ${first.next}`)
+    const names = [...first.items, ...second.items].map(({ handler, group }) => `${handler} ${group}`)
+    expect(names.sort()).toEqual(['shop/one a', 'shop/one b', 'shop/two a', 'shop/two b'])
+    expect((await json('dead-letters --handler shop --handler shop/one --limit 50')).items).toHaveLength(12)
+  })
+
+  it('means all its values in list', async () => {
+    const { json, type, write, system } = await openShop(() => new Error('later'))
+    await write({ type: 'a' })
+    await write({ type: 'a', deliverAt: Date.now() + 3_600_000 })
+    const { rows, items } = await json(
+      'list --state pending --state waiting --state retrying --handler shop/one --handler shop/two',
+    )
+    expect(rows).toMatchObject([{ state: 'pending' }, { state: 'waiting' }])
+    expect(items).toHaveLength(8)
+    expect((await type('list --state pending --state waiting')).out).toMatch(/^State pending:\n.*State waiting:\n/s)
+    expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)
+  })
+
+  it('is refused by discard and forget, which then change nothing', async () => {
+    const { type, dead, system } = await openShop(refused)
+    for (const line of [
+      'discard --handler shop/one --handler shop/two',
+      'discard --group a --group b',
+      'discard --source a --source shop',
+      'discard --failure a --failure refused',
+      'forget shop --group a --group b',
+      'forget shop --key a --key b',
+      'forget shop --group a --sequence 1 --sequence 2',
+    ]) {
+      const { code, err } = await type(`${line} --reason test --yes`)
+      expect([code, err]).toEqual([EXIT.refused, expect.stringMatching(/takes only one --\w+\. Run it once for each/)])
+    }
+    const both = discard(system, { select: { group: ['a', 'b'] }, by: 'ann', reason: 'test' })
+    await expect(both).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(await dead()).toBe(12)
+    expect((await type('discard --group a --group a --reason test')).out).toContain('3 dead letters would be')
+  })
+
+  it('is refused as an empty list', async () => {
+    const { system } = await openShop()
+    const invalid = { code: 'INVALID_SETTING' }
+    await expect(redrive(system, { select: { handler: [] }, by: 'ann' })).rejects.toMatchObject(invalid)
+    await expect(listRetries(system, { handler: [] })).rejects.toMatchObject(invalid)
+    const options = { source: 'shop', type: [], handlers: ['shop/one'], by: 'ann', onEstimate: () => true }
+    await expect(replay(system, options)).rejects.toMatchObject(invalid)
+  })
+})
+
+it('of other flags, the last one wins', async () => {
+  const { json, type } = await openShop(refused)
+  expect((await json('dead-letters --limit 1 --limit 2')).items).toHaveLength(2)
+  expect(await json('show shop --key a --key b')).toMatchObject({ event: { key: 'b' } })
+  const paused = await type('pause --handler shop/one --handler shop/two')
+  expect(paused.said).toMatch(/After this: shop\/two is paused.*Only the last one is used: shop\/two/)
+  const renamed = await json('redrive --handler shop/one --handler shop/two --as shop/new')
+  expect(renamed.target.counts).toEqual({ 'shop/two': { dead: 4 } })
+})
+
+describe('a comma', () => {
+  it('is part of a name', async () => {
+    const { type } = await openShop(refused)
+    for (const [line, text] of [
+      [`${REPLAY} --type c,d --scan`, '1 event would be replayed'],
+      ['dead-letters --group c,d', '3 dead letters'],
+    ] as const) {
+      const { said } = await type(line)
+      expect([said.includes(text), said.includes('comma')]).toEqual([true, false])
+    }
+  })
+
+  it('gets a hint if nothing matches', async () => {
+    const { type, ids } = await openShop(refused)
+    for (const [line, hint] of [
+      [`${REPLAY} --type a,b --yes`, 'repeat the flag: --type a --type b.'],
+      [`${REPLAY} --type a,b --scan --json`, 'repeat the flag: --type a --type b.'],
+      [`${REPLAY} --group a,b`, 'repeat the flag: --group a --group b.'],
+      [`${REPLAY} --source x,y --scan`, 'repeat the flag: --source x --source y.'],
+      [`${REPLAY},shop/two`, 'repeat the flag'],
+      ['dead-letters --handler shop/one,shop/two', 'repeat the flag: --handler shop/one --handler shop/two.'],
+      ['redrive --group a,b', 'repeat the flag: --group a --group b.'],
+      ['list --state retrying --handler a,b', 'repeat the flag: --handler a --handler b.'],
+      ['list --state pending,dead', 'repeat the flag'],
+      ['list --state worker --worker-source a,b', 'repeat the flag: --worker-source a --worker-source b.'],
+      ['discard --group a,b --reason test', 'once for each'],
+      ['forget shop --group a,b', 'once for each'],
+      ['forget shop --group a,b --yes', 'once for each'],
+      ['pause shop/one,shop/two', 'once for each'],
+      [`show ${ids[0]} ${ids[1]}`, 'once for each'],
+      [`redrive ${ids[0]},${ids[1]}`, 'put spaces between them'],
+    ] as const)
+      expect((await type(line)).said, line).toContain(hint)
+  })
+})
+
+describe('a pasted id', () => {
+  const pastings = (id: string) => [`${id}\r`, `\uFEFF"${id.toUpperCase()}",\r\n`]
+
+  it('works in every command, also its first characters', async () => {
+    const { json, ids } = await openShop(refused)
+    const [id = ''] = ids
+    for (const text of [...pastings(id), ` ${id.slice(0, 8).toUpperCase()}\r`]) {
+      expect(await json('show', text)).toMatchObject({ id })
+      expect(await json('redrive', text)).toMatchObject({ planned: 3 })
+      expect(await json('discard --reason test', text)).toMatchObject({ planned: 3 })
+      expect(await json('forget', text)).toMatchObject({ events: [{ id }] })
+    }
+    expect(await json('show shop', 'a\r')).toMatchObject({ id })
+    expect(await json('dead-letters --group', 'a\r')).toMatchObject({ total: 3 })
+  })
+
+  it('works in the library and in the console', async () => {
+    const { system, ids } = await openShop(refused)
+    const [id = ''] = ids
+    for (const text of pastings(id)) {
+      const request = { by: 'ann', reason: 'test', dryRun: true }
+      expect(await showEvent(system, { id: text })).toMatchObject({ id })
+      expect((await listDeadLetters(system, { select: { ids: [text] } })).items).toHaveLength(3)
+      for (const act of [redrive, discard])
+        expect(await act(system, { ...request, select: { ids: [text] } })).toEqual(
+          await act(system, { ...request, select: { ids: [id] } }),
+        )
+      expect(await forget(system, { id: text }, request)).toMatchObject({ events: [{ id }] })
+      expect(await readEventDetails(system, { id: text }, undefined)).toMatchObject({ id })
+      expect((await findEvents(system, text, undefined)).events).toMatchObject([{ id }])
+    }
+    const begun = await redrive(system, { select: { ids: [`${id.slice(0, 8)}\r`] }, by: 'ann', dryRun: true })
+    expect(begun).toMatchObject({ planned: 0, missing: [expect.any(String)] })
+  })
+
+  it('can be a whole file with Windows line ends, but blank lines select nothing', async () => {
+    const { json, type, ids, dead } = await openShop(refused)
+    const file = `\uFEFF${ids[0]}\r\n\r\n${ids[1]}\r\n`
+    expect(await json('redrive', file)).toMatchObject({ planned: 6 })
+    expect(await type('forget --yes', file)).toMatchObject({
+      code: EXIT.refused,
+      err: expect.stringContaining('2 ids'),
+    })
+    expect(await type('discard --all --reason test --yes', '\r')).toMatchObject({ code: EXIT.refused })
+    expect(await dead()).toBe(12)
+    expect(await type('discard --reason test --yes', ...file.trimEnd().split('\n'))).toMatchObject({ code: EXIT.ok })
+    expect(await dead()).toBe(6)
+  })
+
+  it('means the event of another program that has exactly this id, if there is one', async () => {
+    const { json, send, run, ids } = await openShop(refused)
+    const upper = (ids[0] ?? '').toUpperCase()
+    for (const id of [upper, '17', '17 '])
+      send(JSON.stringify({ specversion: '1.0', id, source: 'billing', type: 'a', data: {} }))
+    await run()
+    for (const [text, id] of [
+      [`${upper}\r`, upper],
+      ['billing/17 ', 'billing/17 '],
+      ['"billing/17"\r', 'billing/17'],
+    ] as const) {
+      const { outcomes } = await json('discard --reason test', text)
+      expect(new Set(outcomes.map((one: { id: string }) => one.id))).toEqual(new Set([id]))
+    }
+  })
+})
