@@ -1,4 +1,4 @@
-import { Annotations, Stack } from 'aws-cdk-lib'
+import { Annotations, Resource, Stack } from 'aws-cdk-lib'
 import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import {
@@ -12,6 +12,7 @@ import {
 import { invalidSetting } from '../../src/options.ts'
 import { describePattern, patternsInHandlers } from '../../src/patterns.ts'
 import type { RouteSetting } from '../../src/settings.ts'
+import { deployedStack, usesStackOf } from '../stacks.ts'
 
 /* What the constructs check if they know the options of `createConsumer`. */
 
@@ -77,10 +78,18 @@ type RoutedConsumer = Construct & {
   readonly outline: ConsumerOutline | undefined
 }
 
-/** The routes that send to the queue of this consumer. */
-export function routesTo({ queue }: RoutedConsumer, routes: readonly RouteSetting[]): readonly RouteSetting[] {
-  // An outbox knows some queues of other stacks only by their name.
-  const name: unknown = Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue | undefined)?.queueName)
+/** Those routes of an outbox that send to the queue of this consumer. */
+export function routesTo(
+  consumer: RoutedConsumer,
+  outbox: Construct,
+  routes: readonly RouteSetting[],
+): readonly RouteSetting[] {
+  const { queue } = consumer
+  const isNear = deployedStack(Stack.of(consumer)) === deployedStack(Stack.of(outbox)) || usesStackOf(consumer, outbox)
+  // Another stage of the app may have a queue with the same fixed name or address.
+  if (!isNear && !Resource.isOwnedResource(queue)) return []
+  // An outbox knows a queue only by its name if the queue's stack uses the outbox.
+  const name: unknown = isNear && Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue | undefined)?.queueName)
   const isQueue = (url = ''): boolean =>
     url === queue.queueUrl || (typeof name === 'string' && url.endsWith(`/${name}`))
   return routes.filter(({ to }) => to.some(({ queueUrl }) => isQueue(queueUrl)))

@@ -1,7 +1,7 @@
-import { Annotations, attachCustomSynthesis, CfnResource, Resource, Stack } from 'aws-cdk-lib'
-import type { IGrantable } from 'aws-cdk-lib/aws-iam'
+import { Annotations, attachCustomSynthesis, CfnResource, Resource, Stack, Stage } from 'aws-cdk-lib'
+import { type IGrantable, type IRole, Role } from 'aws-cdk-lib/aws-iam'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
-import { Construct } from 'constructs'
+import { Construct, type IConstruct } from 'constructs'
 
 /**
  * Lets CloudFormation deploy a function that writes events after the functions that have the routes. Otherwise new code
@@ -11,27 +11,38 @@ import { Construct } from 'constructs'
  */
 export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders: () => readonly IFunction[]): void {
   // A version or an alias has its function in `lambda`.
-  const { lambda = writer } = writer as { readonly lambda?: IFunction }
-  if (!Construct.isConstruct(lambda) || !Resource.isOwnedResource(lambda)) return
-  const resource = lambda.node.defaultChild
-  if (!CfnResource.isCfnResource(resource) || resource.cfnResourceType !== 'AWS::Lambda::Function') return
+  const own = Construct.isConstruct(writer) ? ((writer as { readonly lambda?: IFunction }).lambda ?? writer) : undefined
+  if (own === undefined || !Resource.isOwnedResource(own)) return
   const id = `AfterRoutes${outbox.node.addr}`
-  if (lambda.node.tryFindChild(id) !== undefined) return
+  if (own.node.tryFindChild(id) !== undefined) return
+  // A role stands for the functions of its stack that have it.
+  const writers = (): readonly IConstruct[] =>
+    Role.isRole(own)
+      ? Stack.of(own)
+          .node.findAll()
+          .filter((one) => (one as IFunction).role === (own as IRole))
+      : [own]
   // It runs before the stack of the writer is written, in any order of the stacks.
-  attachCustomSynthesis(new Construct(lambda, id), {
+  attachCustomSynthesis(new Construct(own, id), {
     onSynthesize: () => {
       const first = senders().map(({ node }) => node.defaultChild as CfnResource)
-      if (first.includes(resource)) return
-      if (first.some((sender) => waitsFor(sender, resource))) warn(lambda, outbox)
-      else for (const sender of first) addDependency(resource, sender)
+      if (first.length > 0) for (const one of writers()) deployAfter(outbox, one, first)
     },
   })
+}
+
+function deployAfter(outbox: Construct, writer: IConstruct, first: readonly CfnResource[]): void {
+  const resource = writer.node.defaultChild
+  if (!CfnResource.isCfnResource(resource) || resource.cfnResourceType !== 'AWS::Lambda::Function') return
+  if (first.includes(resource)) return
+  if (Stage.of(writer) !== Stage.of(outbox) || first.some((sender) => waitsFor(sender, resource))) warn(writer, outbox)
+  else for (const sender of first) addDependency(resource, sender)
 }
 
 function warn(writer: Construct, outbox: Construct): void {
   Annotations.of(writer).addWarningV2(
     'dynamodb-outbox:deploy-order',
-    `This function cannot be deployed after the routes of ${outbox.node.path}, because the relay depends on it or on its stack. ` +
+    `This function cannot be deployed after the routes of ${outbox.node.path}, because it is in another stage, or the relay depends on it or on its stack. ` +
       'So events of a new type could miss a handler. Deploy the handler first, and the code that writes the type in a second deployment.',
   )
 }

@@ -315,13 +315,13 @@ export class TransactionalOutbox extends OutboxBase {
   /** The consumers in this app that a route sends to. */
   private consumers(): readonly OutboxConsumer[] {
     const all = this.node.root.node.findAll().filter((one) => one instanceof OutboxConsumer)
-    return all.filter((consumer) => routesTo(consumer, this.routes).length > 0)
+    return all.filter((consumer) => routesTo(consumer, this, this.routes).length > 0)
   }
 
   private brokenRules(): string[] {
     const { routes } = this
     const consumers = this.consumers()
-    for (const consumer of consumers) warnOfUnrouted(consumer, routesTo(consumer, routes))
+    for (const consumer of consumers) warnOfUnrouted(consumer, routesTo(consumer, this, routes))
     return [...brokenRules({ routes }, ROUTES_RULES), ...findSameNames(consumers), ...this.routesVariable.validate()]
   }
 }

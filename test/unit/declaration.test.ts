@@ -2,6 +2,7 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
 import { readDeployedOutboxes } from '../../src/deployed-names.ts'
+import { environmentBytes } from '../../src/deployed-sizes.ts'
 import { checkSystem } from '../../src/ops/system.ts'
 import { patternsInRoutes } from '../../src/patterns.ts'
 
@@ -28,6 +29,11 @@ it('a system takes the full names of handlers, and nothing else', () => {
   const check = (handlers: string[]) => checkSystem('status', { ...clients, consumers: [{ ...NAMES, handlers }] })
   expect(check(['shipping/ship']).consumers[0]?.handlers).toEqual(['shipping/ship'])
   expect(() => check(['ship'])).toThrow('consumers[0].handlers must be a list of names such as "shipping/ship"')
+})
+
+it('an environment is measured as JSON', () => {
+  const variables = { OUTBOX_TABLE: 'outbox', OUTBOX_ROUTES: JSON.stringify([{ type: ['größe\\', 'b'], to: [] }]) }
+  expect(environmentBytes(variables)).toBe(Buffer.byteLength(JSON.stringify(variables)))
 })
 
 it.each(['parcel.*', '*', 'a.**', 'par*', 'a.#', '#', 'a.>', 'a/+', 'a.%', '^parcel', 'a.{b,c}', 'a.(b|c)', /parcel/])(

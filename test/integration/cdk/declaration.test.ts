@@ -1,5 +1,5 @@
 import middy from '@middy/core'
-import { NestedStack, Stack } from 'aws-cdk-lib'
+import { NestedStack, Stack, Stage } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
 import { AttributeType, type ITable, StreamViewType, Table } from 'aws-cdk-lib/aws-dynamodb'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
@@ -117,6 +117,16 @@ describe('addConsumer with `consumer`', () => {
     expect(() => app.synth()).not.toThrow()
   })
 
+  it('allows one name and one fixed queue name in each copy of an app', () => {
+    const app = createApp()
+    for (const copy of ['Test', 'Live']) {
+      const outbox = new TransactionalOutbox(new Stack(app, `${copy}Shop`), 'Outbox', { alarms: false })
+      const handler = someFunction(new Stack(app, `${copy}Shipping`))
+      outbox.addConsumer('Shipping', { handler, consumer: shipping, queueName: 'shipping.fifo' })
+    }
+    expect(() => app.synth()).not.toThrow()
+  })
+
   it('refuses more handlers than its SSM parameter can list', () => {
     const { app, add } = openStack()
     const handlers = Array.from({ length: 60 }, (_, n) => on('a', String(n).padEnd(60, 'x'), handle))
@@ -183,8 +193,9 @@ describe('the order of a deployment', () => {
     add('Shipping', props)
     outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
     outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
+    outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
     const resources = resourcesIn(stack)
-    for (const name of ['Earlier', 'EmittingFunction', 'Later', 'InnerNestedStackInnerNestedStackResource'])
+    for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'InnerNestedStackInnerNestedStackResource'])
       expect(waitsFor(resources, name), name).toEqual(expected)
     expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
   })
@@ -222,6 +233,17 @@ describe('the order of a deployment', () => {
     const { writers, outbox, before } = withTableElsewhere()
     outbox.addRoute({ to: new SqsDestination(new Queue(writers, 'Audit')) })
     expect(before()).not.toContain('Stack')
+    expect(warningsOf(writers)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
+  })
+
+  it('warns of a writer in another stage, which cannot depend on the outbox', () => {
+    const app = createApp()
+    const [stack, writers] = [new Stack(app, 'Stack'), new Stack(new Stage(app, 'Stage'), 'Writers')]
+    const tableArn = 'arn:aws:dynamodb:eu-central-1:111111111111:table/outbox'
+    const table = Table.fromTableAttributes(stack, 'Table', { tableArn, tableStreamArn: `${tableArn}/stream/1` })
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { table, alarms: false })
+    outbox.addConsumer('Shipping', { handler: someFunction(stack), consumer: shipping })
+    outbox.addProducer(someFunction(writers))
     expect(warningsOf(writers)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
   })
 
