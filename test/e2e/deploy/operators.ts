@@ -37,6 +37,7 @@ export async function followPagesForOperators(shop: string): Promise<void> {
     '--outbox-table outbox --relay outbox-relay': `--outbox-table ${table} --relay ${relay}`,
     'outbox-sweeper': await output('Sweeper'),
   })
+  await follow('docs/changes.md', shop)
   // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
   await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
 }
