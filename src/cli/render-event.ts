@@ -1,6 +1,6 @@
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
-import { isClosed, isDone, nextTry, openState, stateOf } from '../ledger/state.ts'
+import { isClosed, isDone, nextTry, openState, redrivenAt, stateOf } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/dead-letters/dead-item.ts'
 import type { Chain, ChainEvent } from '../ops/inspect/chain.ts'
 import { pauseText } from '../ops/inspect/concerns.ts'
@@ -84,7 +84,7 @@ function blockerText(blocker: Blocker): string {
 
 /** A row that an operator has closed is not shown as done, because its handler has not finished. */
 function handlerState(row: HandlerState): string {
-  return isClosed(row) ? stateOf(row) : openState(row)
+  return isClosed(row) || stateOf(row) === 'redriven' ? stateOf(row) : openState(row)
 }
 
 function handlerFields(row: HandlerState): readonly Field[] {
@@ -94,7 +94,7 @@ function handlerFields(row: HandlerState): readonly Field[] {
   const isRetried = state === 'retrying' || state === 'waiting'
   return [
     ['handler', name],
-    ['  status', `${state} since ${time(isRetried ? (since ?? changed) : changed)}`],
+    ['  status', `${state} since ${time(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
     ['  runs', `${runs}, and ${attempts} of them used up an attempt`],
     ['  next try', isRetried ? next : undefined],
     ['  lease ends', state === 'running' ? next : undefined],

@@ -31,6 +31,7 @@ export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
       return { name, token, state: 'done', text }
     }
     case 'dead':
+      if (stateOf(row) === 'redriven') return { ...failed, state: 'dead', text: 'redriven, not run again yet' }
       return { ...failed, state: 'dead', text: `gave up after ${attempts} attempt${attempts === 1 ? '' : 's'}` }
     case 'parked':
       return { name, token, state: 'parked', text: 'parked behind a dead letter of its group' }
