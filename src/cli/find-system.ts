@@ -84,6 +84,9 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     ledgerTables,
     readOldestMessage,
   })
+  const isOnlyVariable = byName !== undefined && options.outboxTable === undefined && consumers.length === 0
+  if (isOnlyVariable && ledgerTables === undefined)
+    io.err(`OUTBOX_TABLE is set, so only table ${outboxTable} is used. For its consumers too, add --system.\n`)
   const target = {
     system: byName?.title ?? entry.name,
     region: await sqs.config.region(),

@@ -1,3 +1,5 @@
+import { stripVTControlCharacters } from 'node:util'
+
 /* How an id looks after its way through a file, a spreadsheet, a chat or a log line. */
 
 /** Line ends, spaces of any kind, a byte order mark, and other characters that you cannot see. */
@@ -16,7 +18,7 @@ const LONGEST = 2048
  */
 export function spellingsOf(text: string): readonly string[] {
   if (text.length > LONGEST) return [text]
-  const trimmed = text.replace(BLANK, '')
+  const trimmed = stripVTControlCharacters(text).replace(BLANK, '')
   if (trimmed === '') return []
   const bare = QUOTED.exec(trimmed)?.slice(1).join('').replace(BLANK, '') || trimmed
   const [, hex = []] = IN_TEXT.exec(bare.replace(DASH, '-')) ?? []

@@ -1,4 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { runCli } from '../../../src/cli/run-cli.ts'
+import type { About } from '../../../src/console/api.ts'
 import { on } from '../../../src/consumer/handler.ts'
 import { permanentError } from '../../../src/errors.ts'
 import { listDeadLetters } from '../../../src/ops/dead-letters/list-dead-letters.ts'
@@ -137,9 +139,29 @@ describe('variables that are left in the shell', () => {
     expect((await type(`dead-letters ${BLUE}`, { OUTBOX_TABLE: 'green-outbox' })).out).toContain('3 dead letters')
   })
 
+  it('lose in the console too, whose commands name the same system', async () => {
+    const { system } = await openAccount()
+    const flagsShown = async (flags: readonly string[]): Promise<string> => {
+      const stop = new AbortController()
+      const printed = Promise.withResolvers<string>()
+      const env = { OUTBOX_TABLE: system.outboxTable }
+      const io = { out: printed.resolve, err: () => {}, env, isTerminal: false, columns: 80, signal: stop.signal }
+      const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
+      const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
+      const answer = await fetch(`${origin}/api/about`, { headers: { authorization: `Bearer ${hash.slice(1)}` } })
+      const { options } = (await answer.json()) as About
+      stop.abort()
+      await ended
+      return options.trim()
+    }
+    expect(await flagsShown(`${BLUE} ${WITH_BLUE}`.split(' '))).toBe(`${BLUE} ${WITH_BLUE}`)
+    expect(await flagsShown([])).toBe('')
+  })
+
   it('still name the system without that flag, and the command says so', async () => {
     const { system } = await openAccount()
-    const { out } = await type('redrive --all --json', { OUTBOX_TABLE: system.outboxTable })
+    const { out, err } = await type('redrive --all --json', { OUTBOX_TABLE: system.outboxTable })
+    expect(err).toMatch(/^OUTBOX_TABLE is set, so only table .* add --system/)
     expect(JSON.parse(out).target.system).toBe(`table ${system.outboxTable} (from OUTBOX_TABLE)`)
   })
 })

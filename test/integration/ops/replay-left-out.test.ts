@@ -125,6 +125,41 @@ describe('a discarded event', () => {
     expect((await run()).view).toEqual(['1', '2'])
   })
 
+  it('is not revived by a replay that was queued before the discard', async () => {
+    const { start, run, failing, giveUp } = await openShop('1', '2', '3')
+    failing.add('2')
+    await run()
+    expect(await start()).toMatchObject({ replayed: 3 })
+    await giveUp()
+    expect((await run()).view).toEqual(['1', '3'])
+  })
+
+  it('is left out, also with `missing`, if SQS had moved it before any handler ran', async () => {
+    const { start, run, write, relayPending, queue, deadLetters, giveUp } = await openShop('1')
+    await run()
+    await write({ key: '2', group: 'g' })
+    await relayPending()
+    const { body, handle = '' } = queue.receive(1)[0] ?? expect.fail()
+    queue.delete(handle)
+    deadLetters.accept({ MessageBody: body, MessageGroupId: 'g', MessageDeduplicationId: 'moved' })
+    await giveUp()
+    expect(await start({ missing: true })).toMatchObject({ replayed: 0, discarded: { 'shop/view': 1 } })
+    expect(await start()).toMatchObject({ replayed: 1, discarded: { 'shop/view': 1 } })
+    expect((await run()).view).toEqual(['1'])
+  })
+
+  it('is only sent with `withDiscarded` if it was a dead row, and not if it has outlived its group', async () => {
+    const { start, run, changeRow, giveUp, skip } = await openShop('1')
+    await run()
+    await changeRow('1', 'SET #shard = :dead REMOVE expires', { ':dead': { S: 'd#0' } })
+    skip(6 * DAY)
+    await giveUp()
+    expect(await start()).toMatchObject({ replayed: 0, leftBecause: { discarded: 1 } })
+    expect(await start({ withDiscarded: true })).toMatchObject({ replayed: 1, left: 0 })
+    skip(2 * DAY)
+    expect(await start({ withDiscarded: true })).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
+  })
+
   it('stops the replay if the ledger does not answer, and is left out when that is run again', async () => {
     const { start, run, refusing } = await withDiscardedSecond()
     await expect(start({}, refusing('InternalServerError'))).rejects.toThrow()

@@ -19,6 +19,7 @@ it.each([
   `│ ${ID} │`,
   `"eventId": "${ID}",`,
   `id=${ID}`,
+  `\u001b[32m${ID}\u001b[0m`,
   `urn:uuid:${ID}`,
   `{${ID.toUpperCase()}}`,
   ID.replaceAll('-', '\u2011'),
