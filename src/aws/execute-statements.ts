@@ -11,7 +11,7 @@ import {
  */
 
 /** The clients whose engine has refused a statement, and has taken its local form. */
-const localClients = new WeakSet<DynamoDBClient>()
+const localClients = new WeakSet<object>()
 
 /** The part of an UPDATE between the table and WHERE. An assignment is a text such as `"due" = ?`. */
 export function updateClauses(assignments: readonly string[], removed: readonly string[]): string {
@@ -32,7 +32,7 @@ export function localForm(statement: string): string {
  * may have been applied or not.
  */
 export async function executeStatements(
-  client: DynamoDBClient,
+  client: Pick<DynamoDBClient, 'send'>,
   statements: readonly BatchStatementRequest[],
   options?: { readonly abortSignal: AbortSignal },
 ): Promise<readonly (BatchStatementResponse | undefined)[]> {

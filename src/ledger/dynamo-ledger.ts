@@ -1,9 +1,5 @@
-import {
-  type AttributeValue,
-  BatchExecuteStatementCommand,
-  type BatchStatementRequest,
-  type BatchStatementResponse,
-} from '@aws-sdk/client-dynamodb'
+import type { AttributeValue, BatchStatementRequest, BatchStatementResponse } from '@aws-sdk/client-dynamodb'
+import { executeStatements, updateClauses } from '../aws/execute-statements.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
 import { type Clock, systemClock } from '../clock.ts'
@@ -163,14 +159,14 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
   const send = async (writes: readonly LedgerWrite[]): Promise<readonly WriteAnswer[]> => {
     try {
       const Statements = writes.map((write) => toStatement(options.tableName, write))
-      const { Responses = [] } = await options.client.send(new BatchExecuteStatementCommand({ Statements }))
+      const responses = await executeStatements(options.client, Statements)
       const refused = writes.filter((_, n) => {
-        const { Code, Item } = Responses[n]?.Error ?? {}
+        const { Code, Item } = responses[n]?.Error ?? {}
         return REFUSED.has(Code) && Item === undefined
       })
       const rows = refused.length === 0 ? [] : await readItems(options, refused.map(rowKey)).catch(() => undefined)
       return writes.map((write, n) =>
-        toAnswer(Responses[n], Statements[n], rows === undefined ? 'not-read' : rows[refused.indexOf(write)]),
+        toAnswer(responses[n], Statements[n], rows === undefined ? 'not-read' : rows[refused.indexOf(write)]),
       )
     } catch (error) {
       // The whole request failed, even after the SDK's retries. Each write may have been applied or not.
@@ -228,10 +224,12 @@ function toStatement(tableName: string, { id, name, expect, set }: LedgerWrite):
   }
   const changes = marshalItem(set)
   const conditions = marshalItem({ ...key, token: expect.token, status: expect.status })
-  const equations = (item: Item): string[] => Object.keys(item).map((field) => `"${field}" = ?`)
-  const removals = Object.keys(set).flatMap((field) => (set[field] === undefined ? ` REMOVE "${field}"` : []))
-  const Statement = `UPDATE "${tableName}" SET ${equations(changes).join(', ')}${removals.join('')} WHERE ${equations(conditions).join(' AND ')}`
-  const Parameters = [...Object.values(changes), ...Object.values(conditions)]
+  // DynamoDB is known to take NULL as a literal, but not as a parameter.
+  const equations = (item: Item): string[] =>
+    Object.keys(item).map((field) => `"${field}" = ${changes[field]?.NULL ? 'NULL' : '?'}`)
+  const removed = Object.keys(set).filter((field) => set[field] === undefined)
+  const Statement = `UPDATE "${tableName}" ${updateClauses(equations(changes), removed)} WHERE ${equations(conditions).join(' AND ')}`
+  const Parameters = [...Object.values(changes).filter(({ NULL }) => !NULL), ...Object.values(conditions)]
   return { Statement, Parameters, ReturnValuesOnConditionCheckFailure }
 }
 

@@ -31,10 +31,13 @@ const problemsWith = async (options: FakeDynamoOptions) =>
 
 /** One example for each shape that the product has sent. */
 const sent = new Map<string, string | undefined>()
+let hasNullParameter = false
 
 function record(input: object): void {
-  for (const statement of (input as Partial<BatchExecuteStatementInput>).Statements ?? [])
+  for (const statement of (input as Partial<BatchExecuteStatementInput>).Statements ?? []) {
     sent.set(shapeOf(statement), statement.Statement)
+    hasNullParameter ||= statement.Parameters?.some(({ NULL }) => NULL) ?? false
+  }
 }
 
 function recordingClient(fake: FakeDynamo) {
@@ -112,15 +115,16 @@ async function handleEvents(): Promise<void> {
 }
 
 describe('the first part of the deployment test', { timeout: 30_000 }, () => {
-  it('passes, and has one case for each shape of statement that the product sends', async () => {
+  it('passes, and has a case for each shape of statement that the product sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])
     for (const use of [walkLedger, relayAllRows, handleEvents]) await use()
     const covered = results.map(({ shape }) => shape)
     expect(Object.fromEntries([...sent].filter(([shape]) => !covered.includes(shape))), HOW_TO_ADD).toEqual({})
-    expect(covered.toSorted(), 'Each case must have its own shape, which this test sends too').toEqual(
-      [...sent.keys()].sort(),
-    )
+    expect(new Set(sent.keys()), 'This test no longer makes the product send all shapes').toEqual(new Set(covered))
+    // Nothing shows that DynamoDB takes these forms, and each has an equivalent.
+    expect([...sent.values()].join('\n')).not.toMatch(/IS MISSING| OR |, .* REMOVE |REMOVE .* REMOVE /)
+    expect(hasNullParameter).toBe(false)
   })
 
   it('knows every place that sends PartiQL', () => {
