@@ -119,12 +119,16 @@ it('25 consumers with 10 types get a layer, and operator policies that IAM accep
 
 it('a second consumer can join a deployed template, whose consumer keeps its queue and ledger', async () => {
   const { target, resources: before } = await write([])
-  const kept = await write([...SERVICES, '--keep', 'shipping'], target)
+  const files = [
+    await source('payment.mjs', `export default ${options('payment')}`),
+    await source('shipping.mjs', `export default ${options('shipping', ['order.paid'])}`),
+  ]
+  const kept = await write([...files, '--keep', 'shipping'], target)
   expect(kept.err).not.toContain('lacks')
   expect(Object.keys(kept.resources)).toEqual(expect.arrayContaining(Object.keys(before)))
   expect(deployedRoutes(kept.resources)).toContainEqual({ type: ['order.paid'], to: ['Consumer'] })
-  expect((await write(SERVICES, target)).err).toMatch(/lacks .*OutboxConsumerLedger.* --keep/)
-  expect((await write(SERVICES.slice(1), target)).err).toMatch(/lacks .*OutboxPaymentQueue.* leave out a file/)
+  expect((await write(files, target)).err).toMatch(/lacks .*OutboxConsumerLedger.* --keep/)
+  expect((await write(files.slice(1), target)).err).toMatch(/lacks .*OutboxPaymentQueue.* leave out a file/)
 })
 
 it('reads CommonJS, ignored types and decodeFirst, warns of patterns, and gives a file no credentials', async () => {
