@@ -3,12 +3,9 @@ import { marshalItem } from '../aws/marshal.ts'
 import { type LedgerTable, rowKey } from './items.ts'
 import type { LedgerKey } from './ledger-row.ts'
 
-/** The alarm for new dead letters also counts these requests to the ledger table. Nothing else may send one. */
-export const ALARM_OPERATION = 'TransactGetItems'
-
 /**
  * Raises the alarm for a dead letter that has no copy. A consumer has no metrics of its own, but DynamoDB counts each
- * kind of request to a table. Rejects with the error of the AWS SDK.
+ * kind of request to a table: see `ALARM_OPERATION`. Rejects with the error of the AWS SDK.
  */
 export async function raiseAlarm({ client, tableName }: LedgerTable, key: LedgerKey): Promise<void> {
   const Get = { TableName: tableName, Key: marshalItem(rowKey(key)) }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { ALARM_OPERATION } from '../../../src/ledger/dynamo-alarm.ts'
 import { discard, readStatus, redrive } from '../../../src/ops/index.ts'
+import { ALARM_OPERATION } from '../../../src/table/definition.ts'
 import { asks, refused } from '../../support/wire.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/wired-shop.ts'
 
