@@ -57,8 +57,11 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
     const { runCli } = await load(version, 'src/cli/run-cli.ts')
     const [out, err] = [vi.fn(), vi.fn()]
     const io = { out, err, env: {}, columns: 80, signal: new AbortController().signal }
-    expect(await runCli([...line.split(' '), '--json', ...flags], io, '0'), err.mock.calls.join('')).toBeLessThan(2)
-    return fieldsOf(JSON.parse(out.mock.calls.join('')))
+    const code = await runCli([...line.split(' '), '--json', ...flags], io, '0')
+    expect(code, err.mock.calls.join('')).toBeLessThan(2)
+    const fields = fieldsOf(JSON.parse(out.mock.calls.join('')))
+    // After `--yes`, the second run finds another system than the first.
+    return release === '1dce0ea' && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
   }
   for (const line of [...LINES, ...(release === '1dce0ea' ? SINCE_1DCE0EA : [])]) {
     const [old, now] = [await print(release, line), await print('main', line)]

@@ -185,3 +185,20 @@ it('in a held group, each step can be taken by 1dce0ea or by this version', asyn
     expect([await old.deadLetters(), await now.deadLetters()], dead).toEqual([[], []])
   }
 })
+
+it.each(['1dce0ea', 'main'] as const)(
+  'a hold of 1dce0ea follows a renamed handler in order, in a consumer of %s',
+  async (version) => {
+    const { deploy, troubles, system } = await createWorld('1dce0ea')
+    const [old, now] = [await deploy('1dce0ea', HOLD), await deploy('main', HOLD)]
+    troubles.set('g1', 'dead')
+    await old.write(...['g1', 'g2', 'g3'].map(inGroup))
+    await old.deliver()
+    const { api, app, queue, consume } = version === 'main' ? now : old
+    const got: string[] = []
+    const post = api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)
+    await now.api.redrive(system, { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' })
+    await consume(api.createConsumer({ ...app, queue, handlers: [app.handlers[0], post] }))
+    expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
+  },
+)

@@ -28,3 +28,26 @@ it.each([{}, { group: 'ann' }])(
     expect([started, kit.counts.get('failed')]).toEqual([['a', 'b', 'c'], undefined])
   },
 )
+
+it('a worker that is stopped while it reads the row again does not start the next handler', async () => {
+  const kit = createWorkerKit()
+  const stop = new AbortController()
+  const started: string[] = []
+  const handlers = ['a', 'b'].map((name) =>
+    on('order.placed', name, () => {
+      started.push(name)
+      return kit.clock.sleep(2000)
+    }),
+  )
+  const { client, tableName } = kit.shared
+  const send = (command: { input: object }) => {
+    const readsRow = JSON.stringify(command.input).includes(tableName) && !('IndexName' in command.input)
+    if (readsRow && kit.counts.get('handled') === 1) stop.abort()
+    return client.send(command as never)
+  }
+  await kit.write({})
+  const worker = kit.start(handlers, { client: { send, config: client.config }, signal: stop.signal } as object)
+  await kit.until(() => stop.signal.aborted)
+  await worker.stop()
+  expect(started).toEqual(['a'])
+})
