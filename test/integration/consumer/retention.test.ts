@@ -99,6 +99,21 @@ describe('an event that SQS is about to delete', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
+  it.each([
+    ['gets the whole time next', 600, ['pay 1', 'pay 2'], []],
+    ['is given up if SQS would delete it before that', 60, ['pay 1'], ['2 dead']],
+  ])('and runs out of time behind another one %s', async (_, secondsLeft, done, listed) => {
+    const shop = await expiring([1, 2])
+    shop.skip(0.1 * DAY - secondsLeft * 1000)
+    shop.handle = async ({ ctx }) => {
+      shop.skip(shop.runs.length === 2 ? 58_000 : 1000)
+      await new Promise((resolve) => setTimeout(resolve))
+      ctx.signal.throwIfAborted()
+    }
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([done, listed])
+  })
+
   it('does not wait 10 minutes for a missing handler', async () => {
     const shop = openWiredShop({ retentionSeconds: 120 })
     await shop.write({ key: '1', type: 'unknown' })

@@ -66,6 +66,7 @@ describe('a stored letter whose copy cannot be sent', () => {
 
   it('does not wait until a short retention deletes its group', async () => {
     const shop = await open('InternalError', { retentionSeconds: 120 })
+    shop.consumer.always(ALARM, refused())
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
   })

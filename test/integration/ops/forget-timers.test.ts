@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { NewEvent } from '../../../src/event/event.ts'
 import { readMemory } from '../../../src/ledger/dynamo-reads.ts'
+import { FOREVER } from '../../../src/ledger/ledger-row.ts'
 import { type ForgetReport, forget, redrive, replay } from '../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
@@ -77,6 +78,17 @@ describe('a handler has set a timer for day 90', () => {
     await forgetsReminder(shop)
   })
 
+  it('a row with a letter does not expire, if the process stops after that commit', async () => {
+    const shop = reminding()
+    const { handle } = shop
+    shop.handle = fail
+    const [id] = await shop.order([1], 'zoë')
+    shop.handle = (run) => Promise.resolve(handle(run)).then(shop.crash)
+    await redrive(shop.system, EVERY)
+    await shop.run()
+    expect(shop.rows.get(id, 'c/pay')).toMatchObject({ status: { S: 'done' }, expires: { N: String(FOREVER) } })
+  })
+
   it('also after a replay', async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
@@ -132,6 +144,15 @@ describe('an effect that has outlived the row of a cause', () => {
     const id = idOf(shop, 'dies')
     await pass(shop, 40 * DAY)
     expect(await uncheckedOn(shop)).toContain(id)
+  })
+
+  it('is reported: a dead row', async () => {
+    const shop = shopWith(() => ({ 1: [{ key: 'refused' }] }))
+    await shop.order([1], 'zoë')
+    const { expires: _, ...row } = shop.outboxRows.get('K#shop/refused', '-') ?? {}
+    shop.outboxRows.put({ ...row, shard: { S: 'd#0' } })
+    await pass(shop, 40 * DAY)
+    expect(await uncheckedOn(shop)).toContain(idOf(shop, 'refused'))
   })
 
   it('is not reported for an event that is younger', async () => {

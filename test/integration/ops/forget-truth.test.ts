@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { forget, redrive } from '../../../src/ops/index.ts'
+import { createRelay } from '../../../src/relay/relay.ts'
+import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
+import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { REGION } from '../../support/outbox-rows.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
@@ -75,6 +80,29 @@ describe('while SQS still counts 0 messages', () => {
     expect([await places(shop), await places(shop)]).toEqual([['queue'], ['queue']])
     await shop.run()
     expect(await places(shop)).toBeUndefined()
+  })
+
+  it.each([
+    ['by its age', 0],
+    ['by the heartbeat', HOUR],
+  ])('an event that a relay keeps for 30 days is known to be just sent %s', async (_, late) => {
+    const shop = openWiredShop()
+    const { clock, direct, queue } = shop
+    queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    shop.skip(late)
+    const routes = [{ to: createSqsPublisher({ client: direct.sqs, queueUrl: queue.url }) }]
+    const options = {
+      client: direct.dynamo,
+      tableName: direct.outboxTable,
+      routes,
+      clock,
+      keepRelayedSeconds: 30 * 86_400,
+    }
+    const context = { getRemainingTimeInMillis: () => 20_000 }
+    const Records = shop.outboxRows.items().map((image) => streamRecord({ newImage: image as never, region: REGION }))
+    await (late === 0 ? createRelay(options)({ Records }, context) : createSweeper(options)(undefined, context))
+    expect(await places(shop)).toEqual(['queue'])
   })
 
   it('a dead letter that was just redriven is reported', async () => {
