@@ -65,11 +65,16 @@ export async function eachAtOnce<Item>(
 ): Promise<void> {
   const errors: unknown[] = []
   const queue = items[Symbol.iterator]()
+  let hasMore = true
   const work = async (): Promise<void> => {
     for (let next = queue.next(); !next.done; next = queue.next()) {
       await run(next.value).catch((error: unknown) => errors.push(error))
     }
+    hasMore = false
   }
-  await Promise.all(Array.from({ length: most }, work))
+  // Most lists are short, and each idle worker would cost a promise.
+  const workers: Promise<void>[] = []
+  while (hasMore && workers.length < most) workers.push(work())
+  await Promise.all(workers)
   if (errors.length > 0) throw errors[0]
 }

@@ -6,7 +6,7 @@ import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
-import { createOutbox } from '../outbox/create-outbox.ts'
+import { createEventCommitter } from '../outbox/create-outbox.ts'
 import { logPatterns, patternsInHandlers } from '../patterns.ts'
 import { isLocal, markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import { type Logger, type Telemetry, unfailing } from '../telemetry.ts'
@@ -136,8 +136,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), around } = options
   // A ledger that the caller passes may use another kind of client.
-  const hasOwnOutbox = options.ledger === undefined && process.env[VARIABLES.outboxTable]
-  const { outbox = hasOwnOutbox ? createOutbox({ clock }) : undefined } = options
+  const outboxTable = options.ledger === undefined && process.env[VARIABLES.outboxTable]
+  const { outbox = outboxTable ? createEventCommitter(outboxTable, clock) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   if (around !== undefined && typeof around !== 'function') throw invalidSetting('around', 'must be a function')
   const { logErrorMessages = isLocal() } = options

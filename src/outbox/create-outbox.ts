@@ -186,6 +186,22 @@ export function createCommitter(options: CommitterOptions): Committer {
   return { kind: session.kind, commit: (request) => commitTransaction({ session, clock }, request) }
 }
 
+/**
+ * Commits items and events like `createOutbox({ tableName, clock })`. A consumer needs no more of an outbox, and so its
+ * bundle does not contain the rest.
+ */
+export function createEventCommitter(tableName: string, clock: Clock): Committer {
+  const session = createSession(chooseClient({}))
+  const outbox = {
+    tableName,
+    delivery: 'relay',
+    region: undefined,
+    traceparent: undefined,
+    turns: turnsOf(clock),
+  } as const
+  return { kind: session.kind, commit: (request) => commitTransaction({ session, clock, outbox }, request) }
+}
+
 type Failure = Exclude<CommitOutcome, { status: 'committed' | 'duplicate' }>
 
 /** The error that `transact` and `collect` throw for an outcome that is not a success. */

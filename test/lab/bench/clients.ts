@@ -20,3 +20,16 @@ export function createClients(side: 'ours' | 'peer', endpoint: { dynamo: string;
     sqs: createSqsClient({ ...clientSettings(REQUEST_MS), ...sqs }),
   }
 }
+
+/** Leads the clients that the package creates itself to these endpoints. Each part has a process of its own. */
+export function useInOwnClients(endpoint: { dynamo: string; sqs: string }): void {
+  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
+  Object.assign(process.env, {
+    AWS_REGION: REGION,
+    AWS_ACCESS_KEY_ID: 'bench',
+    AWS_SECRET_ACCESS_KEY: 'bench',
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_ENDPOINT_URL_DYNAMODB: endpoint.dynamo,
+    AWS_ENDPOINT_URL_SQS: endpoint.sqs,
+  })
+}

@@ -2,37 +2,61 @@ import { CreateTableCommand } from '@aws-sdk/client-dynamodb'
 import type { SQSEvent } from 'aws-lambda'
 import { createConsumer, createLedger, createSqsQueue, on } from '../../../src/consumer/index.ts'
 import { LEDGER_TABLE } from '../../../src/table/definition.ts'
-import { type Clients, createClients } from './clients.ts'
+import { type Clients, createClients, useInOwnClients } from './clients.ts'
 import { startEngine } from './engine.ts'
 import { pendingRow, SOURCE, TYPE } from './events.ts'
-import type { Part } from './figure.ts'
+import type { Figure, Part } from './figure.ts'
 import { meterDynamo } from './meter.ts'
 import { powertoolsConsumer } from './peers.ts'
 import { compare, interleave, type Side } from './rounds.ts'
 import { context, messageOf, refuseFailures, silent } from './steps.ts'
 import { startStub } from './stub.ts'
 
-/** Batches of one measurement. Each has ten messages of ten groups. */
-const BATCHES = 8
-const MESSAGES = 10 * BATCHES
+/** A kind of batch, how many of them one measurement has, and the bound of its CPU time. */
+type Shape = {
+  readonly key: string
+  readonly label: string
+  readonly messages: number
+  readonly groups: number
+  readonly batches: number
+  readonly atMost: number
+}
+
+const FULL: Shape = {
+  key: 'consumerCpuVsPowertools',
+  label: 'ten groups',
+  messages: 10,
+  groups: 10,
+  batches: 8,
+  atMost: 0.4,
+}
+const SHAPES: readonly Shape[] = [
+  FULL,
+  { key: 'oneGroupCpuVsPowertools', label: 'ten of one group', messages: 10, groups: 1, batches: 2, atMost: 1.2 },
+  { key: 'singleCpuVsPowertools', label: 'a single event', messages: 1, groups: 1, batches: 20, atMost: 1.7 },
+]
 
 type Consume = (event: SQSEvent) => Promise<void>
 
 /** Both sides call `handle` once for each message. */
-const CONSUMERS: Readonly<
-  Record<'ours' | 'peer', (clients: Clients, queueUrl: string, handle: () => void) => Consume>
-> = {
-  ours: ({ dynamo, sqs }, queueUrl, handle) => {
+const CONSUMERS = {
+  /** Without `clients`, it creates its own, as on Lambda. */
+  ours: (clients: Clients | undefined, queueUrl: string, handle: () => void): Consume => {
     const consume = createConsumer({
       name: 'bench',
-      ledger: createLedger({ client: dynamo, tableName: 'ledger' }),
-      queue: createSqsQueue({ client: sqs, queueUrl, deadLetterQueueUrl: queueUrl.replace('.fifo', '-dead.fifo') }),
+      ledger: createLedger({ ...(clients && { client: clients.dynamo }), tableName: 'ledger' }),
+      queue: createSqsQueue({
+        ...(clients && { client: clients.sqs }),
+        queueUrl,
+        deadLetterQueueUrl: queueUrl.replace('.fifo', '-dead.fifo'),
+      }),
       logger: silent,
       handlers: [on(TYPE, 'count', handle)],
     })
     return async (event) => refuseFailures(await consume(event, context))
   },
-  peer: ({ dynamo }, _, handle) => powertoolsConsumer(dynamo, 'idempotency', handle),
+  peer: ({ dynamo }: Clients, _: string, handle: () => void): Consume =>
+    powertoolsConsumer(dynamo, 'idempotency', handle),
 }
 
 /** Compares CPU and requests of the consumer with Powertools. Ledger and idempotency records are on the engine. */
@@ -40,6 +64,7 @@ export const measureConsumer: Part = async (say) => {
   const stub = await startStub()
   const engine = await startEngine([{ name: 'ledger', definition: LEDGER_TABLE }])
   const at = { dynamo: engine.endpoint, sqs: stub.endpoint }
+  useInOwnClients(at)
   await createClients('peer', at).dynamo.send(
     new CreateTableCommand({
       TableName: 'idempotency',
@@ -53,7 +78,7 @@ export const measureConsumer: Part = async (say) => {
     const clients = createClients(side, at)
     const used = meterDynamo(clients.dynamo)
     const consume = CONSUMERS[side](clients, stub.queueUrl, () => {})
-    const batch = nextBatch()
+    const batch = nextBatch(FULL)
     await stub.counts()
     await consume(batch)
     const { ChangeMessageVisibilityBatch = 0 } = (await stub.counts()).requests
@@ -61,11 +86,22 @@ export const measureConsumer: Part = async (say) => {
     await consume(batch)
     return { fresh, duplicate: used().requests / 10 }
   }
-  say(`CPU for ${MESSAGES} messages`)
-  const sides = (['ours', 'peer'] as const).map((side) =>
-    sideOf((handle) => CONSUMERS[side](createClients(side, at), stub.queueUrl, handle)),
-  )
-  const samples = await interleave(sides, { rounds: 41, warmUp: 4 })
+  const times: Figure[] = []
+  for (const shape of SHAPES) {
+    const { key, label, messages, batches, atMost } = shape
+    say(`CPU for batches of ${label}`)
+    const sides = [
+      sideOf(shape, (handle) => CONSUMERS.ours(undefined, stub.queueUrl, handle)),
+      sideOf(shape, (handle) => CONSUMERS.peer(createClients('peer', at), stub.queueUrl, handle)),
+    ]
+    const samples = await interleave(sides, { rounds: 41, warmUp: 4 })
+    times.push({
+      key,
+      label: `consumer, ${label}: CPU per message, against Powertools`,
+      ...compare({ unit: 'ms', of: ({ cpu }) => (cpu / (messages * batches)) * 1000 }, ...samples),
+      bound: { atMost },
+    })
+  }
   say('requests for one batch')
   const [ours, peer] = [await countRequests('ours'), await countRequests('peer')]
   stub.stop()
@@ -74,12 +110,7 @@ export const measureConsumer: Part = async (say) => {
     return { value: ours[of], sides: { unit: 'requests', ours: ours[of], peer: peer[of] } }
   }
   return [
-    {
-      key: 'consumerCpuVsPowertools',
-      label: 'consumer: CPU per message, against Powertools',
-      ...compare({ unit: 'ms', of: ({ cpu }) => (cpu / MESSAGES) * 1000 }, ...samples),
-      bound: { atMost: 0.3 },
-    },
+    ...times,
     {
       key: 'consumerRequestsPerMessage',
       label: 'consumer: requests per message',
@@ -95,7 +126,8 @@ export const measureConsumer: Part = async (say) => {
   ]
 }
 
-function sideOf(open: (handle: () => void) => Consume): Side {
+function sideOf(shape: Shape, open: (handle: () => void) => Consume): Side {
+  const messages = shape.messages * shape.batches
   let runs = 0
   const consume = open(() => {
     runs += 1
@@ -103,24 +135,23 @@ function sideOf(open: (handle: () => void) => Consume): Side {
   return {
     prepare: () => {
       runs = 0
-      const batches = Array.from({ length: BATCHES }, nextBatch)
+      const batches = Array.from({ length: shape.batches }, () => nextBatch(shape))
       return async () => {
         for (const batch of batches) await consume(batch)
       }
     },
     verify: async () => {
-      if (runs !== MESSAGES) throw new Error(`${runs} of ${MESSAGES} messages were handled`)
+      if (runs !== messages) throw new Error(`${runs} of ${messages} messages were handled`)
     },
   }
 }
 
 let serial = 0
 
-/** Ten new messages of ten groups. */
-function nextBatch(): SQSEvent {
-  serial += 1
-  const rows = Array.from({ length: 10 }, (_, n) => {
-    return pendingRow({ source: SOURCE, group: `customer-${n}`, sequence: serial })
+function nextBatch({ messages, groups }: Shape): SQSEvent {
+  const Records = Array.from({ length: messages }, (_, n) => {
+    serial += 1
+    return messageOf(pendingRow({ source: SOURCE, group: `customer-${n % groups}`, sequence: serial }), n % groups)
   })
-  return JSON.parse(JSON.stringify({ Records: rows.map(messageOf) })) as SQSEvent
+  return JSON.parse(JSON.stringify({ Records })) as SQSEvent
 }

@@ -3,10 +3,37 @@ import type { Part } from './figure.ts'
 
 const ROOT = `${import.meta.dirname}/../../..`
 
-/** Measures the size of the relay function without its AWS clients. */
+/** The most that this package may add to the bundle of a consumer, in minified kB. */
+export const CONSUMER_BUDGET_KB = 145
+
+const CONSUMER = `import { createConsumer, on } from './src/consumer/index.ts'
+export const handler = createConsumer({ name: 'shop', handlers: [on('order.placed', 'note', () => {})] })`
+
+/** Measures the size of the relay function and of a consumer, without their AWS clients. */
 export const measureSize: Part = async () => {
   const relay = await bundle({ entryPoints: [`${ROOT}/functions/relay.ts`] })
   const clients = await bundle(relay.clients)
   const label = 'relay function: KB above its AWS clients, gzip'
-  return [{ key: 'relayGzipOverSdkKb', label, value: (relay.gzip - clients.gzip) / 1024, bound: { atMost: 38 } }]
+  const consumer = await measureConsumerBundle()
+  return [
+    { key: 'relayGzipOverSdkKb', label, value: (relay.gzip - clients.gzip) / 1024, bound: { atMost: 38 } },
+    { key: 'consumerKb', label: 'consumer: kB, minified', value: consumer.kb },
+    {
+      key: 'consumerOverSdkKb',
+      label: '  above its AWS clients',
+      value: consumer.ownKb,
+      bound: { atMost: CONSUMER_BUDGET_KB },
+    },
+  ]
+}
+
+/** Bundles the smallest consumer. `ownKb` is its size without the AWS clients. `files` are those of this package. */
+export async function measureConsumerBundle(): Promise<{ kb: number; ownKb: number; files: readonly string[] }> {
+  const { code, clients, files } = await bundle({ stdin: { contents: CONSUMER, resolveDir: ROOT } })
+  const sdk = await bundle(clients)
+  return {
+    kb: code.length / 1000,
+    ownKb: (code.length - sdk.code.length) / 1000,
+    files: files.filter((file) => !file.includes('node_modules')),
+  }
 }
