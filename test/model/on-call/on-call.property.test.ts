@@ -1,0 +1,50 @@
+import { expect, it } from 'vitest'
+import { holds } from '../stage/holds.ts'
+import { type Command, plans, type Step } from './plan.ts'
+import { play } from './play.ts'
+
+it(
+  'an event ends unhandled only if an operator selected it in that state, and the dry run counted it',
+  { timeout: 600_000 },
+  () => holds(plans, 160, play),
+)
+
+const wait: Step = { do: 'wait', seconds: 60 }
+/** `strict` holds g2 and g3 behind g1. `loose` has given up g2. */
+const HELD: readonly Step[] = [
+  { do: 'write', group: 'g', strict: ['permanent'] },
+  { do: 'write', group: 'g', loose: ['permanent'] },
+  { do: 'write', group: 'g' },
+  wait,
+]
+const HANDLED: readonly Step[] = [{ do: 'write', group: 'g' }, { do: 'write', group: 'g' }, wait]
+
+it.for<[string, readonly Step[], Command]>([
+  ['redrive --all', HELD, { do: 'redrive', target: { all: true } }],
+  ['redrive --as', [...HELD, { do: 'rename' }], { do: 'redrive --as' }],
+  ['discard --all', HELD, { do: 'discard', target: { all: true } }],
+  ['discard --all --parked', HELD, { do: 'discard', target: { all: true }, parked: true }],
+  ['discard of the first event of a hold', HELD, { do: 'discard', target: { event: 0 } }],
+  ['discard of an event that is dead and parked', HELD, { do: 'discard', target: { event: 1 } }],
+  ['forget of the first event of a hold', HELD, { do: 'forget', event: 0 }],
+  ['replay', HANDLED, { do: 'replay', lane: 'strict', group: 'g' }],
+  ['pause', HELD, { do: 'pause', lane: 'strict' }],
+  ['resume', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
+])('%s can be interrupted at each request, and run again', { timeout: 600_000 }, async ([, before, command]) => {
+  for (const [how, againAfterSeconds] of [
+    ['after', 0],
+    ['lost', 400],
+  ] as const) {
+    let at = 0
+    for (; ; at++) {
+      const { breaches, story, cuts } = await play({
+        seed: 1,
+        batch: 10,
+        steps: [...before, { ...command, cut: { at, how, againAfterSeconds } }],
+      })
+      if (breaches.length > 0) expect.fail(`${how} request ${at}: ${breaches.join('\n')}\n\n${story.text()}`)
+      if (cuts === 0) break
+    }
+    expect(at).toBeGreaterThan(0)
+  }
+})

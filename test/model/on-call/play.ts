@@ -1,0 +1,72 @@
+import { resume } from '../../../src/ops/index.ts'
+import { runCommand } from './commands.ts'
+import { LANES, type Plan, type Step } from './plan.ts'
+import { checkEnd, checkListing, watch } from './rules.ts'
+import { openWorld, type World } from './world.ts'
+
+/** Plays the steps, then fixes every cause and redrives. `cuts`: how many commands came as far as their cut. */
+export async function play(plan: Plan): Promise<World & { readonly cuts: number }> {
+  const world = openWorld(plan)
+  watch(world)
+  let cuts = 0
+  const acts = [
+    ...plan.steps.map((step) => async () => {
+      if (await take(world, step)) cuts += 1
+    }),
+    () => finishAll(world),
+    () => checkListing(world),
+    () => {
+      world.calm()
+      world.deployed.hasLoose = true
+    },
+    () => runCommand(world, { do: 'redrive --as' }),
+    () => runCommand(world, { do: 'redrive', target: { all: true } }),
+    world.settle,
+    () => checkEnd(world),
+  ]
+  for (const act of acts) if (world.breaches.length === 0) await act()
+  return { ...world, cuts }
+}
+
+/** Ends all pauses, and lets the consumer empty its queue. */
+async function finishAll(world: World): Promise<void> {
+  for (const lane of LANES) await world.operate((system) => resume(system, { name: world.handlerOf(lane) }))
+  await world.settle()
+}
+
+/** Returns whether a command was cut. Handlers change while the queue is empty, so the record knows who owes what. */
+async function take(world: World, step: Step): Promise<boolean> {
+  const { deployed, record } = world
+  switch (step.do) {
+    case 'write':
+      world.writeScripted(step.group, step)
+      break
+    case 'wait':
+      deployed.isStalled = false
+      await world.pass(step.seconds * 1000)
+      break
+    case 'backlog':
+      await world.stall()
+      break
+    case 'purge dead letters':
+      world.deadLetters.purge()
+      break
+    case 'rename':
+      await finishAll(world)
+      if (deployed.strict === 'strict') record.beforeRename = new Set(record.written.map(({ name }) => name))
+      deployed.strict = 'renamed'
+      break
+    case 'remove or restore':
+      await finishAll(world)
+      deployed.hasLoose = !deployed.hasLoose
+      break
+    case 'age':
+      await finishAll(world)
+      await world.age(step.days)
+      break
+    default:
+      return runCommand(world, step, step.cut)
+  }
+  world.story.tell('—', JSON.stringify(step))
+  return false
+}
