@@ -2,11 +2,13 @@ import { errorName } from '../errors.ts'
 import { formatSequence } from '../event/event.ts'
 import { pagesOf } from '../pages.ts'
 import { createPool } from '../pool.ts'
-import { keyOf, type RowImage, type RowReading, textOf } from '../table/read-row.ts'
-import { keyText, type RowKey, type RowState, rowState } from '../table/row.ts'
-import { CHUNK_ROWS, type GroupRows, type OrderedReading, precedingSequence } from './groups/read-group.ts'
+import type { RowReading } from '../table/read-row.ts'
+import { keyText } from '../table/row.ts'
+import { findTurns, type KnownRows, type Turn } from './groups/find-turns.ts'
+import { CHUNK_ROWS, type OrderedReading, precedingSequence } from './groups/read-group.ts'
 import { relayGroup } from './groups/relay-group.ts'
 import { handOver } from './hints/send-hints.ts'
+import { readImages } from './read-images.ts'
 import { openLane, relayRows } from './relay-rows.ts'
 import type { RelayRun } from './run.ts'
 import { type InsertedRow, readRecord, type StreamRecord } from './stream-record.ts'
@@ -15,8 +17,6 @@ import { type InsertedRow, readRecord, type StreamRecord } from './stream-record
 const CONCURRENT_GROUPS = 100
 /** How many old rows are read in one request. They have at most 10 MB. */
 const READ_BACK_ROWS = 25
-/** How many groups are checked in one request. It reads two rows of each. */
-const GROUPS_PER_LOOK = 50
 
 /**
  * A record whose row is still pending. `unread`: the table did not answer. `unsent`: a destination did not accept it.
@@ -90,20 +90,6 @@ async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<Le
   }
 }
 
-async function readImages(
-  run: RelayRun,
-  keys: readonly RowKey[],
-  mode?: 'bare',
-): Promise<ReadonlyMap<string, RowImage>> {
-  const images = await run.ask((store, signal) => store.readRows(keys, signal, mode))
-  return new Map(
-    images.flatMap((image) => {
-      const key = keyOf(image)
-      return key === undefined ? [] : [[keyText(key), image] as const]
-    }),
-  )
-}
-
 async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readAt: number): Promise<LeftRecord[]> {
   const groups = [...Map.groupBy(inserts, ({ key }) => key.pk)].map(([pk, records]) => planGroup(pk, records, readAt))
   const starts = groups.flatMap(({ start }) => start ?? [])
@@ -118,7 +104,7 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
 
 /**
  * A group is sent one row after the other, and the next batch of the shard waits for it. So a busy group is handed over:
- * one with many rows in this batch, or with an earlier row that is still pending.
+ * one with many rows in this batch, or with earlier rows that are still pending, unless `findTurns` spares it.
  */
 async function relayOrHandOver(
   run: RelayRun,
@@ -130,7 +116,7 @@ async function relayOrHandOver(
   // If the hint were lost, the sweeper would not find a row that is in no index.
   const mayHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
   const isBusy = mayHandOver && (sequences.length > CHUNK_ROWS || turn === 'behind')
-  let end = isBusy ? undefined : await relayGroup(run, { ...work, onlyIfNext: mayHandOver })
+  let end = isBusy ? undefined : await relayGroup(run, { ...work, onlyIfNear: mayHandOver })
   if (end === undefined || end.behind) {
     // Otherwise the rows that were sent so far would look pending, and be sent again.
     if (end?.settled.size) await run.marker.flush()
@@ -141,13 +127,6 @@ async function relayOrHandOver(
   return records
     .filter(({ key }) => !settled.has(keyText(key)))
     .map((insert) => ({ insert, why: unsent ? 'unsent' : 'other' }))
-}
-
-/** Rows of stream records that follow each other. They can be sent if `first` is pending and `before` is settled. */
-type KnownRows = GroupRows & {
-  readonly first: RowKey
-  /** The row right before them. Undefined if there was none. */
-  readonly before: RowKey | undefined
 }
 
 /** The records of one group in a batch, in order. */
@@ -175,34 +154,6 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
   const before = below === 0 ? undefined : { pk, sk: formatSequence(below) }
   const next = `${readings.at(-1)?.key.sk} `
   return { pk, records, sequences, start: { readings, next, readAt, below, first: first.key, before } }
-}
-
-/** `next`: the rows can be sent. `behind`: the row before them is pending. */
-type Turn = 'next' | 'behind'
-
-/**
- * Finds the rows that can be sent or handed over without reading their group. These checks cost one read unit for each
- * group, however long it is.
- */
-async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Promise<ReadonlyMap<KnownRows, Turn>> {
-  const turns = new Map<KnownRows, Turn>()
-  const pages = pagesOf(starts, GROUPS_PER_LOOK).map(async (page) => {
-    const keys = page.flatMap(({ before, first }) => (before === undefined ? [first] : [before, first]))
-    const images = await readImages(run, keys, 'bare')
-    const stateOf = (key: RowKey): RowState | undefined => {
-      const image = images.get(keyText(key))
-      return image && rowState(textOf(image['shard']))
-    }
-    for (const rows of page) {
-      if (stateOf(rows.first) !== 'pending') continue
-      const before = rows.before === undefined ? 'relayed' : stateOf(rows.before)
-      if (before === 'relayed' || before === 'dead') turns.set(rows, 'next')
-      if (before === 'pending') turns.set(rows, 'behind')
-    }
-  })
-  // If some groups could not be read here, each of them is read again on its own.
-  await Promise.allSettled(pages)
-  return turns
 }
 
 function unread(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): LeftRecord[] {

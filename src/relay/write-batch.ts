@@ -7,8 +7,8 @@ import type { Explain, MarkAnswer } from '../table/row-store.ts'
 export const ROWS_PER_WRITE = 25
 /** How often a change is tried. After that, the sweeper handles the row. */
 const TRIES = 3
-/** Between two tries, in ms. With longer pauses, writers take all that a throttled table allows, and hand-overs pile up. */
-const LONGEST_PAUSE_MS = 200
+/** Between two tries, in ms. With longer pauses, hand-overs pile up. With shorter ones, writers get too little of the table. */
+const LONGEST_PAUSE_MS = 500
 
 /** The errors with which DynamoDB throttles a whole request. */
 const THROTTLING: ReadonlySet<string> = new Set([

@@ -43,8 +43,15 @@ export type IndexEntry = RowKey & {
 
 /** Reads only the key and the state of a row. */
 export const STATE_ONLY = {
-  ProjectionExpression: '#pk, #sk, #shard, #ahead, #expires',
-  ExpressionAttributeNames: { '#pk': 'pk', '#sk': 'sk', '#shard': 'shard', '#ahead': 'ahead', '#expires': 'expires' },
+  ProjectionExpression: '#pk, #sk, #shard, #ahead, #expires, #due',
+  ExpressionAttributeNames: {
+    '#pk': 'pk',
+    '#sk': 'sk',
+    '#shard': 'shard',
+    '#ahead': 'ahead',
+    '#expires': 'expires',
+    '#due': 'due',
+  },
 }
 
 const FIRST = '0'.repeat(16)

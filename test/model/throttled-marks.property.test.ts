@@ -16,7 +16,7 @@ const plan = fc.record({
   /** For each batch of the stream, how many rows each group has, and whether the hand-overs are received after it. */
   batches: fc.array(
     fc.record({
-      rows: fc.array(fc.constantFrom(0, 1, 2, 30), { minLength: GROUPS.length, maxLength: GROUPS.length }),
+      rows: fc.array(fc.constantFrom(0, 1, 2, 3, 30), { minLength: GROUPS.length, maxLength: GROUPS.length }),
       receives: fc.boolean(),
     }),
     { minLength: 2, maxLength: 6 },

@@ -20,11 +20,14 @@ const MOST_BELOW = 100
  */
 const SEARCH_EVERY = 23
 
+/** With more pending rows before its new ones, a group is always handed over. */
+export const FEW_BEHIND = 8
+
 export type Search = GroupLimit & {
   /** The rows to send, in ascending order. */
   readonly sequences: readonly number[]
   readonly bounded: boolean
-  readonly onlyIfNext?: boolean
+  readonly onlyIfNear?: boolean
 }
 
 /** `ahead`: earlier rows are pending, so only these destinations may get the rows. */
@@ -37,7 +40,7 @@ export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefin
  * While a destination is down, that row is further and further away. The other destinations then continue after the last
  * row that names them in `ahead`.
  *
- * `behind`: an earlier row is pending, and the search does not allow that. Undefined: the start is too far away, or the
+ * `behind`: more than a few earlier rows may be pending, and the search does not allow that. Undefined: the start is too far away, or the
  * time is up. Throws if the table does not answer.
  */
 export async function findStart(
@@ -45,12 +48,16 @@ export async function findStart(
   search: Search,
   sequence: number,
 ): Promise<Start | 'behind' | undefined> {
-  const rows = await readAround(run, search, sequence)
+  const rows = fromLastSettled(
+    await readAround(run, search, sequence, search.onlyIfNear ? FEW_BEHIND + 1 : 1),
+    sequence,
+  )
   const [first] = rows.readings
   if (first === undefined || isPassed(first)) return rows
   const isEarlier = first.sequence < sequence
-  if (isEarlier && search.onlyIfNext) return 'behind'
-  if (precedingSequence(first) <= 0) return rows
+  const isFirst = precedingSequence(first) <= 0
+  if (isEarlier && search.onlyIfNear && (!isFirst || first.sequence < sequence - FEW_BEHIND)) return 'behind'
+  if (isFirst) return rows
   const found = await searchBelow(run, search, first, isEarlier)
   if (found === undefined || found === 'behind') return found
   const { lowest, settled, ahead } = found
@@ -58,6 +65,11 @@ export async function findStart(
   // Nothing is sent of a row that ends the search, so the row before it does not matter.
   if (ahead !== undefined) return { ...start, ahead, below: lowest.sequence }
   return settled === undefined ? start : { ...start, readings: [settled, ...start.readings] }
+}
+
+function fromLastSettled(rows: GroupRows, sequence: number): GroupRows {
+  const last = rows.readings.findLastIndex((reading) => reading.sequence < sequence && isPassed(reading))
+  return last <= 0 ? rows : { ...rows, readings: rows.readings.slice(last) }
 }
 
 type Found = Pick<Start, 'ahead'> & { readonly lowest: OrderedReading; readonly settled?: OrderedReading }
@@ -73,7 +85,7 @@ async function searchBelow(
   let seen = 0
   for await (const reading of readDownward(run, { pk: search.pk, to: formatSequence(first.sequence - 1) })) {
     if (isPassed(reading)) return { lowest, settled: reading }
-    if (search.onlyIfNext) return 'behind'
+    if (search.onlyIfNear) return 'behind'
     lowest = reading
     seen += 1
     if (countAhead(reading) > countAhead(best)) best = reading

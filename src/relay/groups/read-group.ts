@@ -63,12 +63,12 @@ export async function readUpward(run: RelayRun, { pk, last }: GroupLimit, from: 
 }
 
 /**
- * Reads upward from the number before a row. A hint may arrive while the transaction of its row is still being
+ * Reads upward from `back` numbers before a row. A hint may arrive while the transaction of its row is still being
  * applied, so a missing row is read again a few times.
  */
-export async function readAround(run: RelayRun, group: GroupLimit, sequence: number): Promise<GroupRows> {
+export async function readAround(run: RelayRun, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
   for (let reads = 1; ; reads += 1) {
-    const rows = await readUpward(run, group, formatSequence(Math.max(0, sequence - 1)))
+    const rows = await readUpward(run, group, formatSequence(Math.max(0, sequence - back)))
     const isThere = rows.next !== undefined || rows.readings.some((reading) => reading.sequence >= sequence)
     if (isThere || reads > TORN_READS) return rows
     await run.clock.sleep(jitter(reads, run.clock.random))

@@ -22,8 +22,8 @@ type GroupWork = {
    * shard would have to wait.
    */
   readonly bounded: boolean
-  /** Whether to stop if a row before these is pending. */
-  readonly onlyIfNext?: boolean
+  /** Whether to stop if more than a few rows before these may be pending. */
+  readonly onlyIfNear?: boolean
   /** Whether to stop where another process is sending the group. */
   readonly givesWay?: boolean
 }
@@ -33,7 +33,7 @@ type GroupEnd = {
   readonly settled: ReadonlySet<string>
   /** Whether a destination did not accept a row. */
   readonly unsent: boolean
-  /** Whether it stopped because of `onlyIfNext`. */
+  /** Whether it stopped because of `onlyIfNear`. */
   readonly behind: boolean
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { arrivals } from '../../support/fake-queue.ts'
-import { orderedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
@@ -37,12 +37,40 @@ describe('while the table throttles marks', () => {
     expect(world.clock.now() - begun).toBeLessThan(300)
   })
 
-  it('it hands a group over without a Query, if the row before is pending', async () => {
+  it.each([0, 3])('it sends a group itself, in order, after %i relayed and eight pending rows', async (relayed) => {
+    const world = setUp()
+    for (const row of group(1, relayed)) world.store.put(relayedRow(row))
+    for (const row of group(relayed + 1, relayed + 8)) world.store.put(row)
+    await world.relay(group(relayed + 9, relayed + 9))
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(relayed + 1, relayed + 9))
+    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([0, 1])
+  })
+
+  it('of many groups with a pending row, it sends only the four quietest itself', async () => {
+    const world = setUp()
+    const names = ['a', 'b', 'c', 'd', 'e', 'f']
+    for (const [n, name] of names.entries()) {
+      const earlier = (sequence: number) => orderedRow(name, sequence, { created: world.clock.now() - 1000 * n })
+      for (const row of [relayedRow(earlier(1)), relayedRow(earlier(2)), earlier(3)]) world.store.put(row)
+    }
+    await world.relay(names.map((name) => orderedRow(name, 4)))
+    expect(world.hints.map(({ body }) => JSON.parse(body).pk).sort()).toEqual(['G#shop/a', 'G#shop/b'])
+    expect([world.queue.accepted.length, world.store.calls.get('readGroup')]).toEqual([8, 4])
+  })
+
+  it('it hands a group over if the numbers before its pending rows lie apart', async () => {
+    const world = setUp()
+    for (const n of [5, 19]) world.store.put(orderedRow('g', n))
+    await world.relay(group(20, 20))
+    expect([world.hints.length, world.queue.accepted.length]).toEqual([1, 0])
+  })
+
+  it('it hands a group over if nine rows before are pending', async () => {
     const world = setUp()
     world.throttle(60_000)
-    await world.relay(group(1, 2))
-    await world.relay(group(3, 3))
-    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
+    await world.relay(group(1, 9))
+    await world.relay(group(10, 10))
+    expect([world.hints.length, world.queue.accepted.length]).toEqual([1, 9])
   })
 
   it('the receiver of a hand-over waits, so the next one sends nothing again', async () => {
