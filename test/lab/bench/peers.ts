@@ -109,7 +109,7 @@ function sha256(text: string): string {
 export function powertoolsConsumer(
   dynamo: DynamoDBClient,
   tableName: string,
-  handle: (event: { data: unknown }) => void,
+  handle: (event: { data: unknown }) => unknown,
 ) {
   const context = {
     functionName: 'bench',
@@ -120,7 +120,7 @@ export function powertoolsConsumer(
   const config = new IdempotencyConfig({ eventKeyJmesPath: 'messageId' })
   const persistenceStore = new DynamoDBPersistenceLayer({ tableName, awsSdkV3Client: dynamo })
   const handleRecord = async ({ body }: SQSRecord): Promise<void> => {
-    handle(JSON.parse(body))
+    await handle(JSON.parse(body))
   }
   const once = makeIdempotent(handleRecord, { persistenceStore, config })
   const processor = new SqsFifoPartialProcessorAsync()

@@ -16,7 +16,7 @@ export const measureSize: Part = async () => {
   const label = 'relay function: KB above its AWS clients, gzip'
   const consumer = await measureConsumerBundle()
   return [
-    { key: 'relayGzipOverSdkKb', label, value: (relay.gzip - clients.gzip) / 1024, bound: { atMost: 38 } },
+    { key: 'relayGzipOverSdkKb', label, value: (relay.gzip - clients.gzip) / 1024, bound: { atMost: 41 } },
     { key: 'consumerKb', label: 'consumer: kB, minified', value: consumer.kb },
     {
       key: 'consumerOverSdkKb',

@@ -6,7 +6,7 @@ import { createScheduler } from '../../../model/stage/scheduler.ts'
 import { commandName } from '../../../support/fast-client.ts'
 import { randomFor } from '../../chaos/faults/decide-fault.ts'
 import { type Clients, createClients } from '../clients.ts'
-import { createTimedDynamo } from './dynamo.ts'
+import { createTimedDynamo, type Throttling } from './dynamo.ts'
 import type { Wiring } from './wiring.ts'
 
 /** The assumed round trips, in ms. Each varies by up to 30 %. */
@@ -18,10 +18,20 @@ const REAL = createClients('peer', { dynamo: 'http://127.0.0.1:1', sqs: 'http://
 
 export type Cloud = ReturnType<typeof createCloud>
 
-type SendInput = WireEntry & { readonly QueueUrl: string; readonly Entries?: readonly WireEntry[] }
+type Entry = WireEntry & { readonly ReceiptHandle: string; readonly VisibilityTimeout: number }
+type QueueInput = WireEntry & { readonly QueueUrl: string; readonly Entries?: readonly Entry[] }
+
+/** `isNew`: the queue has not dropped it as a duplicate. */
+type Sent = {
+  readonly at: number
+  readonly queue: string
+  readonly group: string | undefined
+  readonly body: string
+  readonly isNew: boolean
+}
 
 /** DynamoDB and SQS in virtual time. Every run gives the same figures. */
-export function createCloud(wiring: Wiring) {
+export function createCloud(wiring: Wiring, throttling?: Throttling) {
   const scheduler = createScheduler(START)
   const random = randomFor('bench')
   const ignore = (): void => {}
@@ -35,14 +45,16 @@ export function createCloud(wiring: Wiring) {
     stops: ignore,
   })
   const tripMs = (kind: keyof typeof TRIP_MS): number => TRIP_MS[kind] * (0.7 + 0.6 * random())
-  const dynamo = createTimedDynamo(clock, tripMs)
+  const dynamo = createTimedDynamo(clock, tripMs, throttling)
   const registry = createQueueRegistry(clock)
   for (const { name, visibilitySeconds } of wiring.queues)
     registry.create(name, { VisibilityTimeout: String(visibilitySeconds) })
   const queue = (name: string | undefined): LocalQueue => registry.find(name) as LocalQueue
   const sqsRequests = { fifo: 0, standard: 0 }
   /** Every event that a relay or sweeper has sent, with duplicates. */
-  const sent: { readonly at: number; readonly group: string | undefined; readonly isNew: boolean }[] = []
+  const sent: Sent[] = []
+  /** The names of the queues that never answer a request. */
+  const hanging = new Set<string>()
 
   /** One request to a queue. `apply` runs after half of its time. */
   const askQueue = async ({ fifo }: LocalQueue, apply = ignore): Promise<void> => {
@@ -52,13 +64,20 @@ export function createCloud(wiring: Wiring) {
     apply()
     await clock.sleep(half)
   }
-  const sqs = async (action: string, input: SendInput): Promise<object> => {
+  const apply = (target: LocalQueue, action: string, entry: Entry): void => {
+    const { MessageGroupId: group, MessageBody: body, ReceiptHandle, VisibilityTimeout } = entry
+    if (action === 'SendMessageBatch')
+      sent.push({ at: scheduler.now(), queue: target.name, group, body, isNew: target.accept(entry).isNew })
+    else if (action === 'DeleteMessageBatch') target.delete(ReceiptHandle)
+    else target.changeVisibility(ReceiptHandle, 1000 * VisibilityTimeout)
+  }
+  const sqs = async (action: string, input: QueueInput): Promise<object> => {
     const { QueueUrl, Entries = [] } = input
-    await askQueue(queue(QueueUrl), () => {
-      if (action === 'SendMessage') queue(QueueUrl).accept(input)
-      if (action !== 'SendMessageBatch') return
-      for (const entry of Entries)
-        sent.push({ at: scheduler.now(), group: entry.MessageGroupId, isNew: queue(QueueUrl).accept(entry).isNew })
+    const target = queue(QueueUrl)
+    if (hanging.has(target.name)) return new Promise(() => {})
+    await askQueue(target, () => {
+      if (action === 'SendMessage') target.accept(input)
+      for (const entry of Entries) apply(target, action, entry)
     })
     return { Successful: Entries.map(({ Id }) => ({ Id })), Failed: [] }
   }
@@ -77,5 +96,16 @@ export function createCloud(wiring: Wiring) {
     }
     return { dynamo: answering(REAL.dynamo, dynamo.send), sqs: answering(REAL.sqs, sqs) }
   }
-  return { scheduler, clock, tables: dynamo.fake, usage: dynamo.usage, sqsRequests, sent, queue, askQueue, clients }
+  return {
+    scheduler,
+    clock,
+    tables: dynamo.fake,
+    usage: dynamo.usage,
+    sqsRequests,
+    sent,
+    hanging,
+    queue,
+    askQueue,
+    clients,
+  }
 }

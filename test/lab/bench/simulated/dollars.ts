@@ -1,6 +1,9 @@
+import { pause } from '../../../../src/ops/index.ts'
 import { itemSize } from '../../../../src/outbox/check-transaction.ts'
+import { VARIABLES } from '../../../../src/settings.ts'
 import { ITEM_OVERHEAD, MONTH_DAYS, PRICES, ROW_DAYS } from '../bill.ts'
 import { type Setup, type System, simulate } from './system.ts'
+import { consumerQueues } from './wiring.ts'
 
 /** Assumed and billed on top of the round trips, in ms. */
 const CPU_MS = { invocation: 10, request: 1 }
@@ -43,6 +46,29 @@ export function perMillion(setup: Setup, rate: number, grouped = false): Promise
     await system.arrive(rate, count, (n) => system.writer()({ key: `order-${n}`, ...groupOf(n) }))
     await system.allHandled()
     return (1e6 * billOf(system)) / count
+  })
+}
+
+/** Dollars for 100,000 events without a group whose handler is paused for three hours, from a sample of 200. */
+export function perPause(setup: Setup): Promise<number> {
+  const count = 200
+  return simulate({ ...setup, mayKeep: true }, async (system) => {
+    const { clock, tables, sent } = system
+    const queueUrl = system.queue(consumerQueues(setup.wiring)[0]).url
+    const deadLetterQueueUrl = system.queue(setup.wiring.functions.consumer.variables[VARIABLES.deadLetterQueueUrl]).url
+    const consumers = [{ name: 'shop', ledgerTable: tables.ledgerTable, queueUrl, deadLetterQueueUrl }]
+    const operated = { ...system.clients(), outboxTable: tables.outboxTable, consumers, clock }
+    await pause(operated, { name: 'shop/note', by: 'bench' })
+    system.start('relay')
+    const write = system.writer()
+    for (let n = 0; n < count; n += 25) await write(...Array(25).fill({}))
+    await system.until(() => sent.length === count)
+    await clock.sleep(1000)
+    const before = billOf(system)
+    system.start('consumer')
+    await clock.sleep(3 * 3_600_000)
+    if (system.events.some(({ started }) => started > 0)) throw new Error('a paused handler ran')
+    return (100_000 * (billOf(system) - before)) / count
   })
 }
 

@@ -9,8 +9,15 @@ import type { Item } from '../events.ts'
 /** `orders` is the application's own table, and is not billed here. The other two are those of the peer. */
 export const TABLES = { own: 'orders', peer: 'plain', idempotency: 'idempotency' } as const
 
+/**
+ * AWS does not say which writes a full partition refuses. `even`: it admits any write while it has a unit left. `strict`:
+ * only if it has all units of the write, so small writes have an advantage.
+ */
+export type Throttling = 'even' | 'strict'
+
 type Request = TransactWriteItemsInput & {
-  readonly Statements?: readonly object[]
+  readonly TableName?: string
+  readonly Statements?: readonly { readonly Statement: string }[]
   readonly ConsistentRead?: boolean
   readonly RequestItems?: Readonly<
     Record<string, { readonly Keys: readonly object[]; readonly ConsistentRead?: boolean }>
@@ -18,7 +25,12 @@ type Request = TransactWriteItemsInput & {
 }
 
 /** The DynamoDB of the test kit with round trips and a bill. A request takes effect after half of its time. */
-export function createTimedDynamo(clock: Clock, tripMs: (kind: 'read' | 'write' | 'transaction') => number) {
+export function createTimedDynamo(
+  clock: Clock,
+  tripMs: (kind: 'read' | 'write' | 'transaction') => number,
+  throttling?: Throttling,
+) {
+  const admits = createThrottle(clock, throttling)
   const fake = createFakeDynamo({ clock })
   for (const name of [TABLES.own, TABLES.peer]) fake.createTable(createTableInput(name, LEDGER_TABLE))
   fake.createTable({
@@ -44,30 +56,52 @@ export function createTimedDynamo(clock: Clock, tripMs: (kind: 'read' | 'write' 
       return { TableName, isRefused, key: `${TableName} ${Key.pk.S} ${Key.sk.S}` }
     })
     usage.transactions += 1
-    usage.writeUnits += 2 * items.filter(({ TableName }) => TableName !== TABLES.own).length
     await clock.sleep(quarter)
-    if (items.some(({ key }) => held.has(key))) {
-      const CancellationReasons = items.map(({ key }) => ({ Code: held.has(key) ? 'TransactionConflict' : 'None' }))
+    const cancel = async (codes: readonly string[]): Promise<never> => {
       await clock.sleep(3 * quarter)
-      throw awsError('TransactionCanceledException', { CancellationReasons })
+      throw awsError('TransactionCanceledException', { CancellationReasons: codes.map((Code) => ({ Code })) })
     }
+    const inOutbox = items.map(({ TableName }) => TableName === fake.outboxTable)
+    if (!admits(2 * inOutbox.filter(Boolean).length))
+      return cancel(inOutbox.map((is) => (is ? 'ThrottlingError' : 'None')))
+    usage.writeUnits += 2 * items.filter(({ TableName }) => TableName !== TABLES.own).length
+    if (items.some(({ key }) => held.has(key)))
+      return cancel(items.map(({ key }) => (held.has(key) ? 'TransactionConflict' : 'None')))
     const own = items.filter(({ isRefused }) => !isRefused)
     for (const { key } of own) held.add(key)
     await clock.sleep(2 * quarter)
     for (const { key } of own) held.delete(key)
     return fake.execute('TransactWriteItems', input).finally(() => clock.sleep(quarter))
   }
+  const write = async (action: string, input: Request): Promise<object> => {
+    const tables = input.Statements?.map(({ Statement }) => Statement.split('"')[1]) ?? [input.TableName]
+    const admitted = tables.map((table) => table !== fake.outboxTable || admits(1))
+    usage.writeUnits += admitted.filter(Boolean).length
+    if (input.Statements === undefined && !admitted[0]) throw awsError('ThrottlingException')
+    return fake.execute(action, input, (n) => (admitted[n] === false ? { code: 'ThrottlingError' } : undefined))
+  }
   const send = async (action: string, input: Request): Promise<object> => {
     if (action === 'TransactWriteItems') return transact(input)
     const kind = /Get|Query/.test(action) ? 'read' : 'write'
     const half = tripMs(kind) / 2
-    if (kind === 'write') usage.writeUnits += input.Statements?.length ?? 1
     await clock.sleep(half)
-    const output = await fake.execute(action, input).finally(() => clock.sleep(half))
+    const output = await (kind === 'read' ? fake.execute : write)(action, input).finally(() => clock.sleep(half))
     if (kind === 'read') usage.readUnits += readUnits(input, output)
     return output
   }
   return { fake, usage, send }
+}
+
+/** Takes write units of the outbox table, which has one partition: 1,000 a second. It saves up those of one second. */
+function createThrottle(clock: Clock, throttling: Throttling | undefined): (units: number) => boolean {
+  let usedUntil = 0
+  return (units) => {
+    if (throttling === undefined || units === 0) return true
+    const now = clock.now()
+    if (usedUntil + (throttling === 'strict' ? units : 0) > now) return false
+    usedUntil = Math.max(usedUntil, now - 1000) + units
+    return true
+  }
 }
 
 /** A Query with a projection is counted by what it returns, which is a little too low. */

@@ -11,52 +11,69 @@ import type { Mapping, Role, Wiring } from './wiring.ts'
 const STREAM_POLL_MS = 250
 /** With this much memory, a function has a whole core. */
 const CORE_MB = 1769
-/** A standard queue begins with five invocations at once. Lambda adds more later, which is left out. */
-const STANDARD_CONCURRENCY = 5
+/** The mapping of a queue begins with five invocations at once. */
+const FIRST_CONCURRENCY = 5
+/** While messages wait, Lambda adds 300 in a minute. */
+const SCALE_UP_MS = 200
 
 export type Handler = (event: never, context: { getRemainingTimeInMillis: () => number }) => Promise<unknown>
 export type Invocation = { readonly role: Role; readonly ms: number; readonly requests: number }
 
-/**
- * Functions and their triggers. `start` creates the handler of a new instance. `cpuMs`: the time of a whole core for each
- * event that a function sends.
- */
+export type LambdaOptions = {
+  /** The time of a whole core for each event that is sent. Default: none. */
+  readonly cpuMs?: number
+  /** The time of a whole core for each request. Default: none. */
+  readonly requestCpuMs?: number
+  /** Mappings of queues begin with five invocations, and grow. Default: FIFO has no limit, and others keep their five. */
+  readonly scaling?: boolean
+  /** Whether a consumer may leave messages in its queue. Default: that ends the scenario. */
+  readonly mayKeep?: boolean
+}
+
+/** Functions and their triggers. `start` creates the handler of a new instance. `queue` is that of a consumer. */
 export function createLambda(
   cloud: Cloud,
   wiring: Wiring,
-  start: (role: Role, clients: Clients) => Handler,
-  cpuMs = 0,
+  start: (role: Role, clients: Clients, queue?: string) => Handler,
+  { cpuMs = 0, requestCpuMs = 0, scaling = false, mayKeep = false }: LambdaOptions,
 ) {
   const { scheduler, clock } = cloud
   const invocations: Invocation[] = []
-  const idle: Record<Role, ((event: object) => Promise<void>)[]> = { relay: [], sweeper: [], consumer: [] }
+  /** By function. */
+  const idle = new Map<string, ReturnType<typeof createInstance>[]>()
 
-  const createInstance = (role: Role) => {
+  const createInstance = (role: Role, queue?: string) => {
     const { timeoutMs, memoryMb } = wiring.functions[role]
     let requests = 0
     let busyUntil = 0
     const compute = async ({ Entries = [] }: { readonly Entries?: readonly object[] }): Promise<void> => {
       requests += 1
-      if (cpuMs === 0) return
-      busyUntil = Math.max(busyUntil, scheduler.now()) + (Entries.length * cpuMs) / Math.min(1, memoryMb / CORE_MB)
+      if (cpuMs + requestCpuMs === 0) return
+      busyUntil =
+        Math.max(busyUntil, scheduler.now()) + (requestCpuMs + Entries.length * cpuMs) / Math.min(1, memoryMb / CORE_MB)
       await clock.sleep(busyUntil - scheduler.now())
     }
-    const handler = start(role, cloud.clients(compute))
-    return async (event: object): Promise<void> => {
+    const handler = start(role, cloud.clients(compute), queue)
+    /** Returns the ids of the messages that stay in the queue. */
+    return async (event: object): Promise<readonly string[]> => {
       const begun = scheduler.now()
       requests = 0
       const answer = await handler(event as never, {
         getRemainingTimeInMillis: () => begun + timeoutMs - scheduler.now(),
       })
-      const { batchItemFailures = [] } = (answer ?? {}) as { batchItemFailures?: readonly object[] }
-      if (batchItemFailures.length > 0) throw new Error(`the ${role} reported a failure`)
+      const { batchItemFailures = [] } = (answer ?? {}) as { batchItemFailures?: readonly { itemIdentifier: string }[] }
+      if (batchItemFailures.length > 0 && !mayKeep) throw new Error(`the ${role} reported a failure`)
       invocations.push({ role, ms: scheduler.now() - begun, requests })
+      return batchItemFailures.map(({ itemIdentifier }) => itemIdentifier)
     }
   }
-  const invoke = async (role: Role, event: object): Promise<void> => {
-    const instance = idle[role].pop() ?? createInstance(role)
-    await instance(event)
-    idle[role].push(instance)
+  const invoke = async (role: Role, event: object, queue?: string): Promise<readonly string[]> => {
+    const instances = idle.get(queue ?? role) ?? []
+    idle.set(queue ?? role, instances)
+    const instance = instances.pop() ?? createInstance(role, queue)
+    const kept = await instance(event)
+    instances.push(instance)
+    return kept
   }
 
   const connectStream = ({ role, batchSize, filters }: Mapping, table: string, count: number): void => {
@@ -88,9 +105,10 @@ export function createLambda(
   }
 
   /** A long poll ends as soon as there is a message, and takes all that it may. */
-  const connectQueue = ({ role, batchSize, queue: name }: Mapping): void => {
+  const connectQueue = ({ role, batchSize, maxConcurrency, queue: name }: Mapping): void => {
     const queue = cloud.queue(name)
-    let room = queue.fifo ? Number.POSITIVE_INFINITY : STANDARD_CONCURRENCY
+    let room = maxConcurrency ?? (queue.fifo && !scaling ? Number.POSITIVE_INFINITY : FIRST_CONCURRENCY)
+    let isGrowing = false
     let cancel = (): void => {}
     const pollAt = (time: number | undefined): void => {
       cancel()
@@ -99,10 +117,17 @@ export function createLambda(
     const deliver = async (messages: readonly StoredMessage[]): Promise<void> => {
       const Records = messages.map((message) => sqsRecord(message, queue.arn))
       await cloud.askQueue(queue)
-      await invoke(role, { Records })
-      await cloud.askQueue(queue)
+      const kept = await invoke(role, { Records }, role === 'consumer' ? name : undefined)
+      const done = Records.filter(({ messageId }) => !kept.includes(messageId))
+      if (done.length > 0) await cloud.askQueue(queue)
       room += 1
-      for (const { receiptHandle } of Records) queue.delete(receiptHandle)
+      for (const { receiptHandle } of done) queue.delete(receiptHandle)
+      pollAt(scheduler.now())
+    }
+    const grow = (): void => {
+      isGrowing = false
+      room += 1
+      poll()
     }
     const poll = (): void => {
       for (; room > 0; room -= 1) {
@@ -110,7 +135,11 @@ export function createLambda(
         if (messages.length === 0) break
         void deliver(messages)
       }
-      if (!queue.fifo) pollAt(queue.nextVisibleAt(clock.now()))
+      if (room === 0 && scaling && maxConcurrency === undefined && !isGrowing) {
+        isGrowing = true
+        scheduler.in(SCALE_UP_MS, grow)
+      }
+      if (room > 0 && (!queue.fifo || mayKeep)) pollAt(queue.nextVisibleAt(clock.now()))
     }
     queue.onChange(() => pollAt(scheduler.now()))
     poll()

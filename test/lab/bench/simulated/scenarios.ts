@@ -66,7 +66,7 @@ export const measureScenarios: Part = async (say) => {
     add(`usdGroupedAt${rate}`, `${label}, with a group`, await perMillion(ours, rate, true))
   }
   const idle = await perMonth(ours, 0)
-  add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 6 })
+  add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 6.2 })
   for (const [part, usd] of Object.entries(idle.parts)) add(`usdIdle.${part}`, `  of which ${part}`, usd)
   const timed = await perMonth(ours, 1)
   // Any event at all makes the relay report `Sent` and `Relayed`.

@@ -12,7 +12,7 @@ import { silent } from '../steps.ts'
 import type { Cloud } from './cloud.ts'
 import { TABLES } from './dynamo.ts'
 import type { Handler } from './lambda.ts'
-import type { Mapping, Role, Wiring } from './wiring.ts'
+import { consumerQueues, type Mapping, type Role, type Wiring } from './wiring.ts'
 
 /** The code of one solution. */
 export type Side = {
@@ -22,28 +22,41 @@ export type Side = {
   readonly metrics: ReadonlySet<MetricKey>
   /** Starts a process that writes events, each transaction with an item of its own. */
   readonly writer: () => (events: readonly NewEvent[]) => Promise<unknown>
-  readonly start: (role: Role, clients: Clients) => Handler
+  readonly start: (role: Role, clients: Clients, queue?: string) => Handler
 }
 
-type Handle = (event: { readonly data: unknown }) => void
+/** `handler` tells the handlers of all consumers apart. */
+type Handle = (event: { readonly data: unknown }, handler: string) => Promise<void>
 
-/** `commits`: the handler writes an item with `ctx.commit`. */
-export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: Handle, commits: boolean): Side {
+export type ConsumerSetup = {
+  /** Each handler writes an item with `ctx.commit`. */
+  readonly commits?: boolean
+  /** How many handlers each consumer has. Default: 1. */
+  readonly handlers?: number
+  /** Finished groups wait for the end of their batch, as with a queue that cannot delete. */
+  readonly waitsForBatch?: boolean
+}
+
+export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: Handle, setup: ConsumerSetup): Side {
   const { clock } = cloud
   const { outboxTable: tableName, ledgerTable } = cloud.tables
   const urlOf = (role: Role, variable: string): string | undefined => {
     const name = functions[role].variables[variable]
     return name && cloud.queue(name).url
   }
-  const queueUrl = urlOf('consumer', VARIABLES.queueUrl) ?? ''
+  const queues = consumerQueues({ mappings })
   const metrics = new Set<MetricKey>()
   const count = (metric: MetricKey, value = 1): void => {
     if (value > 0 || isGauge(metric)) metrics.add(metric)
   }
-  const handler = on(TYPE, 'note', async (event, ctx) => {
-    handle(event)
-    if (commits) await ctx.commit([orderOf(clock.id())])
-  })
+  const handlersOf = (consumer: string) =>
+    Array.from({ length: setup.handlers ?? 1 }, (_, n) =>
+      on(TYPE, `note${n || ''}`, async (event, ctx) => {
+        await handle(event, `${consumer} ${n}`)
+        if (setup.commits) await ctx.commit([orderOf(clock.id())])
+      }),
+    )
+  const nameOf = (queue: string): string => `shop${queues.indexOf(queue) || ''}`
   return {
     table: tableName,
     mappings,
@@ -53,22 +66,30 @@ export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: H
       const outbox = createOutbox({ client: cloud.clients().dynamo, tableName, clock: { ...clock } })
       return (events) => outbox.transact({ writes: [orderOf(clock.id())], events })
     },
-    start: (role, { dynamo: client, sqs }) => {
+    start: (role, { dynamo: client, sqs }, own = '') => {
       if (role === 'consumer') {
-        const queue = createSqsQueue({
+        const whole = createSqsQueue({
           client: sqs,
-          queueUrl,
+          queueUrl: cloud.queue(own).url,
           deadLetterQueueUrl: urlOf(role, VARIABLES.deadLetterQueueUrl) ?? '',
         })
         const ledger = createLedger({ client, tableName: ledgerTable, clock })
-        return createConsumer({ name: 'shop', handlers: [handler], queue, ledger, clock, logger: silent })
+        const { deleteMessages: _, ...waiting } = whole
+        const [name, queue] = [nameOf(own), setup.waitsForBatch ? waiting : whole]
+        return createConsumer({ name, handlers: handlersOf(name), queue, ledger, clock, logger: silent })
       }
       const hints = createSqsHints({
         client: sqs,
         handOverQueueUrl: urlOf(role, VARIABLES.handOverQueueUrl),
         wakeUpQueueUrl: urlOf(role, VARIABLES.wakeUpQueueUrl),
       })
-      const routes = [{ to: createSqsPublisher({ client: sqs, queueUrl, name: 'shop' }) }]
+      const routes = [
+        {
+          to: queues.map((queue) =>
+            createSqsPublisher({ client: sqs, queueUrl: cloud.queue(queue).url, name: nameOf(queue) }),
+          ),
+        },
+      ]
       const options = { client, tableName, routes, hints, clock, logger: silent, telemetry: { count } }
       return role === 'relay' ? createRelay(options) : createSweeper(options)
     },
@@ -101,7 +122,7 @@ export function peerSide(cloud: Cloud, { functions, mappings }: Wiring, handle: 
         .dynamo.send(new TransactWriteItemsCommand({ TransactItems: [orderOf(clock.id()), ...events.map(putOf)] })),
     start: (role, clients) =>
       role === 'consumer'
-        ? powertoolsConsumer(clients.dynamo, TABLES.idempotency, handle)
+        ? powertoolsConsumer(clients.dynamo, TABLES.idempotency, (event) => handle(event, 'peer'))
         : ({ Records }: StreamEvent) => relayByHand({ ...clients, queueUrl, tableName: TABLES.peer }, Records, 'none'),
   }
 }

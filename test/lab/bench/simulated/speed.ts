@@ -5,9 +5,11 @@ const HOT = { group: 'hot' }
 const BURST = 1000
 const PER_TRANSACTION = 25
 
-function p99(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[Math.ceil(0.99 * values.length) - 1] ?? Number.NaN
+export function quantile(values: readonly number[], share: number): number {
+  return values.toSorted((a, b) => a - b)[Math.ceil(share * values.length) - 1] ?? Number.NaN
 }
+
+export const p99 = (values: readonly number[]): number => quantile(values, 0.99)
 
 /** Writes events to one group, at most `rate` a second. */
 async function flood({ writer, clock }: System, count: number, rate = Number.POSITIVE_INFINITY): Promise<void> {

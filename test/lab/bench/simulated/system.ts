@@ -1,23 +1,26 @@
 import { isOutboxError, type NewEvent } from '../../../../src/index.ts'
 import { DATA, SOURCE, TYPE } from '../events.ts'
 import { createCloud } from './cloud.ts'
-import { createLambda } from './lambda.ts'
-import { ourSide, peerSide } from './sides.ts'
-import type { Role, Wiring } from './wiring.ts'
+import type { Throttling } from './dynamo.ts'
+import { createLambda, type LambdaOptions } from './lambda.ts'
+import { type ConsumerSetup, ourSide, peerSide } from './sides.ts'
+import { consumerQueues, type Role, type Wiring } from './wiring.ts'
 
-export type Setup = {
-  readonly wiring: Wiring
-  readonly peer?: boolean
-  readonly commits?: boolean
-  /** Of the stream. Default: 4, like a new on-demand table. */
-  readonly shards?: number
-  /** The time of a whole core for each event that is sent. Default: code takes no time. */
-  readonly cpuMs?: number
-}
+export type Setup = LambdaOptions &
+  ConsumerSetup & {
+    readonly wiring: Wiring
+    readonly peer?: boolean
+    /** Of the stream. Default: 4, like a new on-demand table. */
+    readonly shards?: number
+    /** Default: the table takes every write. */
+    readonly throttling?: Throttling
+    /** How long a handler takes for an event, in ms. Default: no time. */
+    readonly handlerMs?: (event: Names) => number
+  }
 
 export type Names = { readonly key?: string; readonly group?: string; readonly deliverAt?: Date }
 
-/** When `transact` was called for an event, when it returned, and when the handler started. ms */
+/** When `transact` was called for an event, when it returned, and when its first handler started. ms */
 type Times = Names & { readonly called: number; returned: number; failed: boolean; started: number }
 
 export type System = ReturnType<typeof createSystem>
@@ -35,17 +38,24 @@ export async function simulate<Result>(setup: Setup, scenario: (system: System) 
   return results[0]
 }
 
-function createSystem({ wiring, peer = false, commits = false, shards = 4, cpuMs }: Setup) {
-  const cloud = createCloud(wiring)
+function createSystem(setup: Setup) {
+  const { wiring, peer = false, shards = 4, handlers = 1, throttling, handlerMs } = setup
+  const cloud = createCloud(wiring, throttling)
   const { scheduler, clock } = cloud
   const events: Times[] = []
-  const handle = ({ data }: { readonly data: unknown }): void => {
-    const event = events[(data as { n: number }).n]
-    if (event?.started !== 0) throw new Error('an event was handled twice')
-    event.started = scheduler.now()
+  const runs = new Set<string>()
+  let finished = 0
+  const handle = async ({ data }: { readonly data: unknown }, handler: string): Promise<void> => {
+    const { n } = data as { n: number }
+    const event = events[n]
+    if (event === undefined || runs.has(`${n} ${handler}`)) throw new Error('an event was handled twice')
+    runs.add(`${n} ${handler}`)
+    event.started ||= scheduler.now()
+    if (handlerMs !== undefined) await clock.sleep(handlerMs(event))
+    finished += 1
   }
-  const side = peer ? peerSide(cloud, wiring, handle) : ourSide(cloud, wiring, handle, commits)
-  const lambda = createLambda(cloud, wiring, side.start, cpuMs)
+  const side = peer ? peerSide(cloud, wiring, handle) : ourSide(cloud, wiring, handle, setup)
+  const lambda = createLambda(cloud, wiring, side.start, setup)
   const sweep = (): void => {
     void lambda.invoke('sweeper', {})
     scheduler.in(wiring.sweepEveryMs, sweep)
@@ -96,6 +106,8 @@ function createSystem({ wiring, peer = false, commits = false, shards = 4, cpuMs
     },
     /** Also waits a second for the last marks and deletes. */
     allHandled: () =>
-      until(() => events.every(({ failed, started }) => failed || started > 0)).then(() => clock.sleep(1000)),
+      until(
+        () => finished === events.filter(({ failed }) => !failed).length * handlers * consumerQueues(wiring).length,
+      ).then(() => clock.sleep(1000)),
   }
 }

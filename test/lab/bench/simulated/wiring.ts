@@ -2,7 +2,9 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { App } from 'aws-cdk-lib'
+import { App, Duration, Stack } from 'aws-cdk-lib'
+import { Code, Function as LambdaFunction, Runtime } from 'aws-cdk-lib/aws-lambda'
+import { TransactionalOutbox, type TransactionalOutboxProps } from '../../../../cdk/index.ts'
 import { TemplateStack } from '../../../../cdk/template/template-stack.ts'
 import type { FilterPattern } from '../../../../src/testing/index.ts'
 import { REGION } from '../events.ts'
@@ -14,6 +16,7 @@ export type Mapping = {
   /** The name of a queue. Undefined for the stream. */
   readonly queue: string | undefined
   readonly batchSize: number
+  readonly maxConcurrency: number | undefined
   readonly filters: readonly FilterPattern[]
 }
 
@@ -47,14 +50,14 @@ type Properties = {
   readonly FilterCriteria?: { readonly Filters: readonly { readonly Pattern: string }[] }
   readonly MaximumBatchingWindowInSeconds?: number
   readonly ParallelizationFactor?: number
-  readonly ScalingConfig?: object
+  readonly ScalingConfig?: { readonly MaximumConcurrency: number }
   readonly ScheduleExpression: string
 }
 type Resources = Readonly<Record<string, { readonly Type: string; readonly Properties: Properties }>>
 
 /** Synthesizes the constructs and reads their settings, so that the simulation follows every change of them. */
-export function readWiring(): Wiring {
-  const raw = synthesize()
+export function readWiring(props?: TransactionalOutboxProps): Wiring {
+  const raw = synthesize(props)
   const nameOf = (id: string): string =>
     id === 'AWS::Region' ? REGION : raw[id]?.Properties?.FifoQueue ? `${id}.fifo` : id
   const resolved: Resources = JSON.parse(JSON.stringify(raw), (_, value) => {
@@ -75,12 +78,13 @@ export function readWiring(): Wiring {
   ])
   const mappings = all('Lambda::EventSourceMapping').map((mapping): Mapping => {
     const { id, MaximumBatchingWindowInSeconds, ParallelizationFactor = 1, ScalingConfig } = mapping
-    if (MaximumBatchingWindowInSeconds || ParallelizationFactor > 1 || ScalingConfig)
+    if (MaximumBatchingWindowInSeconds || ParallelizationFactor > 1)
       throw new Error(`${id} has a setting that is not simulated`)
     return {
       role: roleOf(mapping.FunctionName),
       queue: queues.find(({ name }) => name === mapping.EventSourceArn)?.name,
       batchSize: mapping.BatchSize,
+      maxConcurrency: ScalingConfig?.MaximumConcurrency,
       filters: mapping.FilterCriteria?.Filters.map(({ Pattern }) => JSON.parse(Pattern)) ?? [],
     }
   })
@@ -96,18 +100,48 @@ export function readWiring(): Wiring {
   }
 }
 
+/** The same wiring with so many consumers, each with a queue of its own. */
+export function withConsumers(wiring: Wiring, count: number): Wiring {
+  const first = wiring.mappings.find(({ role }) => role === 'consumer') as Mapping
+  const queue = wiring.queues.find(({ name }) => name === first.queue) as Wiring['queues'][number]
+  const names = Array.from({ length: count - 1 }, (_, n) => `${n + 2}-${queue.name}`)
+  return {
+    ...wiring,
+    queues: [...wiring.queues, ...names.map((name) => ({ ...queue, name }))],
+    mappings: [...wiring.mappings, ...names.map((name) => ({ ...first, queue: name }))],
+  }
+}
+
+export function consumerQueues({ mappings }: Pick<Wiring, 'mappings'>): string[] {
+  return mappings.flatMap(({ role, queue }) => (role === 'consumer' && queue !== undefined ? queue : []))
+}
+
 function roleOf(id: string): Role {
   const [role] = /relay|sweeper|consumer/.exec(id.toLowerCase()) ?? []
   if (role === undefined) throw new Error(`the function ${id} is not simulated`)
   return role as Role
 }
 
-function synthesize(): Resources {
+/** Like the template, but with these settings of the outbox. */
+function stackWith(app: App, props: TransactionalOutboxProps): Stack {
+  const stack = new Stack(app, 'Outbox')
+  const handler = new LambdaFunction(stack, 'ConsumerFunction', {
+    code: Code.fromInline(' '),
+    handler: 'index.handler',
+    runtime: Runtime.NODEJS_24_X,
+    memorySize: 512,
+    timeout: Duration.seconds(30),
+  })
+  new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Consumer', { handler })
+  return stack
+}
+
+function synthesize(props: TransactionalOutboxProps | undefined): Resources {
   execFileSync(process.execPath, ['functions/build.ts', '--quiet'])
   const outdir = mkdtempSync(join(tmpdir(), 'outbox-bench-'))
   try {
     const app = new App({ outdir, builtinCloudFormationValidation: false })
-    const { stackName } = new TemplateStack(app, 'Outbox')
+    const { stackName } = props === undefined ? new TemplateStack(app, 'Outbox') : stackWith(app, props)
     return app.synth().getStackByName(stackName).template.Resources
   } finally {
     rmSync(outdir, { recursive: true, force: true })
