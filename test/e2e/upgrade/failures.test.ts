@@ -164,6 +164,28 @@ describe.each([
   })
 })
 
+it.each(['1dce0ea', 'main'] as const)(
+  'a hold of 1dce0ea moves to a new name, and %s redrives and runs it',
+  async (version) => {
+    const { deploy, troubles, system, sqs, clock } = await createWorld('1dce0ea')
+    const [old, now, last] = [await deploy('1dce0ea', HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
+    troubles.set('g1', 'dead')
+    const [{ id }] = (await old.write(...['g1', 'g2', 'g3'].map(inGroup))).events
+    await old.deliver()
+    const rename = { select: { ids: [id], handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
+    expect(await now.api.redrive(system, rename)).toMatchObject({ done: 3 })
+    sqs.queue.purge()
+    expect(await old.deadLetters()).toEqual(Array(3).fill('shop/post: moved from shop/mail'))
+    clock.skip(6 * MINUTE)
+    await last.redrive()
+    const { api, app, queue, consume } = last
+    const got: string[] = []
+    const handlers = [api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
+    await consume(api.createConsumer({ ...app, queue, handlers }))
+    expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
+  },
+)
+
 it('in a held group, each step can be taken by 1dce0ea or by this version', async () => {
   const { deploy, troubles, finished } = await createWorld('1dce0ea')
   const [old, now] = [await deploy('1dce0ea', HOLD), await deploy('main', HOLD)]
