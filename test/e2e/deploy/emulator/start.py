@@ -6,6 +6,7 @@
 - `GetParametersByPath` is authorized against its path, not against `*`;
 - a PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names its item all the same: DynamoDB takes it;
 - an update of a `GlobalTable` lacks its logical id, so the table gets a new name: CloudFormation adds an index in place;
+- CloudFormation takes an alarm with metric math, which has no metric of its own. It is stored, and never evaluated;
 - with TLS it would open port 443 too: only the port it was given.
 
 While its folder has a file `refused-statements`, it refuses the PartiQL that matches the regular expression in that file.
@@ -29,6 +30,7 @@ as_it_was = {
     "bus": eventbridge._describe_event_bus,
     "conditions": dynamodb._pq_conditions,
     "parse": dynamodb._parse_partiql,
+    "alarm": provisioners._cw_metric_alarm_record,
 }
 
 STATEMENT = re.compile(r'\s*(SELECT|INSERT|UPDATE|DELETE)\b[^"]*"([^"]+)"(?:\s*\.\s*"([^"]+)")?', re.IGNORECASE)
@@ -92,6 +94,13 @@ def conditions(where):
     return as_it_was["conditions"](where)
 
 
+def alarm_record(name, props):
+    if not props.get("Metrics"):
+        return as_it_was["alarm"](name, props)
+    record = as_it_was["alarm"](name, {**props, "Metrics": None, "MetricName": "math", "Namespace": "math"})
+    return {**record, "MetricName": "", "Namespace": ""}
+
+
 def parse_statement(statement, *more, **named):
     if os.path.exists("refused-statements"):
         with open("refused-statements") as file:
@@ -111,6 +120,7 @@ dynamodb._parse_partiql = parse_statement
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
     update=provisioners._ddb_update, update_with_logical_id=True
 )
+provisioners._cw_metric_alarm_record = alarm_record
 app._port_is_bindable = lambda host, port: False
 
 if __name__ == "__main__":
