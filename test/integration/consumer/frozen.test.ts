@@ -56,9 +56,10 @@ describe('a process that freezes before any one request, while others go on,', (
         await shop.run()
       },
       async (shop, where) => {
+        expect(letters(shop), where).toBe(0)
         shop.moveCopies()
         await shop.run(HOUR)
-        expect([receipts(shop), await shop.listed(), letters(shop)], where).toEqual([['1'], [], 0])
+        expect([receipts(shop), await shop.listed()], where).toEqual([['1'], []])
       },
     ))
 
@@ -70,9 +71,10 @@ describe('a process that freezes before any one request, while others go on,', (
         shop.handle = commit(shop)
       },
       async (shop, where) => {
+        expect(letters(shop), where).toBe(0)
         shop.moveCopies()
         await shop.run(HOUR)
-        expect([receipts(shop), await shop.listed(), letters(shop)], where).toEqual([[], [], 0])
+        expect([receipts(shop), await shop.listed()], where).toEqual([[], []])
       },
     ))
 
@@ -100,16 +102,19 @@ describe('a process that freezes before any one request, while others go on,', (
     ))
 })
 
-it('a last run that seems to have crashed gets no letter while its claim cannot be ended', async () => {
-  const shop = openWiredShop()
-  shop.handle = shop.crash
-  await shop.order([1])
-  await shop.run(70_000)
-  expect(shop.runs).toHaveLength(2)
-  const end = shop.consumer.always(asks('BatchExecuteStatement', 'UPDATE', '{"S":"failed"}'), refused())
-  await shop.run(10 * MINUTE)
-  expect([shop.deadLetters.depth().visible, letters(shop)]).toEqual([0, 0])
-  end()
-  await shop.run(HOUR)
-  expect([shop.runs.length, await shop.listed()]).toEqual([2, ['1 dead']])
-})
+it.each([false, true])(
+  'a last run that may be frozen gets no copy until its claim has ended (without letters: %s)',
+  async (withoutLetters) => {
+    const shop = openWiredShop({ withoutLetters })
+    shop.handle = shop.crash
+    await shop.order([1])
+    await shop.run(70_000)
+    expect(shop.runs).toHaveLength(2)
+    const end = shop.consumer.always(asks('BatchExecuteStatement', 'UPDATE', '{"S":"failed"}'), refused())
+    await shop.run(10 * MINUTE)
+    expect([shop.deadLetters.depth().visible, letters(shop)]).toEqual([0, 0])
+    end()
+    await shop.run(HOUR)
+    expect([shop.runs.length, shop.deadLetters.depth().visible]).toEqual([2, 1])
+  },
+)

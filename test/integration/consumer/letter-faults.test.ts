@@ -45,6 +45,10 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
         expect(shop.deadLetters.depth().visible, where).toBeGreaterThan(0)
         shop.deadLetters.purge()
         expect(await shop.listed(), where).toEqual(['1 dead'])
+        expect(
+          shop.rows.items().filter(({ status }) => status?.S === 'dead'),
+          where,
+        ).toHaveLength(1)
       },
     ))
 
@@ -99,6 +103,17 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
     ))
 })
 
+const keepingOneDay = ({ direct, clock }: WiredShop) =>
+  createLedger({ client: direct.dynamo, tableName: 'ledger-c', clock, keepDays: 1 })
+
+it('a row does not expire while it waits', async () => {
+  const shop = openWiredShop()
+  shop.deploy({ ledger: keepingOneDay(shop) })
+  shop.handle = () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))
+  const [id] = await shop.order([1])
+  expect(expiresInDays(shop, id)).toBe(11)
+})
+
 describe('a row that has a letter does not expire', () => {
   it.each([
     ['is retried', fail],
@@ -107,7 +122,7 @@ describe('a row that has a letter does not expire', () => {
   ])('while its redrive %s', async (_, handle) => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
-    shop.deploy({ handler: { maxAttempts: 8 } })
+    shop.deploy({ handler: { maxAttempts: 8 }, ledger: keepingOneDay(shop) })
     shop.handle = handle ?? shop.crash
     await redrive(shop.system, ALL)
     await shop.run()
@@ -205,6 +220,14 @@ describe('a pause', () => {
     await resume(shop.system, { name: PAY.name })
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('of the handler ends at its time, and not at the next read', async () => {
+    const shop = openWiredShop()
+    waitOnce(shop, 2)
+    await shop.order([1])
+    await shop.run(5000)
+    expect(shop.done).toEqual(['pay 1'])
   })
 
   it('that another process has made longer is read again at its end', async () => {
