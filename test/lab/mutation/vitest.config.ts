@@ -32,7 +32,16 @@ const JUDGES: Readonly<Record<string, readonly string[]>> = {
     'model/pipeline/sender',
     'model/deep-tail',
   ],
-  ledger: ['ledger/', 'misuse', 'contract/ledger', 'model/coalesce', 'model/ledger-', 'hostile/answers', 'consumer/'],
+  ledger: [
+    'ledger/',
+    'misuse',
+    'contract/ledger',
+    'model/coalesce',
+    'model/ledger-',
+    'hostile/answers',
+    'consumer/',
+    'ops/',
+  ],
   consumer: [
     'consumer/',
     'misuse',
@@ -41,7 +50,10 @@ const JUDGES: Readonly<Record<string, readonly string[]>> = {
     'hostile/messages',
     'hostile/handlers',
     'model/dead-letter-copy',
+    'ops/forget-races',
   ],
+  worker: ['worker/', 'model/scenarios', 'model/worker'],
+  ops: ['ops/', 'worker/', 'consumer/hold-faults', 'model/replay.', 'model/plan-', 'hostile/tools'],
 }
 
 class Judges extends BaseSequencer {
@@ -57,7 +69,7 @@ class Judges extends BaseSequencer {
 /** Only for Stryker (stryker.config.json). It names the changed file in `related`. */
 export default defineConfig({
   test: {
-    include: [...new Set(Object.values(JUDGES).flat())].map((judge) => `test/{,unit/,integration/}${judge}*.test.ts`),
+    include: [...new Set(Object.values(JUDGES).flat())].map((judge) => `test/{,unit/,integration/}${judge}*test.ts`),
     exclude: ['test/unit/relay/sweep-volume.test.ts'],
     setupFiles: ['test/lab/mutation/fixed-chance.ts'],
     isolate: false,
