@@ -20,6 +20,7 @@ import {
   waitingShard,
   workerShard,
 } from '../table/row.ts'
+import { MARK_BYTES } from '../table/sent.ts'
 import type { Call, Draft } from './call.ts'
 import { itemSize } from './check-transaction.ts'
 import type { EnqueuedEvent, WrittenEvent } from './commit.ts'
@@ -153,8 +154,8 @@ export function buildRow(
       `has ${bytes} bytes as JSON. A message can have at most ${MAX_BODY_BYTES}. Store large data in S3, and put its address into the event`,
     )
   // JSON is larger than the item, and quicker to measure. Most rows are too small for compression to save anything.
-  if (bytes + Buffer.byteLength(JSON.stringify(row)) <= UNIT_BYTES) return { ...row, body: text }
-  return { ...row, body: packBody(text, itemSize(marshalItem({ ...row, body: '' }))) }
+  if (bytes + Buffer.byteLength(JSON.stringify(row)) + MARK_BYTES <= UNIT_BYTES) return { ...row, body: text }
+  return { ...row, body: packBody(text, itemSize(marshalItem({ ...row, body: '' })) + MARK_BYTES) }
 }
 
 /** The keys of a new row in the index. A worker may take the row at once. The sweeper first gives the relay time. */

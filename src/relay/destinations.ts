@@ -10,6 +10,8 @@ import type { PendingRow } from '../table/read-row.ts'
 export type Publisher = {
   /** The name of the destination, 1–64 characters. Never change it: it is stored with events. */
   readonly name: string
+  /** Only for an SQS queue. With it, `verify` follows the events to the consumer of that queue. */
+  readonly queueUrl?: string
   /** The most messages that one request may contain. */
   readonly maxEntries: number
   /** The most bytes that one request may have, as the service counts them. */

@@ -4,11 +4,17 @@ import { type ExpectedRow, expectedOf } from '../table/guard.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
 import type { Explain, MarkAnswer, RowStore } from '../table/row-store.ts'
+import { destinationHash } from '../table/sent.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
+import type { Routing } from './destinations.ts'
 import type { TimeBudget } from './time-budget.ts'
 import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
+/** Refusals that the attribute may have caused: its syntax, the size of the row, or a policy that lists attributes. */
+const INVALID = /^(?:ValidationError|AccessDenied)/
+const WITHOUT_SENT =
+  'DynamoDB refused to store where events were sent; they are delivered, but `verify` cannot follow them'
 
 /** Marks rows as relayed, 25 in a request. */
 export type Marker = {
@@ -38,25 +44,62 @@ type MarkerOptions = {
   readonly logger: Logger
   /** How long a relayed row is kept, in seconds. */
   readonly keepSeconds: number
+  /** The hashes of the destinations that have a row. Default: none. */
+  readonly sentTo?: (row: PendingRow) => readonly string[]
 }
 
-export function createMarker({ store, clock, budget, telemetry, logger, keepSeconds }: MarkerOptions): Marker {
+type Gathered = ExpectedRow & { readonly to: readonly string[] }
+
+/** A row is marked when all destinations of its routes have it. Others may have accepted it under earlier routes. */
+export function createSentTo({ publishers, destinationsOf }: Routing): (row: PendingRow) => readonly string[] {
+  const hashes = new Map<string | undefined, readonly string[]>()
+  return (row) => {
+    const names = row.forgotten ? [] : (destinationsOf(row) ?? [])
+    const all = hashes.get(row.region) ?? publishers.map((publisher) => destinationHash(publisher, row.region))
+    hashes.set(row.region, all)
+    return all.filter((_, n) => [...names, ...row.accepted].includes(publishers[n]?.name ?? ''))
+  }
+}
+
+export function createMarker(options: MarkerOptions): Marker {
+  const { store, clock, budget, telemetry, logger, keepSeconds, sentTo = () => [] } = options
   const pool = createPool(CONCURRENT_REQUESTS)
   const requests = new Set<Promise<void>>()
   /** By key, because a request must not contain a row twice. */
-  let gathered = new Map<string, ExpectedRow>()
+  let gathered = new Map<string, Gathered>()
   const failed = new Set<string>()
   /** The requests that wait for throttling to end. */
   const throttled = new Set<Promise<void>>()
   let outlasts = false
 
   /** The sweeper reads from `expires` when a row was marked. So each try has its own time. */
-  const write = (rows: readonly ExpectedRow[], explain: Explain): Promise<readonly MarkAnswer[]> => {
-    const expires = Math.floor(clock.now() / 1000) + keepSeconds
-    const marks = rows.map((row) => ({ ...row, expires }))
-    return budget.call((signal) => store.markRelayed(marks, signal, explain))
+  const write = async (rows: readonly Gathered[], explain: Explain): Promise<readonly MarkAnswer[]> => {
+    const at = clock.now()
+    const expires = Math.floor(at / 1000) + keepSeconds
+    const marks = rows.map(({ to, ...row }) => ({ ...row, expires, sent: { at, to } }))
+    const reasons = new Map<number, string>()
+    const answers = [
+      ...(await budget.call((signal) => store.markRelayed(marks, signal, (n, reason) => void reasons.set(n, reason)))),
+    ]
+    const refused = marks.flatMap(({ sent: _, ...plain }, n) =>
+      answers[n] === 'failed' && INVALID.test(reasons.get(n) ?? '') ? [{ plain, n }] : [],
+    )
+    if (refused.length > 0) {
+      // Every event passes here. So if DynamoDB refuses `sent`, delivery must go on without it.
+      const again = await budget.call((signal) =>
+        store.markRelayed(
+          refused.map(({ plain }) => plain),
+          signal,
+        ),
+      )
+      for (const [k, { n }] of refused.entries()) answers[n] = again[k] ?? 'failed'
+      if (again.includes('written'))
+        logger.warn(WITHOUT_SENT, { marks: refused.length, reason: reasons.get(refused[0]?.n ?? 0) })
+    }
+    for (const [n, reason] of reasons) if (answers[n] !== 'written' && answers[n] !== 'stale') explain(n, reason)
+    return answers
   }
-  const send = async (marks: Map<string, ExpectedRow>, outlast: () => boolean): Promise<void> => {
+  const send = async (marks: Map<string, Gathered>, outlast: () => boolean): Promise<void> => {
     const answers = await writeBatch(
       clock,
       [...marks.values()],
@@ -96,7 +139,7 @@ export function createMarker({ store, clock, budget, telemetry, logger, keepSeco
   }
   return {
     mark: (row) => {
-      gathered.set(keyText(row), expectedOf(row))
+      gathered.set(keyText(row), { ...expectedOf(row), to: sentTo(row) })
       if (gathered.size >= ROWS_PER_WRITE) void flush()
     },
     flush,

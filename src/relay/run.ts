@@ -10,7 +10,7 @@ import { type Logger, type MetricKey, type Telemetry, unfailing } from '../telem
 import { compileRoutes, outgoingMessage, type Route, type Routing } from './destinations.ts'
 import { createDynamoRowStore } from './dynamo-row-store.ts'
 import { type HintQueues, type Hints, openHints } from './hints/hint.ts'
-import { createMarker, type Marker } from './marker.ts'
+import { createMarker, createSentTo, type Marker } from './marker.ts'
 import { createPause, createSender, type Pause, type Sender } from './sender.ts'
 import { createTimeBudget, type TimeBudget } from './time-budget.ts'
 
@@ -194,7 +194,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
       ]),
     ),
     destinationsOf: routing.destinationsOf,
-    marker: createMarker({ ...shared, store, keepSeconds }),
+    marker: createMarker({ ...shared, store, keepSeconds, sentTo: createSentTo(routing) }),
     keepSeconds,
     hints: deps.hints ?? openHints(),
     call: budget.call,

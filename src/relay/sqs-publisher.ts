@@ -48,6 +48,7 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkDestinationName('name', name)
   return {
     name,
+    queueUrl,
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: MAX_REQUEST_BYTES,
     sizeOf: messageBytes,

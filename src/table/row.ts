@@ -68,6 +68,8 @@ export type OutboxRow = RowKey & {
    * recognizes this id.
    */
   readonly canceled?: string
+  /** Only on relayed rows: when and where the relay has sent it. See `sent.ts`. */
+  readonly sent?: string
   /** When DynamoDB deletes the row, in seconds since 1970. Only on relayed and canceled rows. */
   readonly expires?: number
 }

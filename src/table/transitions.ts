@@ -1,11 +1,12 @@
 import type { AttributeValue, BatchExecuteStatementCommandInput } from '@aws-sdk/client-dynamodb'
 import { type Change, type ExpectedRow, guardedStatement } from './guard.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, pendingShard, type RowKey, rowState } from './row.ts'
+import { encodeSent, type Sent } from './sent.ts'
 
 /* What relay, sweeper, workers and operators change in a row, as plain data. `guard.ts` has the condition of all. */
 
 /** `expires`: in seconds since 1970. */
-export type Mark = ExpectedRow & { readonly expires: number }
+export type Mark = ExpectedRow & { readonly expires: number; readonly sent?: Sent }
 
 export type DeadLetterChange = {
   readonly shard: string
@@ -34,14 +35,13 @@ const OF_ONE_ROUND = ['refused', 'ahead']
  *     relay:    read (redrives 0) ── send ─────────────────────────────── mark: refused, redrives is 1
  *     sweeper:             read ── send ── refused ── dead-letter
  *     operator:                                            redrive
- *
- * The statement has one assignment and one removed path, because every local engine supports this form.
  */
 export function markStatements(tableName: string, marks: readonly Mark[]): BatchExecuteStatementCommandInput {
   return {
-    Statements: marks.map((mark) =>
-      guardedStatement(tableName, mark, { set: { expires: number(mark.expires) }, remove: ['shard'] }),
-    ),
+    Statements: marks.map(({ expires, sent, ...row }) => {
+      const set = { expires: number(expires), ...(sent && { sent: { S: encodeSent(sent) } }) }
+      return guardedStatement(tableName, row, { set, remove: ['shard'] })
+    }),
   }
 }
 

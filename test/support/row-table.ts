@@ -8,10 +8,14 @@ import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { fastClient } from './fast-client.ts'
 import { watchStore } from './watched-store.ts'
 
-const MARK_FAULTS: Readonly<Record<'busy' | 'throttled' | 'failed' | 'ok', PartFault | undefined>> = {
+const MARK_FAULTS: Readonly<
+  Record<'busy' | 'throttled' | 'failed' | 'invalid' | 'denied' | 'ok', PartFault | undefined>
+> = {
   busy: { code: 'TransactionConflict' },
   throttled: { code: 'ThrottlingError' },
-  failed: { code: 'AccessDenied', message: 'not authorized for K#shop/secret' },
+  failed: { code: 'ResourceNotFound', message: 'no table for K#shop/secret' },
+  invalid: { code: 'ValidationError', message: 'too large' },
+  denied: { code: 'AccessDenied', message: 'not authorized for K#shop/secret' },
   ok: undefined,
 }
 

@@ -71,7 +71,15 @@ describe('createEventBridgePublisher', () => {
 })
 
 describe('with the data as detail', () => {
-  const event = { specversion: '1.0', id: 'e-1', source: 'shop', type: 'order.placed', subject: 'o-1', tenant: 'é' }
+  const event = {
+    specversion: '1.0',
+    id: 'e-1',
+    source: 'shop',
+    type: 'order.placed',
+    subject: 'o-1',
+    time: '2026-01-01T00:00:00.000Z',
+    tenant: 'é',
+  }
   const bodyOf = (data: unknown, more = {}) => JSON.stringify({ ...event, ...more, data })
 
   it('sends the rest of the event in the resources, and counts its size; consumers get the same event', async () => {

@@ -8,7 +8,7 @@ const warning = (fields: object) => ({ level: 'warn', message: 'rows could not b
 describe('a statement that DynamoDB refuses inside HTTP 200', () => {
   it('is logged with its cause and without its key, once for all rows of a request', async () => {
     const world = createRelayWorld()
-    world.store.answerMarks(() => 'failed')
+    world.store.answerMarks(() => 'denied')
     await world.relay([unorderedRow('secret'), unorderedRow('secret-2')])
     expect(world.log).toEqual([warning({ marks: 2, reason })])
     expect(world.counts.get('markFailed')).toBe(2)
@@ -28,7 +28,7 @@ describe('a statement that DynamoDB refuses inside HTTP 200', () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('secret', { due: world.clock.now() - 5000, shard: 't#3' }))
     // The first fault is for the read.
-    world.store.disturbMarks('ok', 'failed')
+    world.store.disturbMarks('ok', 'denied')
     await world.sweep()
     expect(world.log.map(({ fields }) => fields)).toContainEqual({ rows: 1, reason })
   })
