@@ -54,6 +54,19 @@ export function outlineOf({ name, handlers, ignore = [], decodeFirst }: Consumer
   }
 }
 
+/** Reads the JSON of an outline. Undefined if it is something else. */
+export function parseOutline(text: unknown): ConsumerOutline | undefined {
+  try {
+    const stored = JSON.parse(String(text)) as ConsumerOutline
+    const isSound = [stored.name, ...stored.handlers.map(({ name }) => name)].every(isText)
+    return isSound && [stored.ignore, ...stored.handlers.map(({ types }) => types)].every(isTextList)
+      ? outlineOf(stored)
+      : undefined
+  } catch {
+    return undefined
+  }
+}
+
 /** The names of the handlers, as the ledger and the commands have them: `shipping/ship`. */
 export function handlerNames({ name, handlers }: ConsumerOutline): string[] {
   return [...new Set(handlers.map((handler) => `${name}/${handler.name}`))]

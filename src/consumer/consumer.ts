@@ -14,6 +14,7 @@ import { runBatch } from './batch.ts'
 import { type Around, checkRegistry, type Handler } from './handler.ts'
 import { beginInvocation } from './invocation.ts'
 import { beginReports } from './local-report.ts'
+import { awaitManifest, createManifestWriter } from './manifest.ts'
 import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
@@ -109,6 +110,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   let isConnected = !lacksVariable(parts.ledger, parts.queue, parts.outbox)
   const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
   logPatterns(unfailing(options).logger, patternsInHandlers(options))
+  const writeManifest = createManifestWriter(options)
 
   // Lambda would take a declared third parameter for a callback.
   return async (event, context, ...[fromMiddy]: unknown[]) => {
@@ -118,7 +120,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       readVariables(parts.ledger, parts.queue, parts.outbox)
       isConnected = true
     }
-    const { ledger, clock } = parts
+    const { ledger, clock, queue } = parts
     const instruments = instrumentsOf(context, options, ledger.tableName)
     const report = beginReports(options, context)
     const begun = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
@@ -126,7 +128,12 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const messages = records.map((record) => readMessage(withTextBody(record), options))
     for (const { content, hasNumberAsText } of messages)
       if (hasNumberAsText) warnOfText(instruments.logger, options.logger, content)
+    const [first] = messages
+    const queueUrl = (): string | undefined => queue.urlOf?.(first?.queueArn ?? '')
+    let writing: Promise<undefined> | undefined =
+      first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
     const kept = await runBatch({ ...parts, ...instruments, report }, messages, invocation)
+    if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
     invocation.end()
     return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
   }

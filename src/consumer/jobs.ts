@@ -6,6 +6,7 @@ import { given } from '../options.ts'
 import type { MetricKey } from '../telemetry.ts'
 import type { Job } from './attempt/run.ts'
 import type { Handler, HandlerContext, Registry } from './handler.ts'
+import { describeRunning } from './manifest.ts'
 import type { Message } from './message.ts'
 
 /**
@@ -21,6 +22,13 @@ type Planned = Pick<Message, 'content' | 'rerun'> & Partial<Pick<Message, 'envel
  * exists become a job that always fails. So they reach the dead-letter queue like any other event.
  */
 export function planJobs(message: Planned, registry: Registry): readonly Job[] {
+  const jobs = chooseJobs(message, registry)
+  // A message that names its handlers does not owe its event to the others of this version.
+  const isForAll = message.rerun?.handlers.includes(`${registry.name}/-`) ?? true
+  return isForAll ? jobs.map((job) => ({ ...job, version: describeRunning(registry).version })) : jobs
+}
+
+function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   const { content, rerun } = message
   const { name: consumer, handlers, ignore = [] } = registry
   /** Stands for "no handler" in the ledger and in a dead letter. */

@@ -49,6 +49,8 @@ export type ConsumerQueue = {
     queueArn: string,
     receiptHandles: readonly string[],
   ) => Promise<readonly VisibilityOutcome[]>
+  /** The URL of the queue that a record names. Without it, `verify` cannot tell whose queue it is. */
+  readonly urlOf?: (queueArn: string) => string
   /** Puts a copy into the dead-letter queue. */
   readonly deadLetter: (copy: DeadLetterCopy) => Promise<DeadLetterOutcome>
 }

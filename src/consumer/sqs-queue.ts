@@ -44,6 +44,7 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   if (queueUrl !== undefined) checkQueuePair({ queueUrl, deadLetterQueueUrl })
   const fifo = isFifo(deadLetterQueueUrl)
 
+  const urlOf = (queueArn: string): string => queueUrl ?? urlBeside(deadLetterQueueUrl, queueArn)
   const change = async <Entry>(
     queueArn: string,
     entries: readonly Entry[],
@@ -53,7 +54,7 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
     // Use the index as the entry id. SQS would refuse some other ids here.
     const Entries = entries.map((entry, n) => ({ Id: String(n), ...entry }))
     try {
-      const { Failed = [] } = await send({ QueueUrl: queueUrl ?? urlBeside(deadLetterQueueUrl, queueArn), Entries })
+      const { Failed = [] } = await send({ QueueUrl: urlOf(queueArn), Entries })
       const failed = new Map(Failed.map((entry) => [entry.Id, entry]))
       return entries.map((_, n) => outcomeOf(failed.get(String(n))))
     } catch {
@@ -63,6 +64,7 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   }
 
   return {
+    urlOf,
     setVisibility: (queueArn, entries) =>
       change(
         queueArn,

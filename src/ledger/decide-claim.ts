@@ -21,6 +21,8 @@ export type ClaimRequest = LedgerKey & {
   readonly about?: Ordered | undefined
   /** The types of the handler, for its ledger row. */
   readonly takes?: string | undefined
+  /** The version of the consumer, for a new row. A replay has none: it runs only the handlers that it names. */
+  readonly version?: string | undefined
   /** Only for an event with a hashed id. Rounds before this one belong to an earlier event with the same id. */
   readonly life?: number | undefined
   /** The handler holds a group behind its dead letter. Then a row with a position only runs as `parked`. */

@@ -12,6 +12,7 @@ import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice, InternalWrite } from '../outbox/item-forms.ts'
 import { markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import { coalesce } from './coalesce.ts'
+import { createManifests } from './dynamo-manifests.ts'
 import { createPauses } from './dynamo-pauses.ts'
 import { readItems, readRows } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, rowKey } from './items.ts'
@@ -90,6 +91,7 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
     committer,
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
+    noteManifest: createManifests(table, keepSeconds),
   })
 }
 

@@ -24,6 +24,7 @@ export const rowKey = ({ id, name }: LedgerKey): ItemKey => ({ pk: id, sk: name 
 export const partKey = ({ id, name }: LedgerKey, part: number): ItemKey => ({ pk: id, sk: `! letter ${name} ${part}` })
 export const tombstoneKey = (id: string): ItemKey => ({ pk: id, sk: '! forgotten' })
 export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name}` })
+export const manifestKey = (hash: string): ItemKey => ({ pk: 'manifests', sk: `! ${hash}` })
 export const holdKey = (hold: string): ItemKey => ({ pk: `hold ${hold}`, sk: '! hold' })
 export const positionKey = (hold: string, position: number): ItemKey => ({ pk: `hold ${hold}`, sk: `! at ${position}` })
 

@@ -42,6 +42,8 @@ type RowDetails = {
   readonly event: EventNames
   /** Short hashes of the types that the handler took at its last claim. A replay of missing events skips others. */
   readonly takes: string
+  /** The version of the consumer that created the row. The event is owed to all its handlers of that type. */
+  readonly version: string
   /** The last failed attempts, oldest first. */
   readonly errors: readonly FailedAttempt[]
   /** When the event first failed or had to wait, in ms since 1970. */
@@ -159,6 +161,7 @@ const isAttempt = (value: unknown): boolean =>
 const DETAILS = Object.entries({
   event: isNames,
   takes: isText,
+  version: isText,
   errors: (value) => Array.isArray(value) && value.every(isAttempt),
   since: Number.isFinite,
   waits: (value) => value === true,

@@ -16,6 +16,7 @@ import {
   type Refusal,
   type TakenOver,
 } from './decide-claim.ts'
+import type { NoteManifest } from './dynamo-manifests.ts'
 import type { Pauses } from './dynamo-pauses.ts'
 import { rowKey } from './items.ts'
 import {
@@ -67,6 +68,8 @@ export type Ledger = {
   readonly letters?: Letters
   /** Without it, no handler is paused. */
   readonly pauses?: Pauses
+  /** Without it, the commands do not know the handlers, and `verify` cannot check them. */
+  readonly noteManifest?: NoteManifest
 }
 
 /** The right to run one handler for one event until `lease`, in ms since 1970. */

@@ -51,11 +51,18 @@ export function toClaimed(
     ...(seen === undefined ? { due: 0 } : claimedAgain(seen, request, times.now)),
     ...state,
     ...given({ event: about?.event, takes }),
+    ...versioned(seen, request, times.now),
     lease,
     changed: times.now,
     expires: expiry(seen, times),
   }
   return { id, name, expect: seen, set }
+}
+
+/** Only a new row gets the version. A later one must not hide the handlers that the first had. */
+function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimRequest, now: number): Item {
+  if (row === undefined) return given({ version })
+  return isExpired(row, now) || row.round < life ? { version: version ?? null } : {}
 }
 
 /** A crash writes nothing, so the claim that takes over puts the row into the index. */
@@ -160,8 +167,16 @@ const PARKED: Item = { status: 'failed', due: 0, lease: 0, attempts: 0 }
 const nextToken = (row: LedgerRow | undefined, now: number): string => sha256(`${row?.token} ${now}`).slice(0, 32)
 
 /** From no row, or in a later round. `storeLetter` writes it, together with a position in the hold. */
-export function toParked(row: LedgerRow | undefined, { round, life }: ClaimRequest, now: number): Item {
-  return { ...(row && reopened(row, now, life)), ...PARKED, runs: row?.runs ?? 0, round, changed: now }
+export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now: number): Item {
+  const { round, life } = request
+  return {
+    ...(row && reopened(row, now, life)),
+    ...versioned(row, request, now),
+    ...PARKED,
+    runs: row?.runs ?? 0,
+    round,
+    changed: now,
+  }
 }
 
 /** For a row that is done: empties its letter, or parks it again if a replay has given it a later position. */

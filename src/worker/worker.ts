@@ -1,4 +1,5 @@
 import { type Around, checkRegistry, type Handler } from '../consumer/handler.ts'
+import { createManifestWriter } from '../consumer/manifest.ts'
 import { errorName } from '../errors.ts'
 import { readVariables } from '../first-use.ts'
 import { checkOptions, inRange, invalidSetting } from '../options.ts'
@@ -136,7 +137,11 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     return due.length
   }
 
+  const writeManifest = createManifestWriter(options)
+  let noting: Promise<void> | undefined
   for (let quiet = 0; !signal.aborted; ) {
+    // A write that hangs must not delay the next look.
+    noting ??= writeManifest(table).finally(() => (noting = undefined))
     const found = await startDue()
     quiet = found > 0 ? 0 : quiet + 1
     if (found >= MANY) continue
@@ -144,5 +149,5 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     await clock.sleep(pause, signal).catch(() => {})
   }
   await pool.idle()
-  await run.marker.flush()
+  await Promise.all([run.marker.flush(), noting])
 }

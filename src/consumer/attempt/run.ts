@@ -36,6 +36,8 @@ export type Job = {
   readonly holds?: boolean
   /** The types of the handler, for its ledger row. */
   readonly takes?: string
+  /** The version of the consumer, for a new ledger row. */
+  readonly version?: string
   /** An event that is deeper in its chain becomes a dead letter. */
   readonly maxDepth?: number | undefined
   /** The round to run in, if it is not that of the message. */

@@ -1,0 +1,75 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { marshalItem } from '../aws/marshal.ts'
+import { type ConsumerOutline, parseOutline } from '../declaration.ts'
+import { sha256 } from '../event/event.ts'
+import { given, isText } from '../options.ts'
+import { readPartition } from './dynamo-reads.ts'
+import { type Item, type LedgerTable, manifestKey } from './items.ts'
+
+/** One version of a consumer or worker, as it has run on one queue. Times are in ms since 1970. */
+export type Manifest = ConsumerOutline & {
+  /** A hash of the outline. The ledger rows that it creates have it too. */
+  readonly version: string
+  /** Absent for workers. */
+  readonly queueUrl?: string
+  /** How long it keeps ledger rows. */
+  readonly keepSeconds: number
+  readonly firstSeen: number
+  /** It may have run for up to {@link MANIFEST_EVERY_MS} longer. */
+  readonly lastSeen: number
+}
+
+export type Running = Pick<Manifest, 'version' | 'queueUrl'> & { readonly outline: ConsumerOutline }
+
+/** Notes that a version runs, unless this process has done so within the last hour. Rejects if DynamoDB does not answer. */
+export type NoteManifest = (running: Running) => Promise<void>
+
+export const MANIFEST_EVERY_MS = 3_600_000
+/** A consumer that seldom gets an event must still be known when its queue is purged. */
+const MIN_KEEP_SECONDS = 400 * 86_400
+
+export function createManifests({ client, tableName, clock }: LedgerTable, keepSeconds: number): NoteManifest {
+  const noted = new Map<string, number>()
+  return async ({ outline, version, queueUrl = '' }) => {
+    const name = `${version} ${queueUrl}`
+    const now = clock.now()
+    if (now < (noted.get(name) ?? 0) + MANIFEST_EVERY_MS) return
+    const expires = Math.floor(now / 1000) + Math.max(keepSeconds + MANIFEST_EVERY_MS / 1000, MIN_KEEP_SECONDS)
+    const set = { outline: JSON.stringify(outline), version, queueUrl, keepSeconds, lastSeen: now, expires }
+    const fields = Object.keys(set)
+    await client.send(
+      new UpdateItemCommand({
+        TableName: tableName,
+        // A change of `keepDays` gets an item of its own, because rows with the former time are still there.
+        Key: marshalItem(manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))),
+        UpdateExpression: `SET ${fields.map((field) => `#${field} = :${field}`).join(', ')}, firstSeen = if_not_exists(firstSeen, :lastSeen)`,
+        ExpressionAttributeNames: Object.fromEntries(fields.map((field) => [`#${field}`, field])),
+        ExpressionAttributeValues: marshalItem(
+          Object.fromEntries(Object.entries(set).map(([field, value]) => [`:${field}`, value])),
+        ),
+      }),
+    )
+    noted.set(name, now)
+  }
+}
+
+/** All manifests of a ledger, the most recently seen first. One consistent query. */
+export async function readManifests(table: LedgerTable): Promise<readonly Manifest[]> {
+  const items = await readPartition(table, manifestKey('').pk)
+  return items.flatMap((item) => parseManifest(item) ?? []).sort((one, other) => other.lastSeen - one.lastSeen)
+}
+
+function parseManifest(item: Item): Manifest | undefined {
+  const { version, queueUrl, keepSeconds, firstSeen, lastSeen } = item as Manifest
+  const outline = parseOutline(item['outline'])
+  if (outline === undefined || !isText(version) || ![keepSeconds, firstSeen, lastSeen].every(Number.isFinite))
+    return undefined
+  return {
+    ...outline,
+    version,
+    keepSeconds,
+    firstSeen,
+    lastSeen,
+    ...given({ queueUrl: URL.canParse(queueUrl ?? '') ? queueUrl : undefined }),
+  }
+}
