@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { encodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import { discard, forget, redrive, replay } from '../../../src/ops/index.ts'
 import { asks, atEachRequest, followedBy, precededBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
 import {
@@ -244,3 +245,20 @@ it('an event that also comes in another message group is either parked or finish
       expect([shop.runs.slice(before), shop.done], where).toEqual([runs, runs])
     },
   ))
+
+it('an event that has left its hold and is parked again runs at its new position', async () => {
+  const shop = await held()
+  await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
+  const row = shop.outboxRows.items().find(({ body }) => body?.S?.includes('secret-2'))
+  const replayed = encodeRerun({ round: shop.clock.now() + 1, handlers: ['c/pay'] })
+  shop.queue.accept({
+    MessageBody: row?.['body']?.S ?? '',
+    MessageGroupId: 'shop/g',
+    MessageDeduplicationId: 'replayed',
+    MessageAttributes: { [RERUN_ATTRIBUTE]: { DataType: 'String', StringValue: replayed } },
+  })
+  await shop.run()
+  await redrive(shop.system, shop.head)
+  await shop.run(HOUR)
+  expect(shop.runs).toEqual(['pay 1', 'pay 3', 'pay 2'])
+})

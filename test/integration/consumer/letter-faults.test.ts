@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, retryLater } from '../../../src/consumer/index.ts'
-import { listRetries, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
+import { discard, listRetries, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
 import { asks, atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
 
@@ -167,6 +167,16 @@ describe('a replay writes follow-up events', () => {
     expect(effects(shop)).toBe(2)
   })
 
+  it('of a discarded event, if it is asked to run that', async () => {
+    const shop = openWiredShop()
+    await shop.order([1], 'g')
+    await discard(shop.system, { ...ALL, reason: 'a test' })
+    shop.handle = followUp
+    await replay(shop.system, { ...REPLAY, withDiscarded: true })
+    await shop.run(HOUR)
+    expect(effects(shop)).toBe(1)
+  })
+
   it('of a handler that has never finished the event', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
@@ -324,4 +334,18 @@ describe('a retried event is no longer listed', () => {
     shop.rows.put({ ...shop.rows.get(id, 'c/pay'), status: { S: 'done' } })
     expect((await listRetries(shop.system)).items).toEqual([])
   })
+})
+
+it('the copy of an earlier death does not close a letter that has died again since', async () => {
+  const shop = openWiredShop()
+  await shop.write({ key: '1', type: 'order.paid' })
+  await shop.run(HOUR)
+  const [{ body = '', groupId = '', attributes = {} } = {}] = shop.deadLetters.receive(1, 0)
+  shop.moveCopies()
+  await shop.run(HOUR)
+  shop.deploy({ ignore: ['order.paid'] })
+  const ids = { MessageGroupId: groupId, MessageDeduplicationId: 'late' }
+  shop.queue.accept({ MessageBody: body, MessageAttributes: attributes, ...ids })
+  await shop.run(HOUR)
+  expect(await shop.listed()).toEqual(['1 dead'])
 })
