@@ -2,6 +2,8 @@ import { handlerNames } from '../declaration.ts'
 import { type Manifest, readManifests } from '../ledger/dynamo-manifests.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { isSameQueue } from '../table/sent.ts'
+import type { RouteOutline } from '../table/stored-routes.ts'
+import { readRoutes } from './dynamo-routes.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed, ledgers } from './system.ts'
 import { ifAllowed, type Unchecked } from './unchecked.ts'
 
@@ -20,10 +22,20 @@ export type Wiring = {
   readonly consumers: readonly WiredConsumer[]
   /** The manifests that belong to none of them, such as those of workers. The most recently seen of a ledger first. */
   readonly others: readonly (Manifest & { readonly ledger: LedgerTable })[]
+  /** The routes of the sweepers' last runs. Undefined if they are not known. That does not go into `unchecked`. */
+  readonly routes: readonly RouteOutline[] | undefined
 }
 
-/** Reads which handlers have run, with one query for each ledger. A ledger that may not be read goes into `unchecked`. */
+/** Reads the handlers as {@link readDeployed} does, and the routes with two more queries. */
 export async function readWiring(system: CheckedSystem, unchecked: Unchecked): Promise<Wiring> {
+  const [deployed, routes] = await Promise.all([readDeployed(system, unchecked), readRoutes(system)])
+  return { ...deployed, routes }
+}
+
+export type Deployed = Omit<Wiring, 'routes'>
+
+/** Reads which handlers have run, with one query for each ledger. A ledger that may not be read goes into `unchecked`. */
+export async function readDeployed(system: CheckedSystem, unchecked: Unchecked): Promise<Deployed> {
   const read = async (ledger: LedgerTable) => {
     const what = `the handlers in table ${ledger.tableName}: that needs dynamodb:Query`
     return [ledger.tableName, await ifAllowed(readManifests(ledger), what, unchecked)] as const

@@ -1,7 +1,8 @@
 import { sha256 } from '../event/event.ts'
 import { checkOptionsLeniently } from '../lenient-options.ts'
-import { checkOptions, invalidSetting, isText } from '../options.ts'
+import { checkOptions, given, invalidSetting, isText } from '../options.ts'
 import type { PendingRow } from '../table/read-row.ts'
+import type { RouteOutline } from '../table/stored-routes.ts'
 
 /**
  * Sends to a destination, such as an SQS queue. It knows the limits and errors of its service. It knows
@@ -136,6 +137,8 @@ const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof Rout
 export type Routing = {
   /** All destinations, each once. */
   readonly publishers: readonly Publisher[]
+  /** The routes as plain data. A worker has none. */
+  readonly outline?: readonly RouteOutline[]
   /** The names of a row's destinations. Undefined if no route matches the row. */
   readonly destinationsOf: (row: Pick<OutgoingMessage, 'source' | 'type'>) => readonly string[] | undefined
 }
@@ -168,6 +171,10 @@ export function compileRoutes(routes: readonly Route[]): Routing {
   })
   return {
     publishers: [...publishers.values()],
+    outline: rules.map(({ names, sources, types }) => ({
+      ...given({ source: sources && [...sources], type: types && [...types] }),
+      to: names.map((name) => ({ name, ...given({ queueUrl: publishers.get(name)?.queueUrl }) })),
+    })),
     destinationsOf: ({ source = '', type = '' }) => {
       // A route that names sources or types does not match a row without them, because names are never empty.
       const taking = rules.filter(({ sources, types }) => (sources?.has(source) ?? true) && (types?.has(type) ?? true))
@@ -178,8 +185,8 @@ export function compileRoutes(routes: readonly Route[]): Routing {
   }
 }
 
-function namesOf(path: string, given: string | readonly string[]): ReadonlySet<string> {
-  const names = [given].flat()
+function namesOf(path: string, value: string | readonly string[]): ReadonlySet<string> {
+  const names = [value].flat()
   if (names.every(isText)) return new Set(names)
   throw invalidSetting(path, 'must be a non-empty string, or an array of them')
 }

@@ -20,6 +20,7 @@ import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
 import { restoreUpdate } from '../table/replaced-row.ts'
 import { itemKey } from '../table/row.ts'
 import type { Explain, MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
+import { routesUpdate } from '../table/stored-routes.ts'
 import { fireStatements, markStatements, toDeadLetter, toProgress, toSchedule } from '../table/transitions.ts'
 
 type DynamoRowStoreOptions = {
@@ -98,6 +99,9 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
     },
     writeHeartbeat: async (region, beat, signal) => {
       await client.send(new UpdateItemCommand(heartbeatUpdate(tableName, region, beat)), { abortSignal: signal })
+    },
+    writeRoutes: async (routes, signal) => {
+      await client.send(new UpdateItemCommand(routesUpdate(tableName, routes)), { abortSignal: signal })
     },
   }
 }

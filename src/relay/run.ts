@@ -143,6 +143,8 @@ export type RelayRun = {
   readonly senders: readonly Sender[]
   /** The names of a row's destinations. Undefined if no route matches the row. */
   readonly destinationsOf: (row: Pick<PendingRow, 'source' | 'type'>) => readonly string[] | undefined
+  /** For the heartbeat. A worker has none. */
+  readonly routes?: Routing['outline']
   readonly marker: Marker
   /** How long a relayed row is kept, in seconds. */
   readonly keepSeconds: number
@@ -194,6 +196,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
       ]),
     ),
     destinationsOf: routing.destinationsOf,
+    routes: routing.outline,
     marker: createMarker({ ...shared, store, keepSeconds, sentTo: createSentTo(routing) }),
     keepSeconds,
     hints: deps.hints ?? openHints(),

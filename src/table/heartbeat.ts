@@ -1,6 +1,6 @@
-import type { UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { given } from '../options.ts'
-import { numberOf, type RowImage } from './read-row.ts'
+import { numberOf, type RowImage, textOf } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
 
 /**
@@ -25,6 +25,8 @@ export type Heartbeat = {
   readonly deadCountedAt?: number
   /** How long its relay keeps a relayed row, in seconds. Older versions do not store it. */
   readonly keepSeconds?: number
+  /** Names the stored routes of that run. Absent if it has not stored them, as in older versions. */
+  readonly routesHash?: string
 }
 
 /**
@@ -32,13 +34,19 @@ export type Heartbeat = {
  * until the next count.
  */
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
-  const fields = Object.entries(beat).filter((field): field is [string, number] => field[1] !== undefined)
+  const { routesHash, ...numbers } = beat
+  const fields: (readonly [string, AttributeValue])[] = Object.entries(given(numbers)).map(([name, value]) => [
+    name,
+    { N: String(value) },
+  ])
+  // After a rollback, an older sweeper renews `at` and leaves this attribute. Then the time no longer fits.
+  if (routesHash !== undefined) fields.push(['routes', { S: `${beat.at} ${routesHash}` }])
   return {
     TableName: tableName,
     Key: itemKey(heartbeatKey(region)),
     UpdateExpression: `SET ${fields.map(([name]) => `#${name} = :${name}`).join(', ')}`,
     ExpressionAttributeNames: Object.fromEntries(fields.map(([name]) => [`#${name}`, name])),
-    ExpressionAttributeValues: Object.fromEntries(fields.map(([name, value]) => [`:${name}`, { N: String(value) }])),
+    ExpressionAttributeValues: Object.fromEntries(fields.map(([name, value]) => [`:${name}`, value])),
   }
 }
 
@@ -50,6 +58,7 @@ export function heartbeatKey(region: string): RowKey {
 export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined {
   const at = numberOf(item?.['at'])
   if (item === undefined || at === undefined) return undefined
+  const [routesAt, routesHash] = textOf(item['routes'])?.split(' ') ?? []
   return {
     at,
     pending: numberOf(item['pending']) ?? 0,
@@ -58,6 +67,7 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
       dead: numberOf(item['dead']),
       deadCountedAt: numberOf(item['deadCountedAt']),
       keepSeconds: numberOf(item['keepSeconds']),
+      routesHash: Number(routesAt) === at ? routesHash : undefined,
     }),
   }
 }

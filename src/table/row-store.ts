@@ -4,6 +4,7 @@ import type { GroupRange, IndexEntry, IndexRange, PairKeys } from './queries.ts'
 import type { RowImage } from './read-row.ts'
 import type { ReplacedRow } from './replaced-row.ts'
 import type { RowKey } from './row.ts'
+import type { RouteOutline } from './stored-routes.ts'
 import type { DeadLetterChange, Mark, Progress } from './transitions.ts'
 
 /**
@@ -58,6 +59,8 @@ export type RowStore = {
   readonly countShard: (shard: string, signal: AbortSignal) => Promise<number>
   readonly readHeartbeat: (region: string, signal: AbortSignal) => Promise<Heartbeat | undefined>
   readonly writeHeartbeat: (region: string, beat: Heartbeat, signal: AbortSignal) => Promise<void>
+  /** Stores routes under their hash, which a heartbeat can then name. */
+  readonly writeRoutes: (routes: readonly RouteOutline[], signal: AbortSignal) => Promise<void>
 }
 
 /** `more`: there may be more rows in the direction of reading. */

@@ -4,6 +4,7 @@ import { createPool } from '../../pool.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
+import { routesHash } from '../../table/stored-routes.ts'
 import { ACTIVE_MS, mayRead, relayGroup } from '../groups/relay-group.ts'
 import { openLane, relayRows } from '../relay-rows.ts'
 import { createRowPages } from '../row-pages.ts'
@@ -203,12 +204,26 @@ async function beat(
     const at = run.clock.now()
     const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run) : undefined
     const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
+    const routes = given({ routesHash: await storeRoutes(run, last?.routesHash) })
     await run.ask((store, signal) =>
-      store.writeHeartbeat(region, { at, keepSeconds: run.keepSeconds, ...gauges, ...counted }, signal),
+      store.writeHeartbeat(region, { at, keepSeconds: run.keepSeconds, ...gauges, ...counted, ...routes }, signal),
     )
     return dead
   } catch (error) {
     run.logger.warn('heartbeat could not be written', { reason: errorName(error) })
+    return undefined
+  }
+}
+
+/** Writes the routes unless the last heartbeat names them. Returns their hash, or undefined if they are not stored. */
+async function storeRoutes({ routes, ask, logger }: RelayRun, stored: string | undefined): Promise<string | undefined> {
+  if (routes === undefined) return undefined
+  const hash = routesHash(routes)
+  try {
+    if (hash !== stored) await ask((store, signal) => store.writeRoutes(routes, signal))
+    return hash
+  } catch (error) {
+    logger.warn('routes could not be stored, so the commands do not know them', { reason: errorName(error) })
     return undefined
   }
 }

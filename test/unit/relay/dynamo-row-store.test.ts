@@ -146,6 +146,7 @@ it('every request stops when its signal aborts', async () => {
   await store.countShard('d#0', signal)
   await store.readHeartbeat('eu-west-1', signal)
   await store.writeHeartbeat('eu-west-1', { at: 1, pending: 0, oldestPendingMs: 0 }, signal)
-  expect(sent).toHaveLength(11)
+  await store.writeRoutes([], signal)
+  expect(sent).toHaveLength(12)
   expect(sent.every((request) => request.signal === signal)).toBe(true)
 })

@@ -10,7 +10,7 @@ import { createRelayWorld, driven, type RelayWorld, records } from '../../suppor
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
-const events = (world: RelayWorld) => world.store.all().filter((row) => row['pk']?.S !== HEARTBEAT_PK)
+const events = (world: RelayWorld) => world.store.all().filter((row) => !row['pk']?.S?.startsWith('H#'))
 const pending = (world: RelayWorld) => events(world).filter((row) => stateOf(row) === 'pending').length
 const dayAgo = 1_700_000_000_000 - 24 * HOUR
 
@@ -282,6 +282,7 @@ describe('the report of the sweeper', () => {
       'oldestPendingMs',
       'pending',
       'pk',
+      'routes',
       'sk',
     ])
   })

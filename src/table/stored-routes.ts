@@ -1,0 +1,54 @@
+import { gunzipSync, gzipSync } from 'node:zlib'
+import type { UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import { sha256 } from '../event/event.ts'
+import { isText } from '../options.ts'
+import type { RowImage } from './read-row.ts'
+import { itemKey, type RowKey } from './row.ts'
+
+/*
+ * DynamoDB bills each update for the whole item. So the heartbeat has only a hash, and the routes are an item of their
+ * own. The hash is its key: two sweepers with different routes never overwrite each other.
+ */
+
+/** A route as plain data. Without `source` or `type`, it takes all. */
+export type RouteOutline = {
+  readonly source?: readonly string[]
+  readonly type?: readonly string[]
+  /** Only an SQS queue has a `queueUrl`. */
+  readonly to: readonly { readonly name: string; readonly queueUrl?: string }[]
+}
+
+export function routesHash(routes: readonly RouteOutline[]): string {
+  return sha256(JSON.stringify(routes)).slice(0, 16)
+}
+
+export function routesKey(hash: string): RowKey {
+  return { pk: 'H#routes', sk: hash }
+}
+
+export function routesUpdate(tableName: string, routes: readonly RouteOutline[]): UpdateItemCommandInput {
+  return {
+    TableName: tableName,
+    Key: itemKey(routesKey(routesHash(routes))),
+    UpdateExpression: 'SET #routes = :routes',
+    ExpressionAttributeNames: { '#routes': 'routes' },
+    ExpressionAttributeValues: { ':routes': { B: gzipSync(JSON.stringify(routes)) } },
+  }
+}
+
+/** Undefined if the item is missing, or is not from this package. */
+export function parseRoutes(item: RowImage | undefined): readonly RouteOutline[] | undefined {
+  try {
+    const { B: packed } = (item?.['routes'] ?? {}) as { readonly B: Uint8Array }
+    const routes: readonly RouteOutline[] = JSON.parse(gunzipSync(packed).toString())
+    return routes.every(isRoute) ? routes : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function isRoute({ source = [], type = [], to }: RouteOutline): boolean {
+  const isDestination = ({ name, queueUrl }: RouteOutline['to'][number]): boolean =>
+    isText(name) && (queueUrl === undefined || URL.canParse(queueUrl))
+  return source.every(isText) && type.every(isText) && to.every(isDestination)
+}
