@@ -111,7 +111,8 @@ export async function forget(
     if (!signal?.aborted) erased.push(await erase(checked, event, act, undelivered))
   })
   const after = erased.map(({ event }) => event)
-  const copies = erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search)
+  const copies =
+    erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search, 'key' in ref ? ref : undefined)
   const keeps = after.length === 0 ? [] : await readKeeps(checked)
   const queued = await Promise.all(checked.consumers.map((consumer) => inQueue(checked, consumer, after, keeps)))
   await wakeHolds(checked, {

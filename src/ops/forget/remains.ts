@@ -77,6 +77,7 @@ export async function eraseCopies(
   found: readonly FoundEvent[],
   erased: readonly Erased[],
   search: Search,
+  key?: { readonly source: string; readonly key: string },
 ): Promise<{ readonly messages: number; readonly remains: readonly Remnant[] }> {
   const ids = new Set(found.map(({ id }) => id))
   const letters = erased.flatMap((one) => one.letters)
@@ -102,6 +103,10 @@ export async function eraseCopies(
         if (gone.includes(copy)) messages += 1
         else await remain(queueUrl, since, 'SQS did not delete its copy. Run `forget` again', id)
       }
+      const missed = copies.filter((copy) => key !== undefined && copy.kind !== 'resolved' && !own.includes(copy))
+      for (const { id, item } of missed.map(({ letter }) => letter))
+        if (item.source === key?.source && item.key === key?.key)
+          await remain(item.queueUrl ?? '', item.since, 'it has the same key. Forget it by its id', id)
       seen += copies.length
       search.onProgress?.(seen)
     },

@@ -2,7 +2,8 @@ import { groupRows, readRow } from '../dynamo-outbox-rows.ts'
 import { readCauses, walkEffects } from '../inspect/chain.ts'
 import { type EventRef, eventOfRow, type FoundEvent, findEvent, hasNames, readKnown } from '../inspect/find-event.ts'
 import { type Known, type Search, searchLedgers, searchQueues } from '../inspect/search.ts'
-import type { CheckedSystem } from '../system.ts'
+import { countMessages } from '../sqs-queues.ts'
+import { type CheckedSystem, deadLetterQueues } from '../system.ts'
 import { findReplaced } from './dynamo-replaced.ts'
 
 /* Which events a call of `forget` names, and which are related to them. */
@@ -65,9 +66,15 @@ async function findOlder(
   const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
   const { found, whole } = await searchLedgers(system, fits, search)
   for (const { id } of found) events.set(id, await readKnown(system, id))
-  for (const copy of await searchQueues(system, fits, search))
+  // A search of the queues takes seconds. If their counts are out of date, `eraseCopies` still reports a copy of the key.
+  const mayHaveCopies = names.key === undefined || (await hasDeadLetters(system))
+  for (const copy of mayHaveCopies ? await searchQueues(system, fits, search) : [])
     events.set(copy.letter.id, { ...(await readKnown(system, copy.letter.id)), copies: [copy] })
   return { events: [...events.values()], isWhole: whole }
+}
+
+async function hasDeadLetters(system: CheckedSystem): Promise<boolean> {
+  return (await Promise.all(deadLetterQueues(system).map(countMessages))).some((messages) => messages !== 0)
 }
 
 const MAX_CAUSES = 100

@@ -105,6 +105,17 @@ describe('while SQS still counts 0 messages', () => {
     expect(await places(shop)).toEqual(['queue'])
   })
 
+  it('the copy of an earlier event with the same key is reported', async () => {
+    const shop = openWiredShop({ withoutLetters: true })
+    shop.deadLetters.setCountLag(MINUTE)
+    const [id] = await shop.order(['k'])
+    shop.outboxRows.delete('K#shop/k', '-')
+    for (const { event: _, ...row } of shop.rows.items()) shop.rows.put(row)
+    shop.fix()
+    await shop.order(['k'])
+    expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'dead-letter queue', id }])
+  })
+
   it('a dead letter that was just redriven is reported', async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
