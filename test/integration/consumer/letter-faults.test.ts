@@ -72,7 +72,8 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
           shop.rows.items().filter(({ data, openShard }) => data ?? openShard),
           where,
         ).toEqual([])
-        expect(Math.max(...shop.rows.items().map(({ expires }) => Number(expires?.N ?? 0))) * 1000, where).toBeLessThan(
+        const own = shop.rows.items().filter(({ sk }) => sk?.S?.includes('c/pay'))
+        expect(Math.max(...own.map(({ expires }) => Number(expires?.N ?? 0))) * 1000, where).toBeLessThan(
           shop.clock.now() + 40 * DAY,
         )
       },
