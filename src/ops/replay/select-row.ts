@@ -44,7 +44,10 @@ export function namesIn(
  * Returns a delivered row in the form that it had when it was pending, or why it is left out. A row that one
  * destination has accepted counts as delivered, even if another one is down or has refused it.
  */
-export function deliveredRow(image: RowImage, { withDiscarded }: ReplayOptions): PendingRow | LeftReason {
+export function deliveredRow(
+  image: RowImage,
+  { withDiscarded }: Pick<ReplayOptions, 'withDiscarded'>,
+): PendingRow | LeftReason {
   const { shard, canceled, forgotten, accepted, origin, region } = image
   const state = rowState(textOf(shard), canceled)
   if (forgotten !== undefined) return 'forgotten'

@@ -1,0 +1,78 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { batchRead, KEYS_PER_READ } from '../aws/batch-read.ts'
+import { marshalItem, plainItem } from '../aws/marshal.ts'
+import { pagesOf } from '../pages.ts'
+import { eachAtOnce } from '../pool.ts'
+import type { HistoryEntry } from '../table/history.ts'
+import { queryPages, readHold, readItems, readRows } from './dynamo-reads.ts'
+import { seconds, toUpdate } from './dynamo-transactions.ts'
+import { type LedgerTable, positionKey, rowKey } from './items.ts'
+import { type LedgerKey, type LedgerRow, parseLedgerRow } from './ledger-row.ts'
+import { isDone, placeInHold } from './state.ts'
+
+/* What only `verify` reads and writes in a ledger. All calls reject with the errors of the AWS SDK. */
+
+const READS_AT_ONCE = 8
+
+/** The rows that exist, in any order and perhaps a moment old. That costs half as much as `readRows`. */
+export async function glanceAtRows(table: LedgerTable, keys: readonly LedgerKey[]): Promise<readonly LedgerRow[]> {
+  const distinct = new Map(keys.map((key) => [`${key.name} ${key.id}`, marshalItem(rowKey(key))]))
+  const rows: LedgerRow[] = []
+  await eachAtOnce(pagesOf([...distinct.values()], KEYS_PER_READ), READS_AT_ONCE, async (page) => {
+    const items = await batchRead(table, page)
+    rows.push(...items.flatMap((item) => parseLedgerRow(plainItem(item)) ?? []))
+  })
+  return rows
+}
+
+const ACCEPTED = '! accepted '
+/** Longer than an outbox row is kept. */
+const KEEP_ACCEPTED_SECONDS = 400 * 86_400
+
+/** Notes that an operator has accepted the loss of an event in a queue. No row changes, so a queued event still runs. */
+export async function writeAcceptance(
+  { client, tableName }: LedgerTable,
+  { id, queue, keepUntil = 0 }: { readonly id: string; readonly queue: string; readonly keepUntil?: number },
+  accepted: Omit<HistoryEntry, 'action'>,
+): Promise<void> {
+  const set = { accepted, expires: Math.max(seconds(keepUntil), seconds(accepted.at)) + KEEP_ACCEPTED_SECONDS }
+  await client.send(new UpdateItemCommand(toUpdate(tableName, { key: { pk: id, sk: ACCEPTED + queue }, set })))
+}
+
+/** When the loss of an event was last accepted for one of these queues, in ms since 1970. */
+export async function readAcceptance(
+  table: LedgerTable,
+  id: string,
+  queues: readonly string[],
+): Promise<number | undefined> {
+  const pages = queryPages(table, {
+    KeyConditionExpression: 'pk = :pk AND begins_with(sk, :accepted)',
+    ExpressionAttributeValues: marshalItem({ ':pk': id, ':accepted': ACCEPTED }),
+    ConsistentRead: true,
+  })
+  const times: number[] = []
+  for await (const items of pages)
+    for (const { sk, accepted } of items)
+      if (queues.includes(String(sk).slice(ACCEPTED.length))) times.push(Number(Object(accepted).at) || 0)
+  return times.length === 0 ? undefined : Math.max(...times)
+}
+
+/** The first unfinished event of a hold. `since`: when the last event before it has left, in ms since 1970, or 0. */
+export type HoldHead = LedgerKey & { readonly since: number }
+
+/** Reads no letter. Undefined if the hold is empty. */
+export async function readHoldHead(table: LedgerTable, hold: string): Promise<HoldHead | undefined> {
+  const { head, tail } = await readHold(table, hold)
+  // A consumer frees a position by letting it expire at once.
+  const [freed] = head === 0 ? [] : await readItems(table, [positionKey(hold, head - 1)])
+  let since = Number(freed?.['expires'] ?? 0) * 1000
+  for (let position = head; position < tail; position++) {
+    const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
+    if (typeof id !== 'string' || typeof name !== 'string') continue
+    const [row] = await readRows(table, [{ id, name }])
+    // An operator closes a row, and leaves its position to the consumer.
+    if (isDone(row)) since = Math.max(since, row?.changed ?? 0)
+    else if (row === undefined || placeInHold(row)?.position === position) return { id, name, since }
+  }
+  return undefined
+}

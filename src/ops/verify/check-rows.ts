@@ -1,0 +1,143 @@
+import { placeInHold, stateOf } from '../../ledger/state.ts'
+import { isFifo } from '../../options.ts'
+import { eachAtOnce } from '../../pool.ts'
+import { keyOf, type RowImage } from '../../table/read-row.ts'
+import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
+import { isDenied } from '../unchecked.ts'
+import { type Check, type Loss, tracesOf } from './check.ts'
+import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
+import { addOvertaken, addUnaccounted, addUnknown, type Tally } from './findings.ts'
+import { currentOf, judgeDelivery, type Times, takers } from './judge.ts'
+import { createReader, glance, isAccepted, READS_AT_ONCE, type Reader, type ReadTrace } from './look-up.ts'
+import { deniedText, type Recipient } from './recipients.ts'
+
+/** What the earlier events of the group in progress mean for the later ones. Consumers are named by their queue. */
+export type Lane = {
+  pk: string
+  /** Queues in which one of them waits. */
+  blocked: string[]
+  /** The handlers that still owe one of them. */
+  owing: string[]
+}
+
+type Due = Extract<Delivery, { readonly status: 'due' }>
+type Seen = { readonly traces: readonly ReadTrace[]; readonly isBehind?: boolean; readonly isAccepted?: boolean }
+type Looked = Seen | 'forgotten' | 'denied'
+
+/**
+ * Looks up a page of the outbox table. The function that it returns counts the page, and returns its losses in order.
+ * That never waits or throws, so a page is counted whole or not at all.
+ */
+export async function checkRows(
+  check: Check,
+  images: readonly RowImage[],
+): Promise<(tally: Tally, lane: Lane) => readonly Loss[]> {
+  const times = check.times()
+  const rows = images.map((image) => ({
+    key: keyOf(image) ?? { pk: '', sk: '' },
+    deliveries: deliveriesOf(image, check.system, check.recipients, times),
+  }))
+  const due = rows.flatMap(({ deliveries }) => deliveries.filter((one) => one.status === 'due'))
+  const looked = new Map<Delivery, Looked>()
+  for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
+    const reader = createReader(recipient)
+    const glanced = await glance(
+      recipient,
+      own.map(({ event }) => event),
+    )
+    await eachAtOnce(own, READS_AT_ONCE, async (delivery) => {
+      const traces = glanced.get(delivery.event)
+      const { status } = traces ? judgeDelivery(delivery.event, traces, recipient, times) : { status: undefined }
+      const isSettled = traces !== undefined && (status === 'finished' || status === 'ignored')
+      looked.set(delivery, isSettled ? { traces } : await lookClosely(check, reader, delivery, times))
+    })
+  }
+  return (tally, lane) =>
+    rows.flatMap(({ key, deliveries }) => {
+      if (lane.pk !== key.pk) Object.assign(lane, { pk: key.pk, blocked: [], owing: [] })
+      return deliveries.flatMap((one) => count({ check, times, tally, lane, key }, one, looked.get(one)) ?? [])
+    })
+}
+
+async function lookClosely(check: Check, reader: Reader, { recipient, event }: Due, times: Times): Promise<Looked> {
+  try {
+    const traces = await reader.traces(event)
+    if (traces === undefined) return 'forgotten'
+    const { status, handlers } = judgeDelivery(event, traces, recipient, times)
+    if (status !== 'unaccounted') return { traces }
+    return {
+      traces,
+      isBehind: await check.isBehind(recipient, event),
+      isAccepted: await isAccepted(recipient, event.id, tracesOf(handlers, traces)),
+    }
+  } catch (error) {
+    if (!isDenied(error)) throw error
+    check.unchecked.add(deniedText(recipient))
+    return 'denied'
+  }
+}
+
+type Counting = {
+  readonly check: Check
+  readonly times: Times
+  readonly tally: Tally
+  readonly lane: Lane
+  readonly key: RowKey
+}
+
+function count(counting: Counting, delivery: Delivery, looked: Looked | undefined): Loss | undefined {
+  const { tally } = counting
+  if (looked === 'forgotten') return undefined
+  if (delivery.recipient !== undefined) tally.checked += 1
+  if (delivery.status === 'unknown') addUnknown(tally, delivery.why)
+  else if (delivery.status === 'young') {
+    tally.waiting += 1
+    noteLater(counting, delivery.recipient, takers(currentOf(delivery.recipient), delivery.type))
+  } else if (looked === undefined || looked === 'denied') addUnknown(tally, 'denied')
+  else return countSeen(counting, delivery.recipient, delivery.event, looked)
+  return undefined
+}
+
+function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Loss | undefined {
+  const { check, times, tally, lane, key } = counting
+  const { traces } = seen
+  const isBehind = seen.isBehind === true || lane.blocked.includes(recipient.queueUrl)
+  const verdict = judgeDelivery(event, traces, recipient, { ...times, isBehind })
+  const { status, handlers, blocks, skipped = [] } = verdict
+  const isInOrder = isOrderedKey(key) && isFifo(recipient.queueUrl)
+  if (blocks && isInOrder && !lane.blocked.includes(recipient.queueUrl)) lane.blocked.push(recipient.queueUrl)
+  for (const name of skipped) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
+  const handled = traces.filter(({ row }) => stateOf(row) === 'handled').map(({ name }) => name)
+  noteLater(counting, recipient, status === 'waiting' ? [...handled, ...handlers] : handled)
+
+  if (status === 'unaccounted' && seen.isAccepted) {
+    tally.accepted += 1
+    return undefined
+  }
+  if (verdict.lacksManifest) check.unchecked.add(withoutManifest(recipient))
+  if (status === 'ignored') addUnknown(tally, 'ignored')
+  if (status === 'waiting') tally.waiting += 1
+  if (status !== 'unaccounted') return undefined
+
+  const found = { id: event.id, consumer: recipient.name, handlers }
+  addUnaccounted(tally, found)
+  // A hold parks the later events, and an event that is still in the queue keeps its place.
+  const isHeld = (name: string): boolean => traces.some((one) => one.name === name && placeInHold(one.row))
+  if (isInOrder && !blocks && !isBehind)
+    lane.owing = [...new Set([...lane.owing, ...handlers.filter((name) => !isHeld(name))])]
+  return { found, recipient, event, traces, lane: key.pk }
+}
+
+/** These handlers have run an event, or are going to, before a repair can bring them an earlier one. */
+function noteLater({ tally, lane, key }: Counting, { name: consumer }: Recipient, later: readonly string[]): void {
+  const handlers = later.filter((name) => lane.owing.includes(name))
+  const names = handlers.length === 0 ? undefined : rowNames(key)
+  if (names !== undefined && 'group' in names)
+    addOvertaken(tally, { consumer, source: names.source, group: names.group, handlers })
+}
+
+function withoutManifest({ name, current }: Recipient): string {
+  return current === undefined
+    ? `which handlers of ${name} owe its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger`
+    : `which handlers of ${name} owe some of its events: the version that took them has not stored its handlers`
+}

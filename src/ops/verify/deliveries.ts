@@ -1,0 +1,96 @@
+import { type Event, uniqueId } from '../../event/event.ts'
+import { given } from '../../options.ts'
+import { keyOf, numberOf, type RowImage, textOf, textsOf } from '../../table/read-row.ts'
+import { type RowKey, rowNames, rowState } from '../../table/row.ts'
+import { readSent } from '../../table/sent.ts'
+import { deliveredRow, eventIn, firstDelivery, isDiscarded } from '../replay/select-row.ts'
+import type { CheckedSystem } from '../system.ts'
+import { currentOf, type SentEvent, seenSince, type Times } from './judge.ts'
+import type { Recipient, Recipients } from './recipients.ts'
+
+/**
+ * Why a delivery cannot be followed. `other-destination`: a bus, or a queue of no consumer of the system. `not-recorded`:
+ * its row does not say where it was sent. `too-old`: the ledger may have forgotten it. `decoded`: only the consumer's
+ * `decode` knows its id and type. `ignored`: one version ignores its type, and another one handles it.
+ */
+export type UnknownReason =
+  | 'other-destination'
+  | 'not-recorded'
+  | 'except'
+  | 'denied'
+  | 'too-old'
+  | 'decoded'
+  | 'ignored'
+
+/** An event of the outbox table, without its data. */
+export type KeptEvent = SentEvent &
+  Pick<Event, 'source' | 'group' | 'sequence' | 'life'> & {
+    /** Its id in the ledger. */
+    readonly id: string
+    /** The id that it has itself. Only that of a foreign event differs. */
+    readonly ownId: string
+    readonly key: RowKey
+  }
+
+/** One event to one destination. */
+export type Delivery =
+  | { readonly status: 'unknown'; readonly why: UnknownReason; readonly recipient?: Recipient }
+  | { readonly status: 'young'; readonly recipient: Recipient; readonly type: string }
+  | { readonly status: 'due'; readonly recipient: Recipient; readonly event: KeptEvent }
+
+const NOT_RECORDED: Delivery = { status: 'unknown', why: 'not-recorded' }
+
+/** The deliveries of an item of the outbox table. It has none if it is no event, was not sent, or is forgotten. */
+export function deliveriesOf(
+  image: RowImage,
+  { workerSources = [] }: CheckedSystem,
+  recipients: Recipients,
+  { now, afterMs }: Times,
+): readonly Delivery[] {
+  const key = keyOf(image)
+  const { body, forgotten, shard, canceled, accepted, origin, region, type } = image
+  if (key === undefined || key.pk.startsWith('H#') || body === undefined || forgotten !== undefined) return []
+  const sent = readSent(image)
+  if (sent === undefined) {
+    const state = rowState(textOf(shard), canceled)
+    if (state === 'worker' || origin !== undefined || workerSources.includes(rowNames(key)?.source ?? '')) return []
+    return state === 'relayed' && !isDiscarded(image) ? [NOT_RECORDED] : [...textsOf(accepted)].map(() => NOT_RECORDED)
+  }
+  const found = sent.to.map((hash) => recipients.of(hash, textOf(region)))
+  const others = found.filter((some) => some.length === 0)
+  const own = [...new Set(found.flat())]
+  const isYoung = now - sent.at < afterMs
+  const event = isYoung || own.length === 0 ? undefined : keptEvent(image, key)
+  return [
+    ...others.map((): Delivery => ({ status: 'unknown', why: 'other-destination' })),
+    ...own.map((recipient): Delivery => {
+      if (isYoung) return { status: 'young', recipient, type: textOf(type) ?? '' }
+      if (event === undefined) return { status: 'unknown', why: recipient.unknown ?? 'decoded', recipient }
+      const why = recipient.unknown ?? whyUnknown(event, recipient, now)
+      return why === undefined ? { status: 'due', recipient, event } : { status: 'unknown', why, recipient }
+    }),
+  ]
+}
+
+/** Undefined for the row of another program that has no event in a format of this package. */
+function keptEvent(image: RowImage, key: RowKey): KeptEvent | undefined {
+  const row = deliveredRow(image, { withDiscarded: true })
+  const event = typeof row === 'string' ? undefined : eventIn(row.body)
+  if (typeof row === 'string' || event === undefined) return undefined
+  const { source, type, group, sequence, life } = event
+  return {
+    id: uniqueId(event),
+    ownId: event.id,
+    key,
+    source,
+    type,
+    first: firstDelivery(row),
+    expires: (numberOf(image['expires']) ?? Number.POSITIVE_INFINITY) * 1000,
+    ...given({ group, sequence, life }),
+  }
+}
+
+function whyUnknown({ first }: KeptEvent, recipient: Recipient, now: number): UnknownReason | undefined {
+  if ([...seenSince(recipient, first), ...currentOf(recipient)].some(({ decodeFirst }) => decodeFirst)) return 'decoded'
+  return recipient.manifests.some(({ keepSeconds }) => now - first > keepSeconds * 1000) ? 'too-old' : undefined
+}

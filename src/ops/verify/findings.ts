@@ -1,0 +1,107 @@
+import { given } from '../../options.ts'
+import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import type { UnknownReason } from './deliveries.ts'
+
+/** An event that handlers of a consumer still owe. */
+export type UnaccountedEvent = {
+  readonly id: string
+  /** Its `name` in the system's `consumers`. */
+  readonly consumer: string
+  /** As `consumer/handler`. Empty if no known version of the consumer has a handler for its type. */
+  readonly handlers: readonly string[]
+}
+
+/** A group in which these handlers run later events before an unaccounted one. */
+export type OvertakenGroup = {
+  readonly consumer: string
+  readonly source: string
+  readonly group: string
+  readonly handlers: readonly string[]
+}
+
+/** All numbers count deliveries: one event to one destination. */
+export type Findings = MaybeUnchecked & {
+  /** Nothing is unaccounted or unchecked. */
+  readonly ok: boolean
+  /** Deliveries to a consumer of the system, including those that are unaccounted, waiting or unknown. */
+  readonly checked: number
+  /** A handler that owes the event is not done, closed, dead or parked. A long backlog looks the same as a loss. */
+  readonly unaccounted: number
+  /** The first 1,000 of these. */
+  readonly events: readonly UnaccountedEvent[]
+  /** Sent within `afterSeconds`, paused, retrying on time, or behind such an event in a FIFO group. */
+  readonly waiting: number
+  /** Cannot be followed. It also counts deliveries to other destinations. */
+  readonly unknown: number
+  /** For each current handler, the events that a version without it took, although it had run before. */
+  readonly skipped: Readonly<Record<string, number>>
+  /** The number for each reason. Absent if `unknown` is 0. */
+  readonly unknownBecause?: Readonly<Partial<Record<UnknownReason, number>>>
+  /** Would be unaccounted, but an operator has accepted that. Absent if there are none. */
+  readonly accepted?: number
+  /** The first 100 groups in which a repair would run an event after later ones. Absent if there are none. */
+  readonly overtaken?: readonly OvertakenGroup[]
+}
+
+/** The findings so far, as plain JSON. */
+export type Tally = {
+  checked: number
+  unaccounted: number
+  waiting: number
+  accepted: number
+  readonly events: UnaccountedEvent[]
+  readonly unknown: Partial<Record<UnknownReason, number>>
+  readonly skipped: Record<string, number>
+  readonly overtaken: OvertakenGroup[]
+  readonly unchecked: string[]
+}
+
+export const MOST_EVENTS = 1000
+export const MOST_GROUPS = 100
+
+export function emptyTally(): Tally {
+  const lists = { events: [], overtaken: [], unchecked: [] }
+  return { checked: 0, unaccounted: 0, waiting: 0, accepted: 0, unknown: {}, skipped: {}, ...lists }
+}
+
+export function addUnaccounted(tally: Tally, event: UnaccountedEvent): void {
+  tally.unaccounted += 1
+  if (tally.events.length < MOST_EVENTS) tally.events.push(event)
+}
+
+export function addUnknown({ unknown }: Tally, why: UnknownReason): void {
+  unknown[why] = (unknown[why] ?? 0) + 1
+}
+
+export function addUnchecked({ unchecked }: Tally, what: string): void {
+  if (!unchecked.includes(what)) unchecked.push(what)
+}
+
+export function addOvertaken({ overtaken }: Tally, found: OvertakenGroup): void {
+  const at = overtaken.findIndex(
+    ({ consumer, source, group }) => consumer === found.consumer && source === found.source && group === found.group,
+  )
+  const handlers = [...new Set([...(overtaken[at]?.handlers ?? []), ...found.handlers])].sort()
+  if (at >= 0) overtaken[at] = { ...found, handlers }
+  else if (overtaken.length < MOST_GROUPS) overtaken.push({ ...found, handlers })
+}
+
+export function findingsOf(tally: Tally): Findings {
+  const { checked, unaccounted, waiting, accepted, events, skipped, overtaken, unchecked } = tally
+  const unknown = Object.values(tally.unknown).reduce((sum, some) => sum + some, 0)
+  return {
+    ok: unaccounted === 0 && unchecked.length === 0,
+    checked,
+    unaccounted,
+    events: [...events],
+    waiting,
+    unknown,
+    skipped: { ...skipped },
+    ...given({
+      unknownBecause: unknown > 0 ? { ...tally.unknown } : undefined,
+      accepted: accepted || undefined,
+      overtaken: ifAny(overtaken),
+      unchecked: ifAny(unchecked),
+    }),
+  }
+}

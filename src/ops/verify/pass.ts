@@ -1,0 +1,95 @@
+import { pagesOf } from '../../pages.ts'
+import { keyOf, type RowImage } from '../../table/read-row.ts'
+import type { RowKey } from '../../table/row.ts'
+import { scanItems } from '../dynamo-outbox-rows.ts'
+import { openEntries } from '../ledger/open-lists.ts'
+import type { ProgressOptions } from '../progress.ts'
+import type { CheckedSystem } from '../system.ts'
+import type { Check, Loss } from './check.ts'
+import { createLetterCheck } from './check-letters.ts'
+import { checkRows, type Lane } from './check-rows.ts'
+import { addUnchecked, emptyTally, type Tally } from './findings.ts'
+
+/** How far one pass over the letters and the outbox table has come. It is plain JSON, so another process can go on. */
+export type Pass = {
+  /** In ms since 1970. */
+  readonly began: number
+  readonly tally: Tally
+  /** For each ledger table: the cursor of its index `open`, or `true` when it was read to its end. */
+  readonly letters: Record<string, string | true>
+  /** The last row of the outbox table that was counted. */
+  after?: RowKey | undefined
+  readonly lane: Lane
+  /** How many rows and letters were read. */
+  seen: number
+  whole: boolean
+}
+
+export function beginPass(now: number): Pass {
+  return {
+    began: now,
+    tally: emptyTally(),
+    letters: {},
+    lane: { pk: '', blocked: [], owing: [] },
+    seen: 0,
+    whole: false,
+  }
+}
+
+export type Visit = ProgressOptions & {
+  /** Gets the losses of each step after they were counted, those of a group in order. */
+  readonly onLosses?: (losses: readonly Loss[]) => unknown
+}
+
+/** So many rows are looked up and counted in one step. */
+const ROWS_IN_STEP = 500
+
+/**
+ * Goes on with a pass until it is whole, or the signal aborts. It changes `pass` one step at a time, so that can be
+ * stored and continued at any moment, also after this has rejected with an error of the AWS SDK.
+ */
+export async function continuePass(check: Check, pass: Pass, visit: Visit = {}): Promise<void> {
+  const { system, unchecked } = check
+  const { signal, onProgress, onLosses } = visit
+  const noteUnchecked = (): void => {
+    for (const what of unchecked) addUnchecked(pass.tally, what)
+  }
+  const endStep = async (seen: number, losses: readonly Loss[]): Promise<void> => {
+    pass.seen += seen
+    noteUnchecked()
+    onProgress?.(pass.seen)
+    if (losses.length > 0) await onLosses?.(losses)
+  }
+
+  // The letters come first. Those without an outbox row are the oldest of their groups, and a repair keeps that order.
+  const followed = check.recipients.all.filter(({ unknown }) => unknown === undefined)
+  for (const [name, ledger] of new Map(followed.map(({ ledger }) => [ledger.tableName, ledger]))) {
+    const after = pass.letters[name]
+    if (after === true) continue
+    const checkLetter = createLetterCheck(check, ledger)
+    for await (const entry of openEntries(ledger, { list: 'dead', after, signal }, unchecked)) {
+      if (signal?.aborted) break
+      const count = await checkLetter(entry)
+      pass.letters[name] = entry.cursor
+      await endStep(1, count(pass.tally))
+    }
+    noteUnchecked()
+    if (signal?.aborted) return
+    pass.letters[name] = true
+  }
+
+  if (system.outboxTable === undefined) unchecked.add('which events were sent: the system has no `outboxTable`')
+  for await (const images of pass.whole ? [] : stepsOf(system, pass.after)) {
+    if (signal?.aborted) return
+    const count = await checkRows(check, images)
+    pass.after = keyOf(images.at(-1))
+    await endStep(images.length, count(pass.tally, pass.lane))
+  }
+  noteUnchecked()
+  pass.whole = true
+}
+
+async function* stepsOf(system: CheckedSystem, after: RowKey | undefined): AsyncGenerator<readonly RowImage[]> {
+  if (system.outboxTable === undefined) return
+  for await (const page of scanItems(system, { index: 0, total: 1, after })) yield* pagesOf(page, ROWS_IN_STEP)
+}

@@ -1,0 +1,124 @@
+import { batchRead } from '../../aws/batch-read.ts'
+import { OutboxError } from '../../errors.ts'
+import { encodeRerun } from '../../event/codec.ts'
+import { sha256 } from '../../event/event.ts'
+import { nextRound, stateOf } from '../../ledger/state.ts'
+import { eachAtOnce } from '../../pool.ts'
+import { type OutgoingMessage, outgoingMessage } from '../../relay/destinations.ts'
+import { createSqsPublisher } from '../../relay/sqs-publisher.ts'
+import type { HistoryEntry } from '../../table/history.ts'
+import { itemKey } from '../../table/row.ts'
+import { createRedrive } from '../dead-letters/resolve-letters.ts'
+import { storedLetter } from '../dead-letters/stored-letters.ts'
+import { createPace } from '../pace.ts'
+import { deliveredRow, identityOf } from '../replay/select-row.ts'
+import type { CheckedSystem } from '../system.ts'
+import { type Loss, tracesOf } from './check.ts'
+import { READS_AT_ONCE } from './look-up.ts'
+
+/**
+ * Why a repair has not sent an event to all handlers that owe it. `removed`: the deployment no longer declares one of
+ * them. `gone`: its outbox row has expired, or was forgotten. `refused`: the queue did not accept it, or an earlier event
+ * of its group.
+ */
+export type UnrepairedReason = 'removed' | 'gone' | 'refused'
+
+type Outcome = 'sent' | UnrepairedReason
+
+type Repairing = {
+  readonly act: Omit<HistoryEntry, 'action'>
+  readonly perSecond: number
+  readonly signal: AbortSignal | undefined
+  readonly report: (outcome: Outcome) => void
+}
+
+/**
+ * Sends losses again, those of a group in order. The ledger drops an event that was only late, so it is safe to stop
+ * this, to repeat it, and to run it twice at once. Throws `UNAVAILABLE` if a queue does not answer.
+ */
+export function createRepair(
+  system: CheckedSystem,
+  { act, perSecond, signal, report }: Repairing,
+): (losses: readonly Loss[]) => Promise<void> {
+  const { dynamo: client, outboxTable: tableName = '', clock } = system
+  const pace = createPace(clock, perSecond, signal)
+  const redrive = createRedrive(system, { action: 'redrive', ...act }, undefined)
+  const run = clock.id()
+  const stuck = new Set<string>()
+
+  const sendLetters = async ({ recipient, traces }: Loss, handlers: readonly string[]): Promise<Outcome> => {
+    for (const { handling } of tracesOf(handlers, traces)) {
+      if (handling === undefined) continue
+      const stored = storedLetter(system, handling)
+      // As a repeated redrive, it gets a deduplication id of its own.
+      const letter = { ...stored, consumer: recipient, item: { ...stored.item, redriven: true as const } }
+      if ((await redrive([{ letter }]))[0]?.outcome === 'kept') return 'refused'
+    }
+    return 'sent'
+  }
+
+  const sendRow = async (loss: Loss, handlers: readonly string[]): Promise<Outcome> => {
+    const { event, recipient } = loss
+    // It is read again, because it may have been forgotten since.
+    const [image] = event ? await batchRead({ client, tableName, clock }, [itemKey(event.key)], CONSISTENT) : []
+    const row = image && deliveredRow(image, { withDiscarded: true })
+    if (typeof row !== 'object' || identityOf(row).id !== event?.id) return 'gone'
+    for (const rerun of rerunsOf(loss, handlers)) {
+      const deduplicationId = sha256(`${run} ${row.id} ${rerun}`)
+      const message = { ...outgoingMessage(row), deduplicationId, ...(rerun !== undefined && { rerun }) }
+      if (!(await send(system, recipient.queueUrl, message))) return 'refused'
+    }
+    return 'sent'
+  }
+
+  const repair = async (loss: Loss): Promise<Outcome> => {
+    const { found, recipient, traces } = loss
+    if (traces.length === 0) return sendRow(loss, [])
+    const deployed = found.handlers.filter(
+      (name) => name.endsWith('/-') || (recipient.handlers?.includes(name) ?? true),
+    )
+    const { letters = [], rows = [] } = Object.groupBy(deployed, (name) =>
+      tracesOf([name], traces)[0]?.hasLetter ? 'letters' : 'rows',
+    )
+    const outcomes = [await sendLetters(loss, letters), rows.length === 0 ? 'sent' : await sendRow(loss, rows)]
+    return outcomes.find((one) => one !== 'sent') ?? (deployed.length < found.handlers.length ? 'removed' : 'sent')
+  }
+
+  return async (losses) => {
+    const lanes = Map.groupBy(losses, ({ recipient, lane }) => `${recipient.queueUrl} ${lane}`)
+    await eachAtOnce(lanes, READS_AT_ONCE, async ([lane, some]) => {
+      for (const loss of some) {
+        await pace()
+        if (signal?.aborted) return
+        const outcome = stuck.has(lane) ? 'refused' : await repair(loss)
+        if (outcome === 'refused') stuck.add(lane)
+        report(outcome)
+      }
+    })
+  }
+}
+
+const CONSISTENT = { ConsistentRead: true }
+
+/** False if the queue refuses the content. */
+async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingMessage): Promise<boolean> {
+  const [outcome] = await createSqsPublisher({ client: sqs, queueUrl, name: 'repair' }).publish([message])
+  if (outcome !== undefined && outcome.status !== 'failed') return outcome.status === 'accepted'
+  const problem = `The queue ${queueUrl} did not accept an event (${outcome?.reason}). Run the repair again.`
+  throw new OutboxError('UNAVAILABLE', problem)
+}
+
+/**
+ * The messages to send, each as its attribute. An event that no handler has seen goes as it went first, so the version
+ * that takes it decides who owes it. Round 0 runs no handler that has finished in the meantime.
+ */
+function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (string | undefined)[] {
+  if (handlers.length === 0 || handlers.some((name) => name.endsWith('/-') && roundOf(name) === 0)) return [undefined]
+  return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
+
+  /** An older version stored no letter, so the redrive of its dead letter had the only copy. */
+  function roundOf(name: string): number {
+    const row = tracesOf([name], traces)[0]?.row
+    return row !== undefined && stateOf(row) === 'redriven' ? nextRound(row) : 0
+  }
+}
