@@ -151,7 +151,9 @@ function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<stri
   const runs = Number(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
   // Not the end of the lease: a change in the future would look like a wrong clock.
   const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
-  return { runs, changed, ...row, round: Math.max(life, round) }
+  // That commit leaves the time of the next try in a dead row, which would look like the mark of a redrive.
+  const isOldDeath = status === 'dead' && row['changed'] === undefined
+  return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, round) }
 }
 
 const isNames = (value: unknown): boolean => isText(Object(value).source) && isText(Object(value).type)

@@ -254,7 +254,9 @@ export function toDiscarded(found: Handling, act: HistoryEntry, now: number): re
 export function toRedriven(found: Handling, act: HistoryEntry, now: number): readonly ItemChange[] {
   const { row } = found
   if (row === undefined) return [{ key: partKey(found, 0), set: { due: now }, expect: { letter: found.parts } }]
-  const mark = { status: 'dead', due: Math.max(now, row.changed + 1), token: nextToken(row, now) }
+  // A row of commit cf28da9 has no `changed` yet, and only counts as redriven with one.
+  const { changed } = row
+  const mark = { status: 'dead', changed, due: Math.max(now, changed + 1), token: nextToken(row, now) }
   return [changeRow(found, { ...mark, history: withEntry(row.history, act) })]
 }
 

@@ -81,6 +81,19 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect(await now.deadLetters()).toEqual([])
   })
 
+  it.runIf(to === 'main')('a discard of all takes the dead letters, but not one that was redriven', async () => {
+    const { old, now, troubles, system, finished } = await start()
+    troubles.set('good', 'dead').set('bad', 'dead')
+    const [good] = (await old.write(order('good'), order('bad'))).events
+    await old.deliver()
+    troubles.clear()
+    await now.redrive({ ids: [good.id] })
+    const all = { select: { all: true }, by: 'bob', reason: 'a test order' }
+    expect(await now.api.discard(system, all)).toMatchObject({ done: 1 })
+    await now.deliver()
+    expect([finished('mail'), await now.deadLetters()]).toEqual([['good'], []])
+  })
+
   it('a dead letter that the AWS console moves back runs only the handler that failed', async () => {
     const { old, now, troubles, sqs, finished } = await start()
     troubles.set('a', 'dead')
