@@ -1,3 +1,4 @@
+import { randomFor } from '../../chaos/faults/decide-fault.ts'
 import type { Figure, Part } from '../figure.ts'
 import type { Throttling } from './dynamo.ts'
 import { p99, quantile } from './speed.ts'
@@ -45,16 +46,11 @@ export const measureOverload: Part = async (say) => {
 
 type Traffic = { readonly rate: number; readonly seconds: number; readonly groups?: number }
 
-/** One process writes at random times to random groups, or without a group. */
-export function traffic(
-  { writer, arrive, clock }: System,
-  name: string,
-  { rate, seconds, groups }: Traffic,
-): Promise<void> {
-  const write = writer()
-  return arrive(rate, rate * seconds, () =>
-    write(groups ? { group: `${name}-${Math.floor(clock.random() * groups)}` } : {}),
-  )
+/** One process writes at random times to random groups, or without a group. The same name gives the same events. */
+export function traffic({ writer, arrive }: System, name: string, { rate, seconds, groups }: Traffic): Promise<void> {
+  const [write, random] = [writer(), randomFor(name)]
+  const next = (): Promise<void> => write(groups ? { group: `${name}-${Math.floor(random() * groups)}` } : {})
+  return arrive(rate, rate * seconds, next, random)
 }
 
 /** Each group has a writer, which writes 25 events in a transaction as fast as the table allows. */

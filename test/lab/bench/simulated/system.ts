@@ -96,10 +96,15 @@ function createSystem(setup: Setup) {
       }
     },
     /** Calls `write` at random times, `rate` times a second on average. */
-    arrive: async (rate: number, count: number, write: (n: number) => Promise<void>): Promise<void> => {
+    arrive: async (
+      rate: number,
+      count: number,
+      write: (n: number) => Promise<void>,
+      random = clock.random,
+    ): Promise<void> => {
       const writes: Promise<void>[] = []
       for (let n = 0; n < count; n++) {
-        await clock.sleep((-1000 * Math.log(1 - clock.random())) / rate)
+        await clock.sleep((-1000 * Math.log(1 - random())) / rate)
         writes.push(write(n))
       }
       await Promise.all(writes)
