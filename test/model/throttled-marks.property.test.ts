@@ -6,7 +6,7 @@ import { createRelayWorld } from '../support/relay-world.ts'
 import { runs } from './runs.ts'
 import { chance } from './stage/chance.ts'
 
-const GROUPS = ['a', 'b', 'c']
+const GROUPS = ['a', 'b', 'c', 'd', 'e', 'f']
 
 const plan = fc.record({
   seed: fc.nat(),

@@ -33,9 +33,11 @@ export type Turn = 'next' | 'behind'
  */
 export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Promise<ReadonlyMap<KnownRows, Turn>> {
   const turns = new Map<KnownRows, Turn>()
+  let isDestinationBehind = false
   const look = async (page: readonly KnownRows[]): Promise<void> => {
     const keys = page.flatMap(({ before, first }) => (before === undefined ? [first] : [before, first]))
     const images = await readImages(run, keys, 'bare')
+    isDestinationBehind ||= [...images.values()].some(({ ahead, shard }) => ahead !== undefined && shard !== undefined)
     const stateOf = (key: RowKey): RowState | undefined => {
       const image = images.get(keyText(key))
       return image && rowState(textOf(image['shard']))
@@ -48,13 +50,14 @@ export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Pr
   }
   await Promise.allSettled(pagesOf(starts, GROUPS_PER_LOOK).map(look))
   const behind = starts.filter((rows) => turns.get(rows) === 'behind')
+  // A few groups do not fill the queue. And a destination that hangs must delay receivers, not the shard.
+  if (behind.length <= SPARED_GROUPS || isDestinationBehind) return turns
   for (const rows of await findQuietest(run, behind)) turns.delete(rows)
   return turns
 }
 
 /** The quietest groups are those whose last few rows began longest ago, or that have no such rows. */
 async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promise<readonly KnownRows[]> {
-  if (groups.length <= SPARED_GROUPS) return groups
   const earlierKey = ({ first: { pk, sk } }: KnownRows): RowKey => ({
     pk,
     sk: formatSequence(Math.max(0, Number(sk) - QUIET_ROWS)),

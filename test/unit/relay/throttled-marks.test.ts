@@ -37,40 +37,51 @@ describe('while the table throttles marks', () => {
     expect(world.clock.now() - begun).toBeLessThan(300)
   })
 
-  it.each([0, 3])('it sends a group itself, in order, after %i relayed and eight pending rows', async (relayed) => {
-    const world = setUp()
-    for (const row of group(1, relayed)) world.store.put(relayedRow(row))
-    for (const row of group(relayed + 1, relayed + 8)) world.store.put(row)
-    await world.relay(group(relayed + 9, relayed + 9))
-    expect(arrivals(world.queue, 'shop/g')).toEqual(range(relayed + 1, relayed + 9))
-    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([0, 1])
-  })
-
-  it('of many groups with a pending row, it sends only the four quietest itself', async () => {
-    const world = setUp()
-    const names = ['a', 'b', 'c', 'd', 'e', 'f']
+  /** Relays the next row of `g` together with those of five busier groups, which each have a pending row. */
+  const relayInCrowd = async (world: ReturnType<typeof setUp>, sequence: number, more = {}) => {
+    const names = ['a', 'b', 'c', 'd', 'e']
     for (const [n, name] of names.entries()) {
-      const earlier = (sequence: number) => orderedRow(name, sequence, { created: world.clock.now() - 1000 * n })
+      const earlier = (at: number) => orderedRow(name, at, { created: world.clock.now() + 1000 * (n + 1), ...more })
       for (const row of [relayedRow(earlier(1)), relayedRow(earlier(2)), earlier(3)]) world.store.put(row)
     }
-    await world.relay(names.map((name) => orderedRow(name, 4)))
-    expect(world.hints.map(({ body }) => JSON.parse(body).pk).sort()).toEqual(['G#shop/a', 'G#shop/b'])
-    expect([world.queue.accepted.length, world.store.calls.get('readGroup')]).toEqual([8, 4])
-  })
+    await world.relay([...names.map((name) => orderedRow(name, 4)), orderedRow('g', sequence)])
+    return world.hints.map(({ body }) => JSON.parse(body).pk.slice(-1)).sort()
+  }
 
-  it('it hands a group over if the numbers before its pending rows lie apart', async () => {
+  it.each([0, 3])(
+    'it sends the four quietest groups itself, also after %i relayed and eight pending rows',
+    async (relayed) => {
+      const world = setUp()
+      for (const row of group(1, relayed)) world.store.put(relayedRow(row))
+      for (const row of group(relayed + 1, relayed + 8)) world.store.put(row)
+      expect(await relayInCrowd(world, relayed + 9)).toEqual(['d', 'e'])
+      expect(arrivals(world.queue, 'shop/g')).toEqual(range(relayed + 1, relayed + 9))
+      expect(world.store.calls.get('readGroup')).toBe(4)
+    },
+  )
+
+  it.each([
+    ['nine pending rows', range(1, 9), 10],
+    ['pending rows whose numbers lie apart', [5, 19], 20],
+  ])('it hands over a quiet group with %s', async (_, pending, next) => {
     const world = setUp()
-    for (const n of [5, 19]) world.store.put(orderedRow('g', n))
-    await world.relay(group(20, 20))
-    expect([world.hints.length, world.queue.accepted.length]).toEqual([1, 0])
+    for (const n of pending) world.store.put(orderedRow('g', n))
+    expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([])
   })
 
-  it('it hands a group over if nine rows before are pending', async () => {
+  it('it hands over all groups while a destination is behind', async () => {
+    const world = setUp()
+    world.store.put(orderedRow('g', 1))
+    expect(await relayInCrowd(world, 2, { extra: { ahead: { SS: ['other'] } } })).toHaveLength(6)
+  })
+
+  it('it hands over a single group with a pending row, without a Query', async () => {
     const world = setUp()
     world.throttle(60_000)
-    await world.relay(group(1, 9))
-    await world.relay(group(10, 10))
-    expect([world.hints.length, world.queue.accepted.length]).toEqual([1, 9])
+    await world.relay(group(1, 2))
+    await world.relay(group(3, 3))
+    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
   })
 
   it('the receiver of a hand-over waits, so the next one sends nothing again', async () => {
