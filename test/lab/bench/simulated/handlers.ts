@@ -20,20 +20,26 @@ export const measureHandlers: Part = async (say) => {
 
   say('handlers of 2 seconds')
   const slow = { wiring, scaling: true, handlerMs: () => 2000 }
-  for (const [key, groups, atMost] of [
-    ['slowP99Seconds', 0, 1],
-    ['slowGroupsP99Seconds', 200, 9],
-  ] as const) {
+  const compare = async (key: string, groups: number, atMost: Waits): Promise<void> => {
     const [ours, peer] = [await slowHandlers(slow, groups), await slowHandlers({ ...slow, peer: true }, groups)]
-    add(key, `handlers of 2 s, ${groups} groups: p99, s`, ours, { sides: { unit: 's', ours, peer }, bound: { atMost } })
+    for (const kind of ['mean', 'p99'] as const) {
+      const more = { sides: { unit: 's', ours: ours[kind], peer: peer[kind] }, bound: { atMost: atMost[kind] } }
+      add(`${key}.${kind}`, `handlers of 2 s, ${groups} groups: ${kind} of the wait, s`, ours[kind], more)
+    }
   }
-  const waiting = await slowHandlers({ ...slow, waitsForBatch: true }, 200)
-  add('slowGroupsWaitingP99Seconds', '  if finished groups waited for their batch', waiting)
-  const single = wiring.mappings.map((mapping) =>
-    mapping.role === 'consumer' ? { ...mapping, batchSize: 1 } : mapping,
-  )
-  const own = await slowHandlers({ ...slow, scaling: false, wiring: { ...wiring, mappings: single } }, 200)
-  add('slowGroupsOwnP99Seconds', '  if each event waited only for its own group', own)
+  await compare('slowSeconds', 0, { mean: 0.5, p99: 1 })
+  await compare('slowGroupsSeconds', 200, { mean: 1.5, p99: 9 })
+  const single = wiring.mappings.map((one) => (one.role === 'consumer' ? { ...one, batchSize: 1 } : one))
+  for (const [key, label, setup] of [
+    ['Waiting', 'finished groups waited for their batch', { ...slow, waitsForBatch: true }],
+    [
+      'Own',
+      'each event had an invocation at once',
+      { ...slow, scaling: false, wiring: { ...wiring, mappings: single } },
+    ],
+  ] as const)
+    for (const [kind, seconds] of Object.entries(await slowHandlers(setup, 200)))
+      add(`slowGroups${key}Seconds.${kind}`, `  ${kind}, if ${label}`, seconds)
 
   say('dollars')
   for (const [consumers, handlers] of [
@@ -68,12 +74,16 @@ function besideSlowGroup(wiring: Wiring): Promise<number> {
   })
 }
 
-/** 50 events a second for 30 seconds. Returns the p99 of the seconds until the handler starts. */
-function slowHandlers(setup: Setup, groups: number): Promise<number> {
+/** Of the seconds until the handler starts. */
+type Waits = { readonly mean: number; readonly p99: number }
+
+/** 50 events a second for 30 seconds. */
+function slowHandlers(setup: Setup, groups: number): Promise<Waits> {
   return simulate(setup, async (system) => {
     system.start('relay', 'consumer')
     await traffic(system, 'customer', { rate: 50, seconds: 30, groups })
     await system.allHandled()
-    return p99(system.events.map(({ called, started }) => started - called)) / 1000
+    const waits = system.events.map(({ called, started }) => (started - called) / 1000)
+    return { mean: waits.reduce((sum, wait) => sum + wait, 0) / waits.length, p99: p99(waits) }
   })
 }
