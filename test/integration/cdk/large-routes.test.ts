@@ -5,13 +5,13 @@ import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { expect, inject, it } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { buildFunctions } from '../../../functions/build.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { readRelaySettings } from '../../../src/settings.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import { startLocalAws } from '../../../src/testing/local-aws.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { bundleFunctions } from '../../support/bundle-functions.ts'
 import { createApp, someFunction } from '../../support/cdk.ts'
 import { upTo } from '../../support/failing-shop.ts'
 import { deployedRoutes, type Resources, resourceNamed, variablesOf } from '../../support/routed-functions.ts'
@@ -124,7 +124,7 @@ it('relay and sweeper of 25 consumers deliver all 250 types', { timeout: 120_000
   const { resources, layer = '' } = withConsumers(25, 10).synthesize()
   expectToFit(resources)
   const code = await mkdtemp(join(inject('testFiles'), 'functions-'))
-  await bundleFunctions(code)
+  await buildFunctions({ out: code, quiet: true })
   await using aws = await startLocalAws({ onFunctionError: () => {} })
   const urls = new Map<string, string>()
   for (const [id, { Type, Properties }] of Object.entries(resources))
