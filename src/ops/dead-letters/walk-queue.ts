@@ -34,7 +34,7 @@ type WalkOptions = {
  * messages of a group. `hidden` counts the messages behind them, and those that somebody else is reading.
  *
  * SQS's count can be a minute old. So messages that the ledger expects are missing whatever it says, and a count below the
- * number of messages in hand is not used. A search that finds nothing costs less than the first pass.
+ * number of messages in hand is not used. A search that finds nothing costs no more than the first pass.
  *
  * An abort ends it after the current page. Throws errors of `visit` and of the AWS SDK unchanged.
  */
@@ -110,7 +110,9 @@ export async function walkDeadLetters(
     }
     const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
     for (const some of inPages(likelyFirst, (group) => inHand.handles(group).length)) {
-      if (inVain >= allowed || !isMissing()) break
+      // A page has at most one such group, so asking all of them costs no more than the first pass.
+      const isLikely = some.some((group) => cut.has(group))
+      if ((inVain >= allowed && !isLikely) || !isMissing()) break
       await search(some)
     }
     const full = groups.filter(isFull)

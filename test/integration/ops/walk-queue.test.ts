@@ -30,6 +30,13 @@ describe('while SQS still counts 0 messages', () => {
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 10 }, hidden: 1 })
   })
 
+  it('a listing asks each group that ended a page, however many there are', async () => {
+    const shop = open()
+    for (const n of upTo(200)) moved(shop, `g${Math.ceil(n / 5)}`)
+    moved(shop, 'g40')
+    expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 201 }, hidden: 0 })
+  })
+
   it('a redrive notes the copy that it cannot reach', async () => {
     const shop = open()
     const ids = await shop.order(upTo(12), 'g')
