@@ -1,7 +1,7 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isOutboxError } from '../../errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
-import { markRedriven, moveHandling, recordAct, reopen, tidy } from '../../ledger/change-handling.ts'
+import { type Mark, markRedriven, moveHandling, recordAct, reopen, tidy } from '../../ledger/change-handling.ts'
 import { type Handling, readEvent, readHandling } from '../../ledger/handlings.ts'
 import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/state.ts'
 import type { HistoryEntry } from '../inspect/row-summary.ts'
@@ -31,6 +31,11 @@ type Prepared = {
   readonly unsent?: () => Promise<unknown>
 }
 
+/** The round of a message to the handler's new name, and the mark if the event is a dead letter there too. */
+type Renamed = Pick<Rerun, 'round'> & { readonly mark?: Mark }
+
+type Plan = { readonly letter: DeadLetter; readonly plan: Prepared | Resolution }
+
 const REFUSED: Resolution = { outcome: 'kept', note: 'the queue did not accept it, or an earlier event of its group' }
 
 /** `as`: the new name of the handler. */
@@ -40,13 +45,12 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
   const stuck = new Set<string>()
 
   /** The handler may know the event under its new name already, from a replay. Then it must not finish it again. */
-  const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Pick<Rerun, 'handlers' | 'round'>> => {
+  const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Renamed> => {
     const known = await readHandling(ledger, { id, name })
-    if (known?.row === undefined) return { handlers: [name], round: 0 }
-    if (isGivenUp(known.row)) await markRedriven(known, act)
+    if (known?.row === undefined) return { round: 0 }
     // The event was moved away from this name before, and now comes back.
-    if (stateOf(known.row) === 'moved') return { handlers: [name], round: known.row.round + 1 }
-    return { handlers: [name], round: nextRound(known.row) }
+    if (stateOf(known.row) === 'moved') return { round: known.row.round + 1 }
+    return { round: nextRound(known.row), ...(isGivenUp(known.row) && { mark: await markRedriven(known, act) }) }
   }
 
   /** The old row is closed only once SQS has the message. Otherwise a crash in between would lose the event. */
@@ -62,7 +66,9 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const unsent = (): Promise<unknown> => Promise.all(marks.map(({ undo }) => undo()))
     if (as === undefined) return { message: copyAgain(message), unsent }
     const handlers = items.map(({ handler }) => (handler === letter.name ? as : handler))
-    const again = copyAgain(message, { ...(moved && (await renamed(letter, as))), handlers })
+    const to = moved && (await renamed(letter, as))
+    if (to?.mark !== undefined) marks.push(to.mark)
+    const again = copyAgain(message, { ...(to && { round: to.round }), handlers })
     return { message: again, unsent, ...(moved && (await moving(again, moved, false))) }
   }
 
@@ -85,19 +91,15 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
 
     // Without a row, the round must be later than that of any copy, and the same for each redrive.
     const round = row === undefined ? (found.since ?? 0) : nextRound(row)
-    const rerun = {
-      round,
-      handlers: [name],
-      attempts: row?.attempts ?? 0,
-      id,
-      ...(as !== undefined && (await renamed(listed, as))),
-    }
+    const to: Renamed = as === undefined ? { round } : await renamed(listed, as)
+    const rerun = { round: to.round, handlers: [as ?? name], attempts: row?.attempts ?? 0, id }
     const hasOwnId = !id.includes(letter.messageId)
     // SQS must not drop it as a duplicate if an earlier message is gone: purged, or in a hold deleted without a run.
     const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = letterAgain(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
-    if (as !== undefined || !hasOwnId) return moving(message, found, hasOwnId)
+    if (as !== undefined || !hasOwnId)
+      return { ...(await moving(message, found, hasOwnId)), ...(to.mark && { unsent: to.mark.undo }) }
     if (hasEnded && message.MessageAttributes?.[RERUN_ATTRIBUTE] === undefined) {
       await recordAct(found, act)
       return (await reopen(ledger, row)) ? { message } : { outcome: 'kept', note: 'somebody else has changed it' }
@@ -108,13 +110,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     return hasDiedAgain ? { outcome: 'left' } : { message, unsent: undo }
   }
 
-  return async (targets) => {
-    const plans = await Promise.all(
-      targets.map(async ({ letter, copy }) => ({
-        letter,
-        plan: await (copy === undefined ? prepareStored(letter).catch(keepDamaged) : prepareCopy(letter, copy)),
-      })),
-    )
+  /** Returns the messages that SQS has accepted. */
+  const sendAll = async (plans: readonly Plan[], mayHave: Message[]): Promise<readonly Message[]> => {
     const ready = plans.flatMap(({ letter, plan }) => {
       const group = `${letter.name} ${letter.groupHash}`
       if ('outcome' in plan && plan.outcome === 'kept') stuck.add(group)
@@ -123,8 +120,30 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const accepted: Message[] = []
     for (const [consumer, some] of Map.groupBy(ready, (one) => one.consumer)) {
       const messages = some.map(({ message }) => message)
-      if (consumer !== undefined) accepted.push(...(await sendInOrder({ ...consumer, client: system.sqs }, messages)))
+      if (consumer !== undefined)
+        accepted.push(...(await sendInOrder({ ...consumer, client: system.sqs }, messages, mayHave)))
     }
+    return accepted
+  }
+
+  return async (targets) => {
+    const settled = await Promise.allSettled(
+      targets.map(async ({ letter, copy }) => ({
+        letter,
+        plan: await (copy === undefined ? prepareStored(letter).catch(keepDamaged) : prepareCopy(letter, copy)),
+      })),
+    )
+    const plans = settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
+    const failed = settled.find((one) => one.status === 'rejected')
+    const mayHave: Message[] = []
+    /** What was certainly not sent must not be listed as redriven. The first error says more than a later one. */
+    const giveUp = async (error: unknown): Promise<never> => {
+      await Promise.allSettled(
+        plans.map(({ plan }) => 'message' in plan && !mayHave.includes(plan.message) && plan.unsent?.()),
+      )
+      throw error
+    }
+    const accepted = await (failed ? giveUp(failed.reason) : sendAll(plans, mayHave).catch(giveUp))
     for (const { plan } of plans)
       if ('message' in plan) await (accepted.includes(plan.message) ? plan.sent : plan.unsent)?.()
     return plans.map(({ plan }) =>

@@ -4,6 +4,7 @@ import { toAttributes } from '../../consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import type { Letter } from '../../ledger/letter.ts'
 import { isFifo } from '../../options.ts'
+import { classifyError } from '../../outbox/failures/classify-error.ts'
 import { type DeadLetterQueue, send } from '../sqs-queues.ts'
 import { planRedrive } from './plan-requests.ts'
 import { groupOf } from './read-copy.ts'
@@ -38,19 +39,32 @@ export function copyAgain(message: Message, change?: Partial<Rerun>): Message {
   }
 }
 
-/** Sends up to ten messages, and returns those that the queue has accepted. */
-type OrderedSend = (queue: DeadLetterQueue, messages: readonly Message[]) => Promise<readonly Message[]>
+/**
+ * Sends up to ten messages, and returns those that the queue has accepted. `mayHave` collects all that it may have, which
+ * the caller needs if a request throws.
+ */
+type OrderedSend = (
+  queue: DeadLetterQueue,
+  messages: readonly Message[],
+  mayHave?: Message[],
+) => Promise<readonly Message[]>
 
 /** After a queue refuses a message, the rest of its group is not sent, also in later calls. */
 export function createOrderedSend(): OrderedSend {
   const stuck = new Set<string>()
-  return async (queue, messages) => {
+  return async (queue, messages, mayHave = []) => {
     const groupIn = (message: Message): string =>
       `${queue.queueUrl} ${groupOf(message) ?? message.Attributes?.MessageDeduplicationId}`
     const accepted: Message[] = []
     for (const request of planRedrive(messages)) {
       const free = request.filter((message) => !stuck.has(groupIn(message)))
-      accepted.push(...(await send(queue, free)))
+      const taken = await send(queue, free).catch((error: unknown) => {
+        const { kind, sentBefore } = classifyError(error, 0)
+        if (kind === 'unanswered' || sentBefore) mayHave.push(...free)
+        throw error
+      })
+      accepted.push(...taken)
+      mayHave.push(...taken)
       for (const message of free) if (!accepted.includes(message)) stuck.add(groupIn(message))
     }
     return accepted

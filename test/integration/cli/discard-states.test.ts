@@ -29,6 +29,7 @@ it('says what discard leaves alone and how to take it, and warns of a redrive be
     new RegExp(`! ${dead} goes to the end of its group, behind ${waiting}, which waits in c/pay.*exit 0`),
   )
   expect(await type('dead-letters --each')).toMatch(/ redriven .*1 was redriven, and has not run yet/)
+  expect(await type(`show ${dead}`)).toMatch(/handler c\/pay status redriven since /)
   const plan = await type('discard --all --reason test')
   expect(plan).toMatch(/c\/hold: 1 dead 1 dead letter would be discarded\. .*exit 0/)
   expect(plan).toContain('Left alone in c/hold: 2 parked events. To discard them too, add --parked.')

@@ -72,3 +72,15 @@ it('a replay sends no old read of a row that it cannot read again', async () => 
   await shop.run()
   expect(shop.runs).not.toContain('pay 2')
 })
+
+it('a replay sends no redriven row while it cannot read how long rows are kept', async () => {
+  const shop = openWiredShop()
+  shop.fix()
+  await shop.order([1], 'g')
+  for (const row of shop.outboxRows.items().filter(({ body }) => body !== undefined))
+    shop.outboxRows.put({ ...row, redrives: { N: '1' } })
+  shop.skip(MINUTE)
+  shop.operator.once(asks('Query', ':heartbeats'), refused())
+  await expect(replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/pay'] })).rejects.toThrow()
+  expect(shop.queue.receive(1)).toEqual([])
+})
