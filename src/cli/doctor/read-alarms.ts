@@ -1,6 +1,7 @@
 import {
   CloudWatchClient,
   type CompositeAlarm,
+  type Metric,
   type MetricAlarm,
   paginateDescribeAlarms,
 } from '@aws-sdk/client-cloudwatch'
@@ -9,25 +10,30 @@ import { errorName } from '../../errors.ts'
 import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
 import { withTimeout } from '../client-settings.ts'
 
-/** Reads the alarms that watch one of these tables or queues. Throws errors of AWS. */
+/** Reads the alarms that watch one of these tables or queues, once for each such metric. Throws errors of AWS. */
 export async function readAlarms(region: string, watched: readonly string[]): Promise<readonly AlarmFacts[]> {
   const client = new CloudWatchClient({ ...withTimeout(), region })
-  const alarms: MetricAlarm[] = []
+  const found: { readonly alarm: MetricAlarm; readonly metric: string; readonly of: readonly string[] }[] = []
   const composites: CompositeAlarm[] = []
   for await (const page of paginateDescribeAlarms({ client }, { AlarmTypes: ['MetricAlarm', 'CompositeAlarm'] })) {
-    alarms.push(...(page.MetricAlarms ?? []).filter((alarm) => dimensionsOf(alarm).some((of) => watched.includes(of))))
+    for (const alarm of page.MetricAlarms ?? [])
+      for (const { MetricName: metric = '', Dimensions = [] } of metricsOf(alarm)) {
+        const of = Dimensions.flatMap(({ Value }) => Value ?? [])
+        if (of.some((name) => watched.includes(name))) found.push({ alarm, metric, of })
+      }
     composites.push(...(page.CompositeAlarms ?? []))
   }
-  return alarms.map((alarm) => ({
+  return found.map(({ alarm, metric, of }) => ({
     name: alarm.AlarmName ?? '',
-    metric: alarm.MetricName ?? '',
-    of: dimensionsOf(alarm),
+    metric,
+    of,
     actions: actionsOf(alarm, composites),
   }))
 }
 
-function dimensionsOf({ Dimensions = [] }: MetricAlarm): string[] {
-  return Dimensions.flatMap(({ Value }) => Value ?? [])
+/** An alarm with metric math has no metric of its own. It names those that its expression uses. */
+function metricsOf(alarm: MetricAlarm): readonly Metric[] {
+  return [alarm, ...(alarm.Metrics ?? []).flatMap(({ MetricStat }) => MetricStat?.Metric ?? [])]
 }
 
 /** The enabled actions of an alarm, and of the composite alarms that it is a part of. */

@@ -48,9 +48,10 @@ const UNHEARD = 'You are not told when events are late or dead.'
 /** An alarm without an action is fine if another alarm on the same metric has one. */
 function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
   const byMetric = Map.groupBy(alarms, ({ metric, of }) => `${metric} ${of.toSorted()}`)
-  const silent = [...byMetric.values()].filter((same) => same.every(({ actions }) => actions?.length === 0)).flat()
+  const unheard = [...byMetric.values()].filter((same) => same.every(({ actions }) => actions?.length === 0)).flat()
+  const silent = [...new Set(unheard.map(({ name }) => name))]
   if (silent.length === 0) return []
-  const names = silent.map(({ name }) => name).join(', ')
+  const names = silent.join(', ')
   return [
     {
       severity: 'warning',

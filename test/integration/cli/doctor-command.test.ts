@@ -90,6 +90,20 @@ it('exits with 0 for advice, and with 1 for it if you add --strict', async () =>
   expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
 })
 
+it('sees an alarm with metric math, and names it once', async () => {
+  const { consumers } = await deploy(1)
+  const Dimensions = [{ Value: queueName(consumers[0]?.deadLetterQueueUrl ?? '') }]
+  const stat = (MetricName: string, of = Dimensions) => ({ MetricStat: { Metric: { MetricName, Dimensions: of } } })
+  const MetricAlarms = [
+    { AlarmName: 'Dead', AlarmActions: ['page'], Metrics: [stat('ApproximateNumberOfMessagesVisible')] },
+    { AlarmName: 'New', Metrics: [{ Expression: 'm0 + m1' }, stat('NumberOfMessagesSent'), stat('SentMessageSize')] },
+    { AlarmName: 'Foreign', Metrics: [stat('NumberOfMessagesSent', [{ Value: 'another-queue' }])] },
+  ]
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  const { code, out } = await doctor('--json')
+  expect([code, JSON.parse(out).findings]).toMatchObject([EXIT.ok, [{ resource: 'alarm New', advice: true }]])
+})
+
 it('exits with 1 for an error, and for a warning about a wrong setting, until they are fixed', async () => {
   const { lambda } = await deploy(1)
   lambda.disabled.add('function-0')
