@@ -56,7 +56,7 @@ export async function reportOrphans(system: CheckedSystem, { named, found }: Sco
   if (orphans.size === 0) return
   const ids = [...orphans].slice(0, NAMED).map(shellWord).join(', ') + (orphans.size > NAMED ? ', …' : '')
   search.unchecked.add(
-    `${count(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired, so such an event may be an effect. Look at each with \`show --data\`, and forget it by its id`,
+    `${count(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired or is in another ledger, so such an event may be an effect. Look at each with \`show --data\`, and forget it by its id`,
   )
 }
 
@@ -118,7 +118,9 @@ async function* lastingEffects(system: CheckedSystem, since: number, search: Sea
       const rows = await Promise.all(keys.map((key) => readRow(system, key)))
       yield rows.flatMap((row) => {
         const decoded = decodeBody(row?.body ?? '')
-        const { cause } = decoded.ok ? causeOf(decoded.event) : {}
+        // Any writer can set a `causationid` of its own, but `ctx.commit` also gives each event a depth.
+        const isEffect = decoded.ok && decoded.event.headers['causationdepth'] !== undefined
+        const { cause } = isEffect ? causeOf(decoded.event) : {}
         if (row === undefined || cause === undefined) return []
         return [{ id: eventIdOf(row), cause, at: row.summary.created ?? since, isInOutbox: true }]
       })

@@ -166,6 +166,15 @@ describe('an effect that has outlived the row of a cause', () => {
     expect(await uncheckedOn(shop, { id })).toBeUndefined()
   })
 
+  it('is none if no handler wrote it, although it has a `causationid`', async () => {
+    const shop = reminding()
+    await shop.write({ key: 'own', deliverAt: shop.clock.now() + 90 * DAY, headers: { causationid: 'request-7' } })
+    await shop.order([2], 'zoë')
+    expect(await uncheckedOn(shop)).toBeUndefined()
+    await pass(shop, 40 * DAY)
+    expect(await uncheckedOn(shop)).toBeUndefined()
+  })
+
   it('is none if its causes lead to another group, or to another service', async () => {
     const shop = reminding()
     await shop.order([1], 'other')
