@@ -21,18 +21,15 @@ export type { HandlerState } from '../ledger/handlings.ts'
 export type { DeadItem } from './dead-letters/dead-item.ts'
 export {
   type DeadGroup,
-  type DeadLetterOptions,
   type DeadLetters,
   listDeadLetters,
 } from './dead-letters/list-dead-letters.ts'
 export {
   discard,
-  type RedriveOptions,
   type RedriveOutcome,
   type RedriveSummary,
   redrive,
 } from './dead-letters/redrive.ts'
-export type { Selection } from './dead-letters/selection.ts'
 export type { HeldGroup } from './dead-letters/stored-letters.ts'
 export { checkDeployment } from './doctor/check-deployment.ts'
 export type {
@@ -53,11 +50,12 @@ export type { Chain, ChainEvent } from './inspect/chain.ts'
 export type { Concern } from './inspect/concerns.ts'
 export type { HandlerStatus } from './inspect/failures.ts'
 export type { EventRef } from './inspect/find-event.ts'
-export { listRetries, type Retry, type RetryList, type RetryOptions } from './inspect/list-retries.ts'
+export { listRetries, type Retry, type RetryList } from './inspect/list-retries.ts'
 export { type ListOptions, listRows, type RowList, type ScanConsent, type ScanEstimate } from './inspect/list-rows.ts'
 export type { HistoryEntry, OperatorAction, RowSummary } from './inspect/row-summary.ts'
 export { type EventView, type ShowOptions, showEvent } from './inspect/show-event.ts'
 export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './inspect/status.ts'
+export type { DeadLetterOptions, RedriveOptions, ReplayOptions, RetryOptions, Selection } from './named-options.ts'
 export {
   type PauseOptions,
   type PauseReport,
@@ -68,7 +66,7 @@ export {
   resume,
 } from './pause.ts'
 export type { ProgressOptions } from './progress.ts'
-export { type ReplayedEvent, type ReplayOptions, type ReplaySummary, replay } from './replay/replay.ts'
+export { type ReplayedEvent, type ReplaySummary, replay } from './replay/replay.ts'
 export type { QueueDepth } from './sqs-queues.ts'
 export type { ConsumerResources, OutboxSystem } from './system.ts'
 export type { OvertakenGroup, UnaccountedEvent } from './verify/findings.ts'

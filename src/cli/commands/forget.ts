@@ -80,7 +80,7 @@ const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === '
 
 function tallyOf({ events = [] }: ForgetReport): Tally {
   const tally = createTally()
-  for (const { state, handlers } of events) {
+  for (const { state, handlers = [] } of events) {
     if (state !== undefined) tally.add('outbox', state)
     for (const handler of handlers) tally.add(handler.name, handler.state)
   }

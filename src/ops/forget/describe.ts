@@ -12,7 +12,7 @@ export type NamedEvent = Names & {
   /** Of its row in the outbox, if it has one. */
   readonly state?: RowState
   /** Its state in each handler, as `consumer/handler`. `unknown`: a letter without a ledger row. */
-  readonly handlers: readonly { readonly name: string; readonly state: HandlerStateName }[]
+  readonly handlers?: readonly { readonly name: string; readonly state: HandlerStateName }[]
   /** It was not sent yet, or a handler is still going to run. */
   readonly undelivered?: true
   /** It is a dead letter. Once it is forgotten, it cannot be redriven. */

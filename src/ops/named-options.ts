@@ -1,0 +1,32 @@
+import type * as lists from './dead-letters/list-dead-letters.ts'
+import type * as redrives from './dead-letters/redrive.ts'
+import type * as selections from './dead-letters/selection.ts'
+import type * as retries from './inspect/list-retries.ts'
+import type * as replays from './replay/replay-options.ts'
+
+/*
+ * The functions take a list wherever they take a name. The exported types of their options do not, because programs
+ * read these members as `string`.
+ */
+
+type OneName<Options, Names extends keyof Options> = {
+  [Key in keyof Options]: Key extends Names ? Extract<Options[Key], string> : Options[Key]
+}
+
+type OneSelection<Options> = { [Key in keyof Options]: Key extends 'select' ? Selection : Options[Key] }
+
+/**
+ * Selects the dead letters that match all of these. Set at least one. In this type, each name is one `string`.
+ * `listDeadLetters` and `redrive` also take lists, which select each of their values. A comma is part of a name.
+ */
+export type Selection = OneName<selections.Selection, 'handler' | 'failure' | 'source' | 'group'>
+
+/** In this type, `source`, `type` and `group` are each one `string`. `replay` also takes lists. */
+export type ReplayOptions = OneName<replays.ReplayOptions, 'source' | 'type' | 'group'>
+
+/** In this type, `handler` is one `string`. `listRetries` also takes a list. */
+export type RetryOptions = OneName<retries.RetryOptions, 'handler'>
+
+export type RedriveOptions = OneSelection<redrives.RedriveOptions>
+
+export type DeadLetterOptions = OneSelection<lists.DeadLetterOptions>
