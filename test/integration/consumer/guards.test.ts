@@ -31,7 +31,7 @@ describe('if the pauses cannot be read', () => {
     const end = shop.consumer.always(PAUSES, refused())
     await shop.order([1])
     await shop.run(HOUR)
-    expect([shop.runs, shop.rows.items()]).toEqual([[], []])
+    expect([shop.runs, attempts(shop)]).toEqual([[], []])
     expect(shop.logs.at(-1)).toMatchObject({ message: 'ledger unavailable', reason: 'InternalServerError' })
     end()
     await shop.run(10 * MINUTE)

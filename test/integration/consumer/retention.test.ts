@@ -114,6 +114,22 @@ describe('an event that SQS is about to delete', () => {
     expect([shop.done, await shop.listed()]).toEqual([done, listed])
   })
 
+  it('comes back in time after it has made room for the suspect of a crash', async () => {
+    const shop = openWiredShop({ retentionSeconds: 600 })
+    shop.handle = shop.crash
+    await shop.order(['suspect'])
+    shop.fix()
+    await shop.write({ key: 'other' })
+    await shop.relayPending()
+    // From its 100th delivery on, a message that makes room stays away for 5 minutes.
+    for (const _ of upTo(100)) shop.queue.changeVisibility(shop.queue.receive(1)[0]?.handle ?? '', 0)
+    shop.skip(400_000)
+    await shop.deliver()
+    expect(shop.done).toEqual(['pay suspect'])
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay suspect', 'pay other'])
+  })
+
   it('does not wait 10 minutes for a missing handler', async () => {
     const shop = openWiredShop({ retentionSeconds: 120 })
     await shop.write({ key: '1', type: 'unknown' })

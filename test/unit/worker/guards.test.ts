@@ -1,0 +1,53 @@
+import { expect, it } from 'vitest'
+import { listRetries, pause, resume } from '../../../src/ops/index.ts'
+import { asks, refused } from '../../support/wire.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
+
+const MINUTE = 60_000
+const PAUSES = asks('BatchGetItem', '"pause"')
+const TOMBSTONE: typeof PAUSES = (request) =>
+  asks('BatchGetItem', '! forgotten')(request) && !request.text.includes('! hold')
+const EVENT = { key: 'a', data: 'a' }
+
+it('a worker starts no handler while it cannot read the pauses, and uses up no attempt', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(EVENT)
+  const attempts: number[] = []
+  const end = kit.wire.always(PAUSES, refused())
+  const worker = kit.start([kit.handler('h', (_, ctx) => attempts.push(ctx.attempt), { maxAttempts: 1 })])
+  await kit.pass(MINUTE)
+  expect([kit.runs, kit.waiting()]).toEqual([[], 1])
+  expect(kit.logs).toContainEqual(expect.objectContaining({ message: 'ledger unavailable' }))
+  end()
+  await kit.drain()
+  await worker.stop()
+  expect(attempts).toEqual([1])
+})
+
+it('a new worker runs no event of a paused handler if its first read of the pauses fails', async () => {
+  const kit = openWiredWorkers()
+  const name = 'billing/h'
+  await kit.answered(pause(kit.system, { by: 'ann', name }))
+  await kit.write(EVENT)
+  kit.wire.once(PAUSES, refused())
+  const worker = kit.start([kit.handler('h')], { name: 'billing' })
+  await kit.pass(MINUTE)
+  expect(kit.runs).toEqual([])
+  await kit.answered(resume(kit.system, { name }))
+  await kit.drain()
+  await worker.stop()
+  expect(kit.runs).toEqual(['h a'])
+})
+
+it('a worker stores no error text and uses up no attempt while it cannot read the tombstone', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(EVENT)
+  const end = kit.wire.always(TOMBSTONE, refused())
+  const worker = kit.start([kit.handler('h', () => Promise.reject(new Error('of Zoë')), { maxAttempts: 1 })])
+  await kit.until(() => kit.runs.length === 2)
+  expect((await kit.answered(listRetries(kit.system))).items).toMatchObject([{ attempts: 0 }])
+  expect(JSON.stringify([kit.entries.items(), kit.rows.items()])).not.toContain('Zoë')
+  end()
+  await kit.until(() => kit.isDead('a'))
+  await worker.stop()
+})
