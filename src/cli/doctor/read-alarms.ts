@@ -13,22 +13,27 @@ import { withTimeout } from '../client-settings.ts'
 /** Reads the alarms that watch one of these tables or queues, once for each such metric. Throws errors of AWS. */
 export async function readAlarms(region: string, watched: readonly string[]): Promise<readonly AlarmFacts[]> {
   const client = new CloudWatchClient({ ...withTimeout(), region })
-  const found: { readonly alarm: MetricAlarm; readonly metric: string; readonly of: readonly string[] }[] = []
+  const isWatched = (metric: Metric): boolean => dimensionsOf(metric).some((of) => watched.includes(of))
+  const alarms: MetricAlarm[] = []
   const composites: CompositeAlarm[] = []
   for await (const page of paginateDescribeAlarms({ client }, { AlarmTypes: ['MetricAlarm', 'CompositeAlarm'] })) {
-    for (const alarm of page.MetricAlarms ?? [])
-      for (const { MetricName: metric = '', Dimensions = [] } of metricsOf(alarm)) {
-        const of = Dimensions.flatMap(({ Value }) => Value ?? [])
-        if (of.some((name) => watched.includes(name))) found.push({ alarm, metric, of })
-      }
+    alarms.push(...(page.MetricAlarms ?? []).filter((alarm) => metricsOf(alarm).some(isWatched)))
     composites.push(...(page.CompositeAlarms ?? []))
   }
-  return found.map(({ alarm, metric, of }) => ({
-    name: alarm.AlarmName ?? '',
-    metric,
-    of,
-    actions: actionsOf(alarm, composites),
-  }))
+  return alarms.flatMap((alarm) =>
+    metricsOf(alarm)
+      .filter(isWatched)
+      .map((metric) => ({
+        name: alarm.AlarmName ?? '',
+        metric: metric.MetricName ?? '',
+        of: dimensionsOf(metric),
+        actions: actionsOf(alarm, composites),
+      })),
+  )
+}
+
+function dimensionsOf({ Dimensions = [] }: Metric): string[] {
+  return Dimensions.flatMap(({ Value }) => Value ?? [])
 }
 
 /** An alarm with metric math has no metric of its own. It names those that its expression uses. */
