@@ -202,14 +202,16 @@ describe('a pasted id', () => {
   })
 
   it('can be a whole file with Windows line ends, but blank lines select nothing', async () => {
-    const { json, type, ids, dead } = await openShop(refused)
+    const { json, type, ids, dead, system } = await openShop(refused)
     const file = `\uFEFF${ids[0]}\r\n\r\n${ids[1]}\r\n`
     expect(await json('redrive', file)).toMatchObject({ planned: 6 })
     expect(await type('forget --yes', file)).toMatchObject({
       code: EXIT.refused,
       err: expect.stringContaining('2 ids'),
     })
-    expect(await type('discard --all --reason test --yes', '\r')).toMatchObject({ code: EXIT.refused })
+    for (const selection of ['--all', '--source shop'])
+      expect(await type(`discard ${selection} --reason test --yes`, '\r')).toMatchObject({ code: EXIT.refused })
+    await expect(redrive(system, { select: { ids: ['\r'] }, by: 'ann' })).rejects.toThrow('must not be blank')
     expect(await dead()).toBe(12)
     expect(await type('discard --reason test --yes', ...file.trimEnd().split('\n'))).toMatchObject({ code: EXIT.ok })
     expect(await dead()).toBe(6)
