@@ -55,7 +55,7 @@ it('the dry run marks an effect that is a dead letter, also after its redrive', 
   await shop.order(['k'])
   const marks = async () => {
     const report = await forget(shop.system, K, { ...ANN, related: true, dryRun: true })
-    return report.events?.map(({ key, deadLetter, handlers }) => [key, deadLetter, handlers[0]?.state])
+    return report.events?.map(({ key, deadLetter, handlers }) => [key, deadLetter, handlers?.[0]?.state])
   }
   expect(await marks()).toEqual([
     ['k', undefined, 'handled'],
