@@ -1,7 +1,6 @@
 import { DEFAULT_BACKOFF } from '../backoff.ts'
 import { permanentError } from '../errors.ts'
 import { roundFrom } from '../event/hashed-id.ts'
-import { encodeTypes } from '../ledger/taken-types.ts'
 import { given } from '../options.ts'
 import type { MetricKey } from '../telemetry.ts'
 import type { Job } from './attempt/run.ts'
@@ -73,7 +72,6 @@ export function planJob({ content, envelope }: Planned, registry: Registry, name
   const { name: consumer, handlers, around, maxDepth } = registry
   const taker = handlers.find((one) => `${consumer}/${one.name}` === name && one.types.includes(event.type))
   if (taker === undefined) return refusing(name, 'no handler of this name takes this type', 'unknownHandler')
-  const types = handlers.flatMap((one) => (one.name === taker.name ? one.types : []))
   const { maxAttempts, backoff, onDeadLetter } = taker
   const run = async (common: HandlerContext): Promise<void> => {
     // A handler may change its event. The next handler must not see that.
@@ -82,7 +80,7 @@ export function planJob({ content, envelope }: Planned, registry: Registry, name
     const handle = () => taker.run(own, context)
     return around === undefined ? handle() : runWithin((next) => around(own, context, next), handle)
   }
-  return { name, maxAttempts, backoff, run, holds: onDeadLetter === 'hold', maxDepth, takes: encodeTypes(types) }
+  return { name, maxAttempts, backoff, run, holds: onDeadLetter === 'hold', maxDepth }
 }
 
 /** A job that gives its event up at once. */

@@ -40,8 +40,6 @@ export type LedgerRow = LedgerKey & {
 /** What a row may have besides its state. A row that an older version wrote has none of it. */
 type RowDetails = {
   readonly event: EventNames
-  /** Short hashes of the types that the handler took at its last claim. A replay of missing events skips others. */
-  readonly takes: string
   /** The version of the consumer that created the row. The event is owed to all its handlers of that type. */
   readonly version: string
   /** The last failed attempts, oldest first. */
@@ -162,7 +160,6 @@ const isAttempt = (value: unknown): boolean =>
 
 const DETAILS = Object.entries({
   event: isNames,
-  takes: isText,
   version: isText,
   errors: (value) => Array.isArray(value) && value.every(isAttempt),
   since: Number.isFinite,

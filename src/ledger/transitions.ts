@@ -46,11 +46,11 @@ export function toClaimed(
   state: ClaimedState & { readonly token: string },
   times: Times,
 ): LedgerWrite {
-  const { id, name, lease, about, takes } = request
+  const { id, name, lease, about } = request
   const set = {
     ...(seen === undefined ? { due: 0 } : claimedAgain(seen, request, times.now)),
     ...state,
-    ...given({ event: about?.event, takes }),
+    ...given({ event: about?.event }),
     ...versioned(seen, request, times.now),
     lease,
     changed: times.now,

@@ -1,10 +1,12 @@
 import { endPause, listPauses, type Pause, setPause } from '../ledger/dynamo-pauses.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { checkOptions, given, HANDLER, invalidSetting } from '../options.ts'
+import { findPaused } from './find-paused.ts'
+import type { MaybeWarned } from './handler-names.ts'
 import { signature } from './inspect/row-summary.ts'
-import { openEntries, scanLedger } from './ledger/open-lists.ts'
+import { openEntries } from './ledger/open-lists.ts'
 import { readQueueTimes } from './sqs-queues.ts'
-import { type CheckedSystem, checkSystem, consumerOf, covers, ledgers, type OutboxSystem } from './system.ts'
+import { type CheckedSystem, checkSystem, consumerOf, ledgers, type OutboxSystem } from './system.ts'
 import { ifAllowed, type Unchecked } from './unchecked.ts'
 
 /** A pause that is in force. */
@@ -36,12 +38,12 @@ export type PauseOptions = ResumeOptions & {
 const RESUME = { name: true, dryRun: true } satisfies Record<keyof ResumeOptions, true>
 const PAUSE = { ...RESUME, by: true, reason: true, until: true } satisfies Record<keyof PauseOptions, true>
 
-export type PauseReport = {
+export type PauseReport = MaybeWarned & {
   /** One for each ledger that got the pause. */
   readonly pauses: readonly PauseState[]
-  /** Whether a ledger shows a handler of this name. If not, the name may be wrong, and then nothing stops. */
+  /** Whether a handler of this name is known. If not, the name may be wrong, and then nothing stops. */
   readonly confirmed: boolean
-  /** The handlers in a sample of the ledgers. */
+  /** The handlers that are known: those that are declared, or else those that last ran. */
   readonly handlers: readonly string[]
 }
 
@@ -49,7 +51,8 @@ export type PauseReport = {
  * Pauses a handler or a consumer. Within 10 seconds, it starts no more events. They wait in their queue, in order, and
  * use up no attempts. The pause is stored in the ledger, so it survives deployments.
  *
- * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ * Throws `INVALID_SETTING`, also for an unknown handler of a consumer whose `handlers` are declared, and errors of the
+ * AWS SDK unchanged.
  */
 export async function pause(system: OutboxSystem, options: PauseOptions): Promise<PauseReport> {
   checkOptions('pause', options, PAUSE)
@@ -58,25 +61,16 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
   const { at, by, reason } = signature({ ...options, at: checked.clock.now() })
   if (until !== undefined && !(Number.isSafeInteger(until) && until > at && until <= LATEST))
     throw invalidSetting('until', 'must be a time in the future')
-  const sampled = await Promise.all(
-    ledgers(checked).map(async (ledger) => ({ ledger, handlers: await handlersIn(ledger, name) })),
-  )
-  const [consumer = ''] = name.split('/')
-  const fitting = sampled.filter(
-    ({ ledger, handlers }) =>
-      handlers.some((handler) => covers(consumer, handler)) ||
-      checked.consumers.some((one) => one.name === consumer && one.ledgerTable === ledger.tableName),
-  )
+  const { fitting, ...found } = await findPaused(checked, name)
   const pauses: PauseState[] = []
-  for (const { ledger } of fitting.length > 0 ? fitting : sampled) {
+  for (const ledger of fitting) {
     // A repeated pause keeps its start, because events have waited since then.
     const since = (await listPauses(ledger)).find((one) => one.name === name)?.operator?.since ?? at
     const operator = { by, since, ...given({ reason, until }) }
     pauses.push(await withDeadline(checked, ledger, { name, operator }))
     if (!dryRun) await setPause(ledger, name, operator)
   }
-  const handlers = [...new Set(sampled.flatMap((one) => one.handlers))].sort()
-  return { pauses, confirmed: handlers.some((handler) => covers(name, handler)), handlers }
+  return { pauses, ...found }
 }
 
 const LATEST = Date.UTC(9999, 0)
@@ -123,17 +117,6 @@ function checkTarget(owner: string, system: OutboxSystem, { name }: ResumeOption
   if (ledgers(checked).length === 0)
     throw invalidSetting(owner, 'needs a ledger: name a consumer, or the ledger table of your workers (--ledger-table)')
   return checked
-}
-
-/** A sample of the handlers that use a ledger. It has `name` if that handler has an open failure. */
-async function handlersIn(ledger: LedgerTable, name: string): Promise<readonly string[]> {
-  const names = new Set<string>()
-  const isWhole = await scanLedger(ledger, (row) => names.add(row.name))
-  for (const list of isWhole ? [] : (['retrying', 'dead'] as const)) {
-    const first = await openEntries(ledger, { list, handler: name, pageSize: 10 }, new Set()).next()
-    if (!first.done) names.add(first.value.name)
-  }
-  return [...names].filter((one) => HANDLER.test(one))
 }
 
 async function withDeadline(system: CheckedSystem, ledger: LedgerTable, pause: Pause): Promise<PauseState> {

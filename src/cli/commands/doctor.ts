@@ -3,13 +3,15 @@ import type { DeployedOutbox } from '../../deployed-names.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
 import { upgradeAdvice } from '../../ops/doctor/check-tables.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
+import { checkRoutes } from '../../ops/inspect/wiring-notes.ts'
+import { checkSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
 import { systemCommand } from '../command.ts'
 import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { wrap } from '../render.ts'
+import { renderLines, wrap } from '../render.ts'
 import { createTally, renderTarget, withTarget } from '../target.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean; readonly strict?: boolean }
@@ -32,15 +34,21 @@ export function doctorCommand(io: Io): Command {
       if (advice !== undefined) io.err(`${wrap(advice, io.columns)}\n`)
       const findings = checkDeployment(deployment)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
-      io.err(`${wrap(describeScope(entry), io.columns)}\n`)
-      const result = { findings, fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })) }
+      const { notes, skipped } = await checkRoutes(checkSystem('doctor', system))
+      io.err(renderLines([describeScope(entry), skipped], io.columns))
+      const result = {
+        findings,
+        fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })),
+        ...(notes.length > 0 && { notes }),
+      }
       if (options.json) printJson(io, options.fix ? withTarget(result, target, createTally()) : result)
       else
         io.out(
           (options.fix ? renderTarget(target, createTally(), io.columns) : '') +
             renderFindings(findings, io.columns) +
             renderFixes(fixes, io.columns) +
-            nextStep(findings, options, io.columns),
+            nextStep(findings, options, io.columns) +
+            renderLines(notes, io.columns),
         )
       const fixed = fixes.filter(({ outcome }) => outcome === 'fixed').map(({ finding }) => finding)
       const open = findings.filter((finding) => !fixed.includes(finding))

@@ -33,11 +33,10 @@ export function pauseCommand(io: Io): Command {
     if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
       throw usageError(`${name} was not paused, because its consumer is left alone.`)
     const report = await pause(system, { ...request, dryRun: !yes })
-    const { pauses, confirmed, handlers } = report
-    const seen = handlers.length === 0 ? '' : ` These have: ${handlers.join(', ')}.`
+    const { pauses, confirmed, handlers, warnings = [] } = report
     const lines = [
       ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseText(one)}.`),
-      !confirmed && `! No sign that ${name} has handled an event. If the name is wrong, nothing stops.${seen}`,
+      ...warnings.map((warning) => `! ${warning}`),
       yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
     ]
     const { tally, open } = await countOpen(system, name)

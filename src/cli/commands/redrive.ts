@@ -89,6 +89,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       // Ids are looked up, so the other dead letters were not counted.
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
       const hints = [
+        ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
         outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
         name === 'discard' &&
           !retrying &&

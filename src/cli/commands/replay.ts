@@ -8,7 +8,7 @@ import { given } from '../../options.ts'
 import { addActOptions, systemCommand, whoActs } from '../command.ts'
 import { collect, perSecondOf } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { consentToScan, renderUnchecked, scanText, wrap } from '../render.ts'
+import { consentToScan, renderLines, renderUnchecked, scanText, wrap } from '../render.ts'
 import { printHints, unmatchedHints } from '../selections.ts'
 import { announce, createTally, renderTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
@@ -70,6 +70,8 @@ export function replayCommand(io: Io): Command {
       },
       signal: io.signal,
       onProgress: progress.seen,
+      // With --yes, you can still press Ctrl-C.
+      onWarning: (warning) => yes && io.err(renderLines([`! ${warning}`], io.columns)),
       onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
     }
     if (options.handler.some((name) => name.includes(',')))
@@ -88,15 +90,18 @@ export function replayCommand(io: Io): Command {
     else
       io.out(
         (plan === undefined ? summaryText(summary, { ...selection, yes }, io.columns) : planText(plan, io.columns)) +
-          renderTarget(target, tally, io.columns),
+          renderLines(summary.warnings?.map((warning) => `! ${warning}`) ?? [], io.columns) +
+          renderTarget(target, tally, io.columns) +
+          renderUnchecked(summary, io.columns),
       )
     printHints(io, options, unmatchedHints(summary.unmatched ?? {}, 'repeat'))
-    const isDone = summary.whole && summary.ended === undefined && !summary.tooOld && !summary.leftBecause?.refused
+    const { whole, ended, tooOld, mayBeLost, leftBecause } = summary
+    const isDone = whole && ended === undefined && !tooOld && !mayBeLost && !leftBecause?.refused
     return isDone || plan !== undefined ? EXIT.ok : EXIT.incomplete
   })
     .requiredOption('--source <source>', 'events of this source; can be repeated', collect)
     .requiredOption('--handler <consumer/handler...>', 'the handlers that run again', collect)
-    .option('--into <consumer>', 'the consumer whose queue gets them; default: the one in --handler')
+    .option('--into <consumer>', 'the consumer that gets them; default: the one with the handlers')
     .option('--missing', 'only handlers that have not finished, after a queue was purged')
     .option('--type <type>', 'only events of this type; can be repeated', collect)
     .option('--group <group>', 'only this group, without a scan; can be repeated', collect)
@@ -175,7 +180,7 @@ function summaryText(summary: ReplaySummary, asked: Asked, width: number): strin
       `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again. Leave them out with --from.`,
     !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
   ]
-  return lines.flatMap((line) => (line ? `${wrap(line, width)}\n` : [])).join('') + renderUnchecked(summary, width)
+  return lines.flatMap((line) => (line ? `${wrap(line, width)}\n` : [])).join('')
 }
 
 /** A time such as `2h` would be another one in the next run, and start another replay. */

@@ -34,8 +34,6 @@ export type Job = {
   readonly metric?: MetricKey
   /** After a dead letter, the later events of its group are parked. */
   readonly holds?: boolean
-  /** The types of the handler, for its ledger row. */
-  readonly takes?: string
   /** The version of the consumer, for a new ledger row. */
   readonly version?: string
   /** An event that is deeper in its chain becomes a dead letter. */

@@ -1,26 +1,29 @@
 import { formatSequence } from '../../event/event.ts'
-import { readHandling } from '../../ledger/handlings.ts'
 import { groupAt, placeOf } from '../../ledger/open-index.ts'
 import { isActive, stateOf } from '../../ledger/state.ts'
-import { mayTake } from '../../ledger/taken-types.ts'
 import { isFifo } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import { groupRows } from '../dynamo-outbox-rows.ts'
+import { lastWith, typesIn } from '../handler-names.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
+import { type Deployed, readDeployed } from '../wiring.ts'
 import type { DeadItem } from './dead-item.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
 /** Whether later events of its group run before this one. `unknown`: their rows are gone, or out of reach. */
 export type Overtaken = 'yes' | 'unknown' | undefined
 
-/** The highest sequence that was handled, and the lowest one down to which that was checked. */
-type Progress = { readonly handled: number; readonly checked: number }
+/**
+ * The highest sequence that was handled, and the lowest one down to which that was checked. `doubted`: the highest one
+ * that may be on its way to a handler whose types are not known.
+ */
+type Progress = { readonly handled: number; readonly checked: number; readonly doubted: number }
 
-/** Whether a handler holds the group, and which types it takes. */
-type Taker = { readonly isHeld: boolean; readonly takes: string | undefined }
+/** Whether a handler holds the group, and which types it takes, if a manifest says so. */
+type Taker = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
 
 /** Most events of one group that are looked up in the ledger. */
 const MAX_LOOKUPS = 200
@@ -38,11 +41,18 @@ export function createOrderCheck(
   const known = new Map<string, Promise<Progress | undefined>>()
   const staysHeld = (letter?: DeadLetter): boolean => letter?.hold !== undefined && as === undefined
 
+  let deployed: Promise<Deployed> | undefined
+  const typesOf = async ({ ledger, name }: DeadLetter): Promise<Taker['types']> => {
+    deployed ??= readDeployed({ ...system, ledgerTables: [] }, new Set())
+    const sharing = (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
+    return sharing.map((one) => typesIn(lastWith(one, as ?? name), as ?? name)).find((types) => types !== undefined)
+  }
+
   const comesFirst = async (
     { where, handler, type }: DeadItem,
     row: RowSummary,
-    { isHeld, takes }: Taker,
-  ): Promise<boolean> => {
+    { isHeld, types }: Taker,
+  ): Promise<boolean | 'unknown'> => {
     if (row.history.at(-1)?.action === 'discard') return false
     if (where === 'row') return true
     const { handlings } = await readEverywhere(system, row.id)
@@ -53,7 +63,7 @@ export function createOrderCheck(
     // A redriven event goes to the end of its queue. But a hold parks those before it, and SQS may have moved them too.
     if (isHeld || handler === 'sqs') return false
     if (own.length > 0) return own.some((one) => isActive(one.row))
-    return takes === undefined ? row.type === type : mayTake(takes, row.type ?? '')
+    return types?.includes(row.type ?? '') ?? (row.type === type || 'unknown')
   }
   const readProgress = async (
     item: DeadItem,
@@ -63,16 +73,20 @@ export function createOrderCheck(
     let taker: Taker | undefined
     let checked = Number.POSITIVE_INFINITY
     let lookups = 0
+    let doubted = -1
     for await (const row of rows) {
       if (lookups === MAX_LOOKUPS || rowNames(row) === undefined) break
       checked = Number(row.sk)
       if (row.state === 'dead' || row.id === item.id || unhandled.has(`${item.handler} ${row.id}`)) continue
       if (item.where === 'row' && row.state !== 'relayed') continue
       lookups += 1
-      taker ??= { isHeld: staysHeld(letter), takes: letter && (await readHandling(letter.ledger, letter))?.row?.takes }
-      if (await comesFirst(item, row, taker)) return { handled: checked, checked }
+      taker ??= { isHeld: staysHeld(letter), types: letter && (await typesOf(letter)) }
+      const isFirst = await comesFirst(item, row, taker)
+      if (isFirst === true) return { handled: checked, checked, doubted }
+      // `consumer/-` had no handler for its own type.
+      if (isFirst === 'unknown' && !item.handler.endsWith('/-')) doubted = Math.max(doubted, checked)
     }
-    return { handled: -1, checked }
+    return { handled: -1, checked, doubted }
   }
 
   return async (item, letter) => {
@@ -87,7 +101,7 @@ export function createOrderCheck(
     }
     const progress = await known.get(name)
     if (progress !== undefined && progress.handled > sequence) return 'yes'
-    return progress !== undefined && progress.checked <= sequence ? undefined : unknown
+    return progress !== undefined && progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown
   }
 }
 

@@ -4,6 +4,7 @@ import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../opt
 import { eachAtOnce } from '../../pool.ts'
 import { readRow } from '../dynamo-outbox-rows.ts'
 import { discardDeadRow, type RowChange, redriveDeadRow } from '../dynamo-row-changes.ts'
+import type { MaybeWarned } from '../handler-names.ts'
 import { eventIdOf } from '../inspect/find-event.ts'
 import { readPastedSelection } from '../inspect/resolve-ids.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../inspect/row-summary.ts'
@@ -14,6 +15,7 @@ import { valuesOf } from '../several.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { actOnLetters, type Pass, type Result } from './act-on-letters.ts'
+import { checkNewName } from './check-new-name.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from './dead-item.ts'
 import { eachDeadRow } from './dead-rows.ts'
 import { nameRow } from './name-row.ts'
@@ -48,7 +50,10 @@ const OPTIONS = {
 } satisfies Record<keyof RedriveOptions, true>
 
 type RenameOptions = {
-  /** The new name of `select.handler`, if that handler was renamed: `consumer/handler`. */
+  /**
+   * The new name of `select.handler`, if that handler was renamed: `consumer/handler`. An unknown name is refused if
+   * the consumer's `handlers` are declared. Otherwise it gets a warning.
+   */
   readonly as?: string
 }
 
@@ -74,29 +79,30 @@ export type RedriveOutcome = DeadItem & {
 }
 
 /** The numbers of messages and rows. A message that names several handlers counts once. */
-export type RedriveSummary = MaybeUnchecked & {
-  readonly done: number
-  readonly kept: number
-  readonly planned: number
-  /** Read, but not selected, spared, or dead again. */
-  readonly left: number
-  /** What is `done` or `planned`, by handler and by the state that it had. Absent if nothing is. */
-  readonly counts?: HandlerCounts
-  /** What matched the selection of `discard`, and is `left` because of its state. See `retrying` and `parked`. */
-  readonly spared?: HandlerCounts
-  /** Held groups that go on after `discard`. */
-  readonly woken?: number
-  /** Messages without a stored letter that SQS did not show. Some of them may match the selection. */
-  readonly hidden: number
-  /** Copies of resolved dead letters that are still in a dead-letter queue. */
-  readonly leftover?: number
-  /** Such copies that were deleted on the way. */
-  readonly cleared?: number
-  /** The ids in `select` that matched no dead letter. */
-  readonly missing?: readonly string[]
-  /** The signal has ended the call early. */
-  readonly aborted?: true
-}
+export type RedriveSummary = MaybeUnchecked &
+  MaybeWarned & {
+    readonly done: number
+    readonly kept: number
+    readonly planned: number
+    /** Read, but not selected, spared, or dead again. */
+    readonly left: number
+    /** What is `done` or `planned`, by handler and by the state that it had. Absent if nothing is. */
+    readonly counts?: HandlerCounts
+    /** What matched the selection of `discard`, and is `left` because of its state. See `retrying` and `parked`. */
+    readonly spared?: HandlerCounts
+    /** Held groups that go on after `discard`. */
+    readonly woken?: number
+    /** Messages without a stored letter that SQS did not show. Some of them may match the selection. */
+    readonly hidden: number
+    /** Copies of resolved dead letters that are still in a dead-letter queue. */
+    readonly leftover?: number
+    /** Such copies that were deleted on the way. */
+    readonly cleared?: number
+    /** The ids in `select` that matched no dead letter. */
+    readonly missing?: readonly string[]
+    /** The signal has ended the call early. */
+    readonly aborted?: true
+  }
 
 /**
  * Sends the selected dead letters and parked events again, each group in order. Only handlers that have not finished
@@ -169,6 +175,9 @@ async function act(
   const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
   const checkWaits = createWaitCheck(system, select.ids !== undefined)
   const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, unchecked: new Set() }
+  const { as } = options
+  const [from = ''] = valuesOf(select.handler)
+  const warnings = as === undefined ? [] : await checkNewName(system, { from, as }, pass.unchecked)
   // Does not read the queues without need, because that hides their messages from others.
   const { hidden, leftover, cleared, woken } = selectsRowsOnly(select)
     ? { hidden: 0, leftover: 0 }
@@ -177,7 +186,7 @@ async function act(
   return {
     ...counts,
     hidden,
-    ...given({ counts: taken.read(), spared: spared.read(), woken }),
+    ...given({ counts: taken.read(), spared: spared.read(), woken, warnings: ifAny(warnings) }),
     ...given({ cleared, leftover: leftover || undefined, missing: ifAny(missing), unchecked: ifAny(pass.unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }

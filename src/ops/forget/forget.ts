@@ -12,7 +12,7 @@ import { shellWord } from '../words.ts'
 import { describe, type NamedEvent } from './describe.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { reportOrphans } from './orphans.ts'
-import { eraseCopies, inEffects, inQueue, inRelay, inTables, outOfSight, type Remnant, readKeeps } from './remains.ts'
+import { eraseCopies, inEffects, inQueues, inRelay, inTables, outOfSight, type Remnant } from './remains.ts'
 import { findNamed, findRelated, type GroupRef, isGroup } from './select.ts'
 
 export { type GroupRef, isGroup }
@@ -113,8 +113,7 @@ export async function forget(
   const after = erased.map(({ event }) => event)
   const copies =
     erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search, 'key' in ref ? ref : undefined)
-  const keeps = after.length === 0 ? [] : await readKeeps(checked)
-  const queued = await Promise.all(checked.consumers.map((consumer) => inQueue(checked, consumer, after, keeps)))
+  const queued = await inQueues(checked, after)
   await wakeHolds(checked, {
     left: erased.flatMap(({ letters }) => letters),
     named: erased.length === 0 ? [] : events.flatMap(({ handlings }) => handlings),
@@ -125,7 +124,7 @@ export async function forget(
     ...after.flatMap((event) => inRelay(checked, event)),
     ...(options.related ? inEffects(checked, after) : []),
     ...(copies?.remains ?? []),
-    ...queued.flat(),
+    ...queued,
   ]
   if (signal?.aborted) search.unchecked.add('the rest: the call was aborted')
   const isListed = isGroup(ref) || options.related || options.listEvents || dryRun || events.length > 1

@@ -7,12 +7,15 @@ import { GRACE_MS, KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import { readStored } from '../dead-letters/stored-letters.ts'
 import { readHeartbeats } from '../dynamo-outbox-rows.ts'
+import { answersTo } from '../handler-names.ts'
 import { type FoundEvent, isOpaque } from '../inspect/find-event.ts'
 import type { Search } from '../inspect/search.ts'
 import { LONGEST_RETENTION_MS, queueName, readQueueDepth, readQueueTimes } from '../sqs-queues.ts'
-import { type CheckedSystem, type ConsumerResources, consumerOf, covers, ledgerNamed } from '../system.ts'
+import { type CheckedSystem, type ConsumerResources, consumerOf, covers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
+import type { WiredConsumer } from '../wiring.ts'
 import { count } from '../words.ts'
+import { type Deliveries, mayTake, readDeliveries, wasDropped, wentElsewhere } from './deliveries.ts'
 import { type Erased, idsOf, isOpen } from './erase.ts'
 
 /** A place where data of a forgotten event is, or may be. */
@@ -142,7 +145,7 @@ const AFTER_PAUSE_MS = 3_600_000
 const COUNT_LAG_MS = 120_000
 
 /** For how long the relays keep a relayed row, in seconds. */
-export async function readKeeps(system: CheckedSystem): Promise<readonly number[]> {
+async function readKeeps(system: CheckedSystem): Promise<readonly number[]> {
   const beats = (await ifAllowed(readHeartbeats(system), 'heartbeats', new Set())) ?? []
   return [KEEP_RELAYED_SECONDS, ...beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])]
 }
@@ -165,13 +168,19 @@ function uncountedText({ name }: ConsumerResources): string {
 
 /**
  * SQS cannot delete one message from a queue, or look for it. So this infers from the ledger which may be there.
- * `keeps`: from {@link readKeeps}.
  */
-export async function inQueue(
+export async function inQueues(system: CheckedSystem, events: readonly FoundEvent[]): Promise<readonly Remnant[]> {
+  if (events.length === 0 || system.consumers.length === 0) return []
+  const [keeps, deliveries] = await Promise.all([readKeeps(system), readDeliveries(system, events)])
+  const remains = deliveries.consumers.map((consumer) => inQueue(system, consumer, events, { keeps, deliveries }))
+  return (await Promise.all(remains)).flat()
+}
+
+async function inQueue(
   system: CheckedSystem,
-  consumer: ConsumerResources,
+  consumer: WiredConsumer,
   all: readonly FoundEvent[],
-  keeps: readonly number[],
+  { keeps, deliveries }: { readonly keeps: readonly number[]; readonly deliveries: Deliveries },
 ): Promise<readonly Remnant[]> {
   const { queueUrl } = consumer
   const { visible, inFlight, unread } = await readQueueDepth(system.sqs, queueUrl)
@@ -180,14 +189,16 @@ export async function inQueue(
   const suspects = seemsEmpty ? all.filter((event) => lastSent(event, keeps, now) > now - COUNT_LAG_MS) : all
   if (suspects.length === 0) return []
   const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
-  const ledger = ledgerNamed(system, consumer.ledgerTable)
+  const { ledger } = consumer
+  const ownerOf = (one: Named): ConsumerResources | undefined => findOwner(system, deliveries, one)
   const pauses = (await readPauseEnds(ledger)).filter(
-    ({ name, end }) => end + AFTER_PAUSE_MS > now && consumerOf(system, { name, ledger }) === consumer,
+    ({ name, end }) => end + AFTER_PAUSE_MS > now && ownerOf({ name, ledger }) === consumer,
   )
   const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
-  return suspects.flatMap(({ id, row, handlings }): Remnant[] => {
+  const judge = async (event: FoundEvent): Promise<Remnant[]> => {
+    const { id, row, handlings } = event
     const place = { where: 'queue', name: queueName(queueUrl), id } as const
-    const rows = handlings.flatMap((one) => (consumerOf(system, one) === consumer ? (one.row ?? []) : []))
+    const rows = handlings.flatMap((one) => (ownerOf(one) === consumer ? (one.row ?? []) : []))
     const ended = rows.find((one) => {
       const due = messageDue(one)
       return due !== undefined && now < (isFlowing ? due + visibilityMs : one.changed + retentionMs)
@@ -202,7 +213,11 @@ export async function inQueue(
       ]
     // These handlers may keep the message in the queue before they have a row.
     const awaited = [
-      ...pauses.filter(({ end }) => rows.some(({ changed }) => changed <= end + REFRESH_MS)).map(({ name }) => name),
+      ...pauses
+        .filter(
+          ({ name, end }) => mayTake(consumer, name, event) && rows.some(({ changed }) => changed <= end + REFRESH_MS),
+        )
+        .map(({ name }) => name),
       ...rows.flatMap(({ movedTo }) => movedTo ?? []),
     ]
     const isReached = rows.length > 0 && awaited.every((name) => rows.some((one) => covers(name, one.name)))
@@ -216,17 +231,35 @@ export async function inQueue(
     // A row is sent first, and marked afterwards.
     const mayBeSent = state === 'relayed' || state === 'pending' || accepted.length > 0
     if (isReached || until < now || !mayBeSent) return []
+    if (rows.length === 0 && wentElsewhere(deliveries, consumer, event)) return []
+    const sentAt = deliveries.sent.get(id)?.at ?? lastSent(event, keeps, now)
+    if (isFlowing && state === 'relayed' && (await wasDropped(consumer, event, sentAt + visibilityMs))) return []
     return [
-      { ...place, text: seemsEmpty ? uncountedText(consumer) : unhandledText(system, consumer, handlings), until },
+      { ...place, text: seemsEmpty ? uncountedText(consumer) : unhandledText(consumer, handlings, ownerOf), until },
     ]
-  })
+  }
+  const remains: Remnant[] = []
+  for (const event of suspects) remains.push(...(await judge(event)))
+  return remains
+}
+
+type Named = Parameters<typeof consumerOf>[1]
+
+/** The consumer that runs a handler. In a shared ledger, its manifests tell if the system has another name for it. */
+function findOwner(system: CheckedSystem, { consumers }: Deliveries, one: Named): ConsumerResources | undefined {
+  const named = consumers.filter((other) => other.ledgerTable === one.ledger.tableName && answersTo(other, one.name))
+  return consumerOf({ ...system, consumers }, one) ?? (named.length === 1 ? named[0] : undefined)
 }
 
 /** A finished row does not name its queue. In a shared ledger, only the consumer's name says whose row it is. */
-function unhandledText(system: CheckedSystem, consumer: ConsumerResources, handlings: FoundEvent['handlings']): string {
+function unhandledText(
+  consumer: ConsumerResources,
+  handlings: FoundEvent['handlings'],
+  ownerOf: (one: Named) => ConsumerResources | undefined,
+): string {
   const shared = handlings.filter(({ ledger }) => ledger.tableName === consumer.ledgerTable)
-  const unknown = shared.find((one) => consumerOf(system, one) === undefined)
-  if (unknown === undefined || shared.some((one) => consumerOf(system, one) === consumer))
+  const unknown = shared.find((one) => ownerOf(one) === undefined)
+  if (unknown === undefined || shared.some((one) => ownerOf(one) === consumer))
     return `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has`
   return `the queue is not empty, and the shared ledger does not say whether ${unknown.name} is a handler of ${consumer.name}. Give each consumer the name that it has in \`createConsumer\`, with \`consumerName\` or --consumer. Then run \`forget\` again`
 }

@@ -11,6 +11,7 @@ import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
+import { readWiringNotes } from './wiring-notes.ts'
 
 export type { Pulse, RowCount } from './status-facts.ts'
 
@@ -27,7 +28,7 @@ const SHARDS_AT_ONCE = 16
  * (approximately, as SQS does). `concerns` says what needs attention. It waits a second for a dead-letter queue that SQS
  * counts as empty, because that count can be a minute old.
  *
- * It costs one query for each of 80 shards, 8 more for each source of workers, 17 for each ledger, and about three requests
+ * It costs one query for each of 80 shards, 8 more for each source of workers, 18 for each ledger, and about three requests
  * per consumer. Throws `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry
  * says so.
  */
@@ -44,12 +45,19 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
     readPauses(checked, unchecked),
   ])
   const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses }
-  const [backlogs, leftover] = await Promise.all([
+  const [backlogs, leftover, wiringNotes] = await Promise.all([
     readBacklogs(checked, facts, unchecked),
     countResolvedCopies(checked, facts),
+    readWiringNotes(checked, unchecked),
   ])
   const verdict = judgeStatus(facts, backlogs, checked, leftover)
-  return { ...facts, ...verdict, pull: workers, ...given({ unchecked: ifAny(unchecked) }) }
+  return {
+    ...facts,
+    ...verdict,
+    notes: [...verdict.notes, ...wiringNotes],
+    pull: workers,
+    ...given({ unchecked: ifAny(unchecked) }),
+  }
 }
 
 /** Looks into each dead-letter queue that SQS counts as empty. A consumer's own queue cannot be read without harm. */

@@ -1,4 +1,6 @@
-import { GetItemCommand } from '@aws-sdk/client-dynamodb'
+import { GetItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
+import { given } from '../../options.ts'
+import { numberOf } from '../../table/read-row.ts'
 import { itemKey } from '../../table/row.ts'
 import { type Attributes, type ItemUpdate, numberValue, updateItem } from '../dynamo-update.ts'
 import type { HistoryEntry } from '../inspect/row-summary.ts'
@@ -21,6 +23,14 @@ export type ReplayRecord = {
   readonly ended?: number
 }
 
+type Beginning = {
+  readonly name: string
+  readonly again: boolean
+  readonly entry: HistoryEntry
+  /** What continues it, for `status`. */
+  readonly command?: string
+}
+
 /**
  * Starts a replay, or finds the one with this name:
  *
@@ -32,7 +42,7 @@ export type ReplayRecord = {
  */
 export async function beginReplay(
   system: CheckedSystem,
-  { name, again, entry }: { readonly name: string; readonly again: boolean; readonly entry: HistoryEntry },
+  { name, again, entry, command = '' }: Beginning,
   former?: ReplayRecord,
 ): Promise<ReplayRecord> {
   const now = system.clock.now()
@@ -44,6 +54,8 @@ export async function beginReplay(
     expires: numberValue(Math.floor(now / 1000) + KEEP_SECONDS),
     by: { S: by },
     reason: { S: reason },
+    command: { S: command },
+    changed: numberValue(now),
   }
   const condition = `attribute_not_exists(#round) OR #expires <= :now${again ? ' OR attribute_exists(#ended)' : ''}`
   const remove = ['afterPk', 'afterSk', 'position', ...(ended === undefined ? ['ended'] : [])]
@@ -76,7 +88,7 @@ export async function noteProgress(
   { name, round }: ReplayRecord,
   position: Position,
 ): Promise<void> {
-  const set = { position: { S: JSON.stringify({ ...position, round }) } }
+  const set = { position: { S: JSON.stringify({ ...position, round }) }, changed: numberValue(system.clock.now()) }
   const condition = '#round = :mine AND attribute_not_exists(#ended)'
   await update(system, name, { set, condition, values: { ':mine': numberValue(round) } })
 }
@@ -85,6 +97,32 @@ export async function noteProgress(
 export async function endReplay(system: CheckedSystem, { name, round }: ReplayRecord): Promise<void> {
   const set = { ended: numberValue(system.clock.now()) }
   await update(system, name, { set, condition: '#round = :mine', values: { ':mine': numberValue(round) } })
+}
+
+/** `changed`: when it last stored its position, in ms. Older versions store neither that nor the `command`. */
+export type ListedReplay = Omit<ReplayRecord, 'position'> & {
+  readonly by: string
+  readonly changed?: number
+  readonly command?: string
+}
+
+/** All records that have not expired, except those of commit cf28da9. Rejects with the errors of the AWS SDK. */
+export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem): Promise<readonly ListedReplay[]> {
+  if (outboxTable === undefined) return []
+  const query = { KeyConditionExpression: 'pk = :pk', ExpressionAttributeValues: { ':pk': { S: REPLAY_PK } } }
+  const replays: ListedReplay[] = []
+  let from: Attributes | undefined
+  do {
+    const page = await dynamo.send(new QueryCommand({ ...query, TableName: outboxTable, ExclusiveStartKey: from }))
+    for (const { sk, round, ended, expires, by, changed, command } of page.Items ?? []) {
+      const began = numberOf(round)
+      if (began === undefined || (numberOf(expires) ?? 0) * 1000 <= clock.now()) continue
+      const more = given({ ended: numberOf(ended), changed: numberOf(changed), command: command?.S || undefined })
+      replays.push({ name: sk?.S ?? '', round: began, by: by?.S ?? '', ...more })
+    }
+    from = page.LastEvaluatedKey
+  } while (from !== undefined)
+  return replays
 }
 
 function update({ dynamo, outboxTable }: CheckedSystem, name: string, change: Omit<ItemUpdate, 'tableName' | 'key'>) {

@@ -5,7 +5,7 @@ import type { ScanConsent } from '../inspect/list-rows.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { checkSeveral, type Several, valuesOf } from '../several.ts'
-import type { CheckedSystem, ConsumerResources } from '../system.ts'
+import type { CheckedSystem } from '../system.ts'
 
 export type ReplayOptions = ProgressOptions &
   ScanConsent & {
@@ -24,7 +24,10 @@ export type ReplayOptions = ProgressOptions &
      * Only events created before this time, in ms since 1970. Default: all, including those written during the replay.
      */
     readonly to?: number
-    /** The handlers that run again, as `consumer/handler`. All must belong to one consumer. */
+    /**
+     * The handlers that run again, as `consumer/handler`. All must belong to one consumer. An unknown name is refused if
+     * that consumer's `handlers` are declared. Otherwise it gets a warning.
+     */
     readonly handlers?: readonly string[]
     /**
      * Use this instead of `handlers` to get the events in this process, those of a group in order. It is for the
@@ -33,8 +36,8 @@ export type ReplayOptions = ProgressOptions &
      */
     readonly handle?: (event: Event) => unknown
     /**
-     * The consumer whose queue gets the events: a `name` in the system's `consumers`. Default: the consumer in
-     * `handlers`.
+     * The consumer whose queue gets the events: a `name` in the system's `consumers`. Default: the consumer that has
+     * the handlers. You only need it if several have that name in `createConsumer`, or none has recorded it yet.
      */
     readonly consumer?: string
     /**
@@ -64,6 +67,8 @@ export type ReplayOptions = ProgressOptions &
     readonly perSecond?: number
     /** Called for each handler that gets an event, also in a dry run. Not with `handle`. */
     readonly onSent?: (sent: ReplayedEvent) => void
+    /** Called before the table is read, for each of the `warnings` that is known by then. To stop, abort `signal`. */
+    readonly onWarning?: (warning: string) => void
   }
 
 export type ReplayedEvent = {
@@ -86,6 +91,7 @@ const OPTIONS = {
   withEvents: true,
   withDiscarded: true,
   onSent: true,
+  onWarning: true,
   by: true,
   reason: true,
   dryRun: true,
@@ -128,11 +134,8 @@ export function groupsOf({
   return valuesOf(source).flatMap((one) => valuesOf(group).map((name) => ({ source: one, group: name })))
 }
 
-/** Returns the consumer whose queue gets the events. Undefined if `handle` gets them. */
-export function checkReplay(
-  { consumers, outboxTable }: CheckedSystem,
-  options: ReplayOptions,
-): ConsumerResources | undefined {
+/** Throws `INVALID_SETTING` for wrong options, before the first request. */
+export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptions): void {
   checkOptions('replay', options, OPTIONS)
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
   const { source, type, group, from, to, handle } = options
@@ -150,7 +153,7 @@ export function checkReplay(
   if (handle !== undefined) {
     const { handlers, consumer, missing, withEvents } = options
     if (typeof handle === 'function' && [handlers, consumer, missing, withEvents].every((other) => other === undefined))
-      return undefined
+      return
     throw invalidSetting(
       'handle',
       'must be a function, and cannot be combined with handlers, consumer, missing or withEvents',
@@ -163,14 +166,4 @@ export function checkReplay(
   const names = new Set(handlers.map((name) => name.split('/', 1)[0]))
   if (names.size > 1)
     throw invalidSetting('handlers', 'must all belong to one consumer, because its queue gets the events')
-  const { consumer = [...names][0] } = options
-  const same = consumers.filter(({ name }) => name === consumer)
-  // In `dev`, a consumer also answers to the name of its file, which its queue has.
-  const byQueue = consumers.filter(({ queueUrl }) => queueUrl.endsWith(`/${options.consumer}.fifo`))
-  const [found, ...others] = same.length > 0 ? same : byQueue
-  if (others.some(({ queueUrl }) => queueUrl !== found?.queueUrl))
-    throw invalidSetting('consumer', `must name one consumer, but several are called ${consumer}`)
-  if (found !== undefined) return found
-  const known = consumers.map(({ name }) => name).join(', ') || 'none'
-  throw invalidSetting('consumer', `must be one of the system's consumers: ${known}`)
 }

@@ -1,72 +1,82 @@
 import { withHidden } from '../../deprecated/hidden.ts'
 import { OutboxError } from '../../errors.ts'
-import { readMemory } from '../../ledger/dynamo-reads.ts'
 import { given } from '../../options.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { readTableSize } from '../dynamo-outbox-rows.ts'
+import { checkReceiver, type MaybeWarned } from '../handler-names.ts'
 import { estimateScan, type ScanEstimate } from '../inspect/list-rows.ts'
 import { historyEntry } from '../inspect/row-summary.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
-import { type CheckedSystem, type ConsumerResources, checkSystem, type OutboxSystem } from '../system.ts'
+import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import type { WiredConsumer } from '../wiring.ts'
 import { type Choice, type Choose, chooseUndiscarded } from './choose-handlers.ts'
 import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
-import { chooseMissing } from './find-missing.ts'
+import { findConsumer } from './find-consumer.ts'
+import { chooseMissing, renameWarnings } from './find-missing.ts'
+import { type IsForgotten, readLedgerMemory } from './ledger-memory.ts'
 import { refuseHeld } from './refuse-held.ts'
 import { checkReplay, formerNameOf, nameOf, type ReplayedEvent, type ReplayOptions } from './replay-options.ts'
 import { callHandle, openQueue } from './replay-target.ts'
 import { firstDelivery, identityOf, type LeftReason } from './select-row.ts'
+import { commandOf } from './unfinished.ts'
 import { type Unmatched, watchMatches } from './unmatched.ts'
 import { walkTable } from './walk-table.ts'
 
 export type { ReplayedEvent, ReplayOptions }
 
-export type ReplaySummary = MaybeUnchecked & {
-  /** The round in which the handlers run: when the replay began, in ms. Absent in a dry run. */
-  readonly round?: number
-  /** Events that this call has sent. In a dry run: events that would be sent. */
-  readonly replayed: number
-  /** @deprecated Use `round`. */
-  readonly life?: number | undefined
-  /** @deprecated Always 0: an event that an earlier run has sent too counts in `replayed`. */
-  readonly before?: number
-  /** Selected events that were not sent. */
-  readonly left: number
-  /** Why they were not sent, with the number for each reason. Absent if `left` is 0. */
-  readonly leftBecause?: Readonly<Partial<Record<LeftReason, number>>>
-  /**
-   * For each handler, the events that it did not get because they were discarded for it. Absent if there are none. An
-   * event that another handler got counts in `replayed` too.
-   */
-  readonly discarded?: Readonly<Record<string, number>>
-  /**
-   * Names in a list, and names with a comma, that no selected event has. Absent if there are none, and if this call did
-   * not read the whole selection.
-   */
-  readonly unmatched?: Unmatched
-  /**
-   * Only with `missing`: events that were not sent, because the ledger may have forgotten which handlers have finished
-   * them.
-   */
-  readonly tooOld?: number
-  /**
-   * Only with `missing`, and if there are some: types that were skipped, because the handlers did not take them when
-   * they last ran. Set `type` to send them anyway.
-   */
-  readonly otherTypes?: readonly string[]
-  /**
-   * Replayed events that are older than the ledger remembers, if there are some. Their handlers write their follow-up
-   * events again, even without `withEvents`.
-   */
-  readonly mayRepeatEvents?: number
-  /**
-   * Whether nothing is left to do. If not, the replay was stopped, or events are pending: run it again to continue. In
-   * a dry run: whether everything was read.
-   */
-  readonly whole: boolean
-  /** When the same replay ended before, in ms. This call did nothing. */
-  readonly ended?: number
-}
+export type ReplaySummary = MaybeUnchecked &
+  MaybeWarned & {
+    /** The round in which the handlers run: when the replay began, in ms. Absent in a dry run. */
+    readonly round?: number
+    /** Events that this call has sent. In a dry run: events that would be sent. */
+    readonly replayed: number
+    /** @deprecated Use `round`. */
+    readonly life?: number | undefined
+    /** @deprecated Always 0: an event that an earlier run has sent too counts in `replayed`. */
+    readonly before?: number
+    /** Selected events that were not sent. */
+    readonly left: number
+    /** Why they were not sent, with the number for each reason. Absent if `left` is 0. */
+    readonly leftBecause?: Readonly<Partial<Record<LeftReason, number>>>
+    /**
+     * For each handler, the events that it did not get because they were discarded for it. Absent if there are none. An
+     * event that another handler got counts in `replayed` too.
+     */
+    readonly discarded?: Readonly<Record<string, number>>
+    /**
+     * Names in a list, and names with a comma, that no selected event has. Absent if there are none, and if this call did
+     * not read the whole selection.
+     */
+    readonly unmatched?: Unmatched
+    /**
+     * Only with `missing`: events that were not sent, because the ledger may have forgotten which handlers have finished
+     * them.
+     */
+    readonly tooOld?: number
+    /**
+     * Only with `missing`, and if there are some: types that were skipped, because the handlers did not take them when
+     * they last ran. Set `type` to send them anyway.
+     */
+    readonly otherTypes?: readonly string[]
+    /**
+     * Only with `missing`: there are signs of lost events that it cannot send. These are redriven dead letters that have
+     * not run for 5 minutes, and events whose rows have expired while the consumer was behind. `warnings` says which.
+     */
+    readonly mayBeLost?: true
+    /**
+     * Replayed events that are older than the ledger remembers, if there are some. Their handlers write their follow-up
+     * events again, even without `withEvents`.
+     */
+    readonly mayRepeatEvents?: number
+    /**
+     * Whether nothing is left to do. If not, the replay was stopped, or events are pending: run it again to continue. In
+     * a dry run: whether everything was read.
+     */
+    readonly whole: boolean
+    /** When the same replay ended before, in ms. This call did nothing. */
+    readonly ended?: number
+  }
 
 /**
  * Sends delivered events again to the queue of one consumer. There the named handlers run again, even if they have
@@ -91,26 +101,36 @@ export async function replay(
 
 async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<ReplaySummary> {
   const checked = checkSystem('replay', system)
-  const consumer = checkReplay(checked, options)
-  const { dryRun, missing, by, reason, again = false } = options
-  if (!(await mayRead(checked, options))) return { replayed: 0, left: 0, whole: false }
-  if (consumer && !missing) await refuseHeld(checked, consumer, options)
+  checkReplay(checked, options)
+  const { handlers = [], handle, missing, onWarning } = options
   const unchecked: Unchecked = new Set()
-  const choose =
-    consumer &&
-    (missing
-      ? await chooseMissing(checked, consumer.ledgerTable, options)
-      : chooseUndiscarded(checked, consumer, options, unchecked))
-  if (dryRun) return sendAll(checked, options, { consumer, choose, unchecked })
-  const entry = historyEntry('replay', { by, reason, at: checked.clock.now() })
-  const name = missing ? `${nameOf(options)} ${checked.clock.id()}` : nameOf(options)
+  const consumer = handle ? undefined : await findConsumer(checked, options, unchecked)
+  const warnings = consumer ? [...new Set(handlers)].flatMap((name) => checkReceiver([consumer], name, unchecked)) : []
+  if (consumer && missing) warnings.push(...renameWarnings(consumer, options))
+  for (const warning of warnings) onWarning?.(warning)
+  if (!(await mayRead(checked, options)))
+    return { replayed: 0, left: 0, whole: false, ...given({ warnings: ifAny(warnings) }) }
+  if (consumer && !missing) await refuseHeld(checked, consumer, options)
+  const repair = consumer && missing ? await chooseMissing(checked, consumer, options, unchecked) : undefined
+  const choose = repair?.choose ?? (consumer && chooseUndiscarded(checked, consumer, options, unchecked))
+  const sending = { consumer, choose, unchecked }
+  const summary = await (options.dryRun ? sendAll : sendRecorded)(checked, options, sending)
+  const doubts = repair?.doubts()
+  warnings.push(...(doubts?.warnings ?? []))
+  return { ...summary, ...given({ warnings: ifAny(warnings) }), ...(doubts?.mayBeLost && { mayBeLost: true }) }
+}
+
+async function sendRecorded(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
+  const { missing, by, reason, again = false } = options
+  const entry = historyEntry('replay', { by, reason, at: system.clock.now() })
+  const name = missing ? `${nameOf(options)} ${system.clock.id()}` : nameOf(options)
   const formerName = formerNameOf(options)
-  const former = formerName === undefined ? undefined : await findFormerReplay(checked, formerName)
-  const record = await beginReplay(checked, { name, entry, again }, former)
+  const former = formerName === undefined ? undefined : await findFormerReplay(system, formerName)
+  const record = await beginReplay(system, { name, entry, again, command: commandOf(options) }, former)
   const { round, ended } = record
   if (ended !== undefined) return { round, replayed: 0, left: 0, whole: true, ended }
-  const summary = await sendAll(checked, options, { consumer, choose, unchecked, record })
-  if (summary.whole) await endReplay(checked, record)
+  const summary = await sendAll(system, options, { ...sending, record })
+  if (summary.whole) await endReplay(system, record)
   return { ...summary, round }
 }
 
@@ -124,17 +144,17 @@ async function mayRead(system: CheckedSystem, options: ReplayOptions): Promise<b
 
 /**
  * The price if every row is selected. Beside the scan, a row may be read again, consistently, and its ledger rows are
- * read. Then the end of its group is read. `missing` does not do that, but may scan twice.
+ * read. Then the end of its group is read. `missing` does not do that.
  */
 function estimateReplay(scan: ScanEstimate, { missing, handlers = [] }: ReplayOptions): ScanEstimate {
   const readAgain = scan.rows + 2 * scan.readUnits
   const ledgerRows = handlers.length === 0 ? 0 : scan.rows * (handlers.length + 1)
-  return { ...scan, readUnits: scan.readUnits + readAgain + ledgerRows + (missing ? scan.readUnits : scan.rows) }
+  return { ...scan, readUnits: scan.readUnits + readAgain + ledgerRows + (missing ? 0 : scan.rows) }
 }
 
 type Sending = {
   /** Undefined if `handle` gets the events. */
-  readonly consumer: ConsumerResources | undefined
+  readonly consumer: WiredConsumer | undefined
   readonly choose: Choose | undefined
   readonly unchecked: Unchecked
   /** Absent in a dry run. */
@@ -148,7 +168,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
   const pace = createPace(system.clock, record && perSecond, signal)
   const send = record && (consumer ? openQueue(system, consumer.queueUrl, record, options) : callHandle(options, stop))
-  const remembersFrom = consumer && !missing && !withEvents ? await oldestMemory(system, consumer) : 0
+  const isForgotten = consumer && !missing && !withEvents ? await readMemoryOrLeast(consumer) : undefined
   const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0 }
   const leftBecause: Partial<Record<LeftReason, number>> = {}
   const otherTypes = new Set<string>()
@@ -171,7 +191,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
       leave('refused')
     else {
       counts.replayed += 1
-      if (firstDelivery(row) < remembersFrom) counts.mayRepeatEvents += 1
+      if (isForgotten?.(firstDelivery(row))) counts.mayRepeatEvents += 1
       for (const { name, state } of takers) onSent?.({ id: identityOf(row).id, handler: name, state })
     }
     return true
@@ -207,10 +227,10 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   return { replayed, left, ...details, whole }
 }
 
-/** The time from which the ledger knows all events, in ms. If it is empty or cannot be read, that is a day ago. */
-async function oldestMemory({ dynamo, clock }: CheckedSystem, { ledgerTable }: ConsumerResources): Promise<number> {
-  const memory = await readMemory(dynamo, ledgerTable).catch(() => undefined)
-  return clock.now() - (memory ?? SHORTEST_MEMORY_MS)
+/** If the ledger is empty or cannot be read, it may have forgotten all events that are older than a day. */
+async function readMemoryOrLeast(consumer: WiredConsumer): Promise<IsForgotten> {
+  const isForgotten = await readLedgerMemory(consumer).catch(() => undefined)
+  return isForgotten ?? ((at) => at < consumer.ledger.clock.now() - SHORTEST_MEMORY_MS)
 }
 
 /** The least `keepDays`. */

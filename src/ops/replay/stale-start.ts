@@ -23,7 +23,7 @@ export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Pr
 }
 
 /** How long relayed rows are kept. Workers and older sweepers do not say: then it is the default. */
-async function readKeepSeconds(system: CheckedSystem): Promise<number> {
+export async function readKeepSeconds(system: CheckedSystem): Promise<number> {
   const told = (await readHeartbeats(system)).flatMap(({ keepSeconds }) => keepSeconds ?? [])
   return told.length === 0 ? KEEP_RELAYED_SECONDS : Math.min(...told)
 }

@@ -45,7 +45,7 @@ const claim =
   async (handling) => {
     const backoff = { firstSeconds: 0, capSeconds: 0 }
     const request = { id: handling.id, name: NAME, round: 0, lease: 1, alone: false, maxAttempts: 8, backoff }
-    const outcome = await handling.ledger.claim({ ...request, about: { event }, takes: 'a', ...more })
+    const outcome = await handling.ledger.claim({ ...request, about: { event }, ...more })
     if (outcome.status === 'claimed') handling.claim = outcome.claim
     return outcome
   }

@@ -60,7 +60,7 @@ async function walkLedger(): Promise<void> {
     let own: Claim | undefined
     const request = () => ({
       ...{ id: `event-${n}`, name: 'c/h', round: any(0, 0, now), lease: now + 1, life: any(undefined, undefined, now) },
-      ...{ alone: any(false, true), early: any(false, true), maxAttempts: any(1, 8), takes: any(undefined, 'a') },
+      ...{ alone: any(false, true), early: any(false, true), maxAttempts: any(1, 8) },
       backoff: { firstSeconds: 0, capSeconds: 0 },
       about: any(undefined, ...['shop', 'shop', 'other'].map((source) => ({ event: { source, type: 't' } }))),
     })

@@ -1,3 +1,4 @@
+import { DeleteItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/handler.ts'
@@ -67,7 +68,7 @@ it('an event that stays pending is reported while a relay can send it, or a queu
   expect(await placesAfter(0)).toEqual(['queue'])
 })
 
-it('consumers that share a ledger are told apart by their names, and a wrong name is reported', async () => {
+it('consumers that share a ledger are told apart by their manifests, or else by their names, and a wrong name is reported', async () => {
   const shop = await openFailingShop()
   shop.fix()
   await shop.order(['k'])
@@ -83,6 +84,11 @@ it('consumers that share a ledger are told apart by their names, and a wrong nam
     ])
     return (await forget({ ...shop.system, consumers }, K, ANN)).remains
   }
+  expect(await remainsAs('Shop')).toBeUndefined()
+  const { dynamo } = shop.system
+  const TableName = shop.ledger.tableName
+  for (const { pk, sk } of (await dynamo.send(new ScanCommand({ TableName }))).Items ?? [])
+    if (pk?.S === 'manifests' && sk) await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
   expect(await remainsAs('Shop')).toMatchObject([{ text: expect.stringMatching(/whether c\/pay .* `consumerName`/) }])
   expect(await remainsAs('c')).toBeUndefined()
 })

@@ -54,7 +54,8 @@ describe('a replay', () => {
     await put(row)
     const before = await world.row({ source, key: 'a' })
     const { round, ...summary } = await start()
-    expect(summary).toEqual({ replayed: 1, left: 0, whole: true })
+    const unchecked = [expect.stringContaining('whether shop/count exists')]
+    expect(summary).toEqual({ replayed: 1, left: 0, whole: true, unchecked })
     expect(arrived()).toMatchObject([
       {
         body: row['body']?.S,

@@ -1,0 +1,78 @@
+import { batchRead } from '../../aws/batch-read.ts'
+import { keyOf } from '../../table/read-row.ts'
+import { itemKey, keyText } from '../../table/row.ts'
+import { queueHash, readSent, type Sent } from '../../table/sent.ts'
+import { handlersOf, hasHandler, typesIn } from '../handler-names.ts'
+import type { FoundEvent } from '../inspect/find-event.ts'
+import { openEntries } from '../ledger/open-lists.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { readWiring, type WiredConsumer, type Wiring } from '../wiring.ts'
+
+/*
+ * A consumer that has no ledger row of an event may still have it in its queue, or may never have needed it. These
+ * functions say "never" only on a record. Today's routes are none: they may have changed since the event was sent.
+ */
+
+/** The wiring, and where the relay has sent each of the events, by its id. */
+export type Deliveries = Wiring & { readonly sent: ReadonlyMap<string, Sent> }
+
+/** What may not be read is left out. Then `forget` names more queues. */
+export async function readDeliveries(system: CheckedSystem, events: readonly FoundEvent[]): Promise<Deliveries> {
+  const { dynamo: client, outboxTable: tableName = '', clock } = system
+  const relayed = events.flatMap(({ id, row }) => (row?.summary.state === 'relayed' ? [{ id, row: row.summary }] : []))
+  const byKey = new Map(relayed.map((event) => [keyText(event.row), event]))
+  const keys = Array.from(byKey.values(), ({ row }) => itemKey(row))
+  const [wiring, items = []] = await Promise.all([
+    readWiring(system, new Set()),
+    ifAllowed(batchRead({ client, tableName, clock }, keys, { ConsistentRead: true }), 'sent', new Set()),
+  ])
+  const sent = new Map<string, Sent>()
+  for (const item of items) {
+    const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
+    const mark = readSent(item)
+    // A row that was forgotten first is marked as sent to nowhere, even if a relay had sent it before.
+    if (event && mark && mark.at + 1000 <= (event.row.forgotten ?? clock.now())) sent.set(event.id, mark)
+  }
+  return { ...wiring, sent }
+}
+
+/** Whether the relay has sent the event only to other queues. A bus or an unknown destination may pass it on. */
+export function wentElsewhere(deliveries: Deliveries, consumer: WiredConsumer, { id, row }: FoundEvent): boolean {
+  const { consumers, routes = [], sent } = deliveries
+  const hashesOf = (urls: readonly string[]): string[] => urls.map((url) => queueHash(url, row?.summary.region))
+  const own = hashesOf(consumer.queueUrls)
+  const queues = hashesOf([
+    ...consumers.flatMap(({ queueUrls }) => queueUrls),
+    ...routes.flatMap(({ to }) => to.flatMap(({ queueUrl }) => queueUrl ?? [])),
+  ])
+  return sent.get(id)?.to.every((hash) => queues.includes(hash) && !own.includes(hash)) ?? false
+}
+
+/** False only if no version of a handler, or of a consumer, has taken the type of the event. */
+export function mayTake({ manifests = [] }: WiredConsumer, name: string, { row }: FoundEvent): boolean {
+  const type = row?.summary.type
+  const versions = manifests.filter((one) => hasHandler(one, name))
+  return (
+    type === undefined || versions.length === 0 || versions.some((one) => typesIn(one, name)?.includes(type) ?? true)
+  )
+}
+
+/**
+ * Whether the consumer has dropped an event for which it has no handler, if it got it at all. That leaves no row. Ask
+ * only if no message waits in its queue. Then the event can only be there if the function does not start, or behind a
+ * retry in its group. `after`: from when a message that was received must have come back, in ms since 1970.
+ */
+export async function wasDropped(consumer: WiredConsumer, event: FoundEvent, after: number): Promise<boolean> {
+  const { manifests = [], ledger } = consumer
+  if (!manifests.some(({ lastSeen }) => lastSeen > after)) return false
+  if (manifests.some(({ name }) => mayTake(consumer, name, event))) return false
+  const { source = '', group } = event.row?.summary ?? {}
+  if (group === undefined) return true
+  const unchecked: Unchecked = new Set()
+  for (const handler of handlersOf(consumer)) {
+    const first = await openEntries(ledger, { list: 'retrying', handler, group: { source, group } }, unchecked).next()
+    if (!first.done) return false
+  }
+  return unchecked.size === 0
+}

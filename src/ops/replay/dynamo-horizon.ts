@@ -1,0 +1,27 @@
+import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
+import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAllowed } from '../unchecked.ts'
+import type { WiredConsumer } from '../wiring.ts'
+import { knownSince } from './ledger-memory.ts'
+import type { ReplayOptions } from './replay-options.ts'
+import { readKeepSeconds } from './stale-start.ts'
+
+/** How far back the outbox table has all its rows, in ms since 1970. */
+export type Horizon = { readonly at: number; readonly hidesEvents: boolean }
+
+/** `hidesEvents`: the selection reaches back beyond the horizon, and the system is old enough to have lost rows. */
+export async function readHorizon(
+  system: CheckedSystem,
+  consumer: WiredConsumer,
+  { from = 0 }: ReplayOptions,
+): Promise<Horizon> {
+  const { dynamo, outboxTable: TableName, clock } = system
+  const keepSeconds = (await ifAllowed(readKeepSeconds(system), 'keep', new Set())) ?? KEEP_RELAYED_SECONDS
+  const at = clock.now() - keepSeconds * 1000
+  if (from >= at) return { at, hidesEvents: false }
+  if (knownSince(consumer) < at) return { at, hidesEvents: true }
+  // A function that never started has no manifest of that time.
+  const described = await ifAllowed(dynamo.send(new DescribeTableCommand({ TableName })), 'its age', new Set())
+  return { at, hidesEvents: described === undefined || Number(described.Table?.CreationDateTime) < at }
+}

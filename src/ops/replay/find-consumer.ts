@@ -1,0 +1,46 @@
+import { OutboxError } from '../../errors.ts'
+import { invalidSetting } from '../../options.ts'
+import { answersTo, consumerPart, didYouMean, handlersOf } from '../handler-names.ts'
+import type { CheckedSystem, ConsumerResources } from '../system.ts'
+import type { Unchecked } from '../unchecked.ts'
+import { readDeployed, type WiredConsumer } from '../wiring.ts'
+import type { ReplayOptions } from './replay-options.ts'
+
+/**
+ * Finds the consumer whose queue gets a replay: by its name in the system, or else by its name in `createConsumer`.
+ * Throws `INVALID_SETTING` if there is none, or more than one.
+ */
+export async function findConsumer(
+  system: CheckedSystem,
+  { consumer: into, handlers: [handler = ''] = [] }: ReplayOptions,
+  unchecked: Unchecked,
+): Promise<WiredConsumer> {
+  const name = into ?? consumerPart(handler)
+  const named = byName(system.consumers, name, into)
+  // Other ledgers are only read to find the consumer. The role may not allow them.
+  const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === (named[0]?.ledgerTable ?? ledgerTable))
+  const deployed = await readDeployed({ ...system, consumers, ledgerTables: [] }, unchecked)
+  const same = named.length > 0 ? named : deployed.consumers.filter((one) => answersTo(one, name))
+  if (same.some(({ queueUrl }) => queueUrl !== same[0]?.queueUrl)) {
+    const choice = named.length > 0 ? '' : ` in their code. Choose with --into: ${namesOf(same)}`
+    throw invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
+  }
+  const found = deployed.consumers.find((one) => one.name === same[0]?.name && one.queueUrl === same[0].queueUrl)
+  if (found !== undefined) return found
+  const hint =
+    (into === undefined && didYouMean(handler, deployed.consumers.flatMap(handlersOf))) ||
+    didYouMean(
+      name,
+      consumers.map((one) => one.name),
+    )
+  const rule = `must be one of the system's consumers: ${namesOf(consumers) || 'none'}`
+  throw new OutboxError('INVALID_SETTING', `consumer ${rule}.${hint}`, { details: { path: 'consumer' } })
+}
+
+function byName(consumers: readonly ConsumerResources[], name: string, into?: string): readonly ConsumerResources[] {
+  const same = consumers.filter((one) => one.name === name)
+  // In `dev`, a consumer also answers to the name of its file, which its queue has.
+  return same.length > 0 ? same : consumers.filter(({ queueUrl }) => queueUrl.endsWith(`/${into}.fifo`))
+}
+
+const namesOf = (consumers: readonly ConsumerResources[]): string => consumers.map(({ name }) => name).join(', ')

@@ -1,0 +1,29 @@
+import { handlerNames } from '../../declaration.ts'
+import { handlersOf, hasHandler, lastWith, typesIn } from '../handler-names.ts'
+import type { WiredConsumer } from '../wiring.ts'
+import { ranUntil } from './ledger-memory.ts'
+
+/** A handler that `name` may have replaced. `until`: when it may have run for the last time, in ms since 1970. */
+export type FormerName = { readonly name: string; readonly former: string; readonly until: number }
+
+/**
+ * Finds the handlers that were removed when this one came, and took one of its types. No record says whether that was a
+ * rename, so a replay only warns of them.
+ */
+export function formerNames(consumer: WiredConsumer, name: string): readonly FormerName[] {
+  const { manifests = [] } = consumer
+  const present = handlersOf(consumer)
+  if (!present.includes(name)) return []
+  const types = typesIn(lastWith(consumer, name), name)
+  const beside = new Set([...present, ...manifests.filter((one) => hasHandler(one, name)).flatMap(handlerNames)])
+  return [...new Set(manifests.flatMap(handlerNames))].flatMap((former) => {
+    const last = lastWith(consumer, former)
+    if (last === undefined || beside.has(former)) return []
+    const sharesType = typesIn(last, former)?.some((type) => types?.includes(type) ?? true) ?? true
+    return sharesType ? [{ name, former, until: ranUntil(last) }] : []
+  })
+}
+
+export function renameWarning({ name, former }: FormerName): string {
+  return `${name} may be the new name of ${former}. Events that ${former} has handled count as missing, and run again. To send only lost events, use \`verify --repair\`, or set --from to the time of that deployment.`
+}

@@ -1,0 +1,79 @@
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { redrivenAt } from '../../ledger/state.ts'
+import { typesIn } from '../handler-names.ts'
+import type { Unchecked } from '../unchecked.ts'
+import type { WiredConsumer } from '../wiring.ts'
+import { count, duration, shellWord, time } from '../words.ts'
+import type { Horizon } from './dynamo-horizon.ts'
+import type { FormerName } from './former-names.ts'
+import { knownSince } from './ledger-memory.ts'
+import type { HandlerRow } from './read-handlers.ts'
+
+/** What a replay of missing events has seen, and cannot repair. */
+export type Doubts = { readonly warnings: readonly string[]; readonly mayBeLost: boolean }
+
+/** An event whose ledger rows were read. `at`: its first delivery, in ms since 1970. */
+type Seen = {
+  readonly id: string
+  readonly type: string
+  readonly at: number
+  readonly rows: readonly HandlerRow[]
+  readonly redriven: readonly LedgerRow[]
+  readonly handledBy: readonly FormerName[]
+}
+
+/** A redriven event that has not run for this long is no longer just on its way. `status` has this limit for messages. ms */
+const REDRIVEN_LATE_MS = 300_000
+
+/** Collects the signs that "nothing is missing" would be a wrong answer. */
+export function watchDoubts(
+  consumer: WiredConsumer,
+  horizon: Horizon,
+  unchecked: Unchecked,
+): { readonly notice: (event: Seen) => void; readonly doubts: () => Doubts } {
+  const { clock } = consumer.ledger
+  const since = knownSince(consumer)
+  const redriven = { events: 0, example: '', isLate: false }
+  const repeated = new Map<string, number>()
+  let oldest: Seen | undefined
+  if (horizon.hidesEvents) unchecked.add(`events delivered before ${time(horizon.at)}: their rows have expired`)
+
+  const notice = (event: Seen): void => {
+    if (event.at < (oldest?.at ?? Number.POSITIVE_INFINITY)) oldest = event
+    for (const { former } of event.handledBy) repeated.set(former, (repeated.get(former) ?? 0) + 1)
+    if (Number.isFinite(since) && event.at < since && event.at > horizon.at && event.rows.some(({ row }) => !row))
+      unchecked.add(
+        `whether events before ${time(since)} were handled under another name: no handlers are known for that time`,
+      )
+    if (event.redriven.length === 0) return
+    redriven.events += 1
+    redriven.example = event.id
+    redriven.isLate ||= event.redriven.some((row) => (redrivenAt(row) ?? 0) + REDRIVEN_LATE_MS < clock.now())
+  }
+  const doubts = (): Doubts => {
+    const waited = oldest === undefined ? 0 : waitOf(consumer, oldest)
+    // SQS keeps a message longer than the outbox keeps its row. So an outage shows only in the oldest rows.
+    const wasBehind = horizon.hidesEvents && waited > (clock.now() - horizon.at) / 2
+    const warnings = [
+      ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
+      redriven.events > 0 &&
+        `Not sent: ${count(redriven.events, 'redriven dead letter')} without a run since then, such as ${shellWord(redriven.example)}. If the queue was purged, run \`redrive\` again.`,
+      wasBehind &&
+        `The oldest event that still has a row waited ${duration(waited)} for ${consumer.name}. Earlier ones may be lost, and cannot be replayed: their rows have expired.`,
+    ]
+    return { warnings: warnings.filter((text) => text !== false), mayBeLost: wasBehind || redriven.isLate }
+  }
+  return { notice, doubts }
+}
+
+/** How long an event waited for its first handler, in ms. 0 if that is not known, as after a rerun or for a new handler. */
+function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: Seen): number {
+  const stored = rows.flatMap(({ row }) => row ?? [])
+  // Only the message of the first delivery leaves a version.
+  if (stored.length > 0)
+    return Math.min(...stored.map((row) => (row.round === 0 && row.version ? (row.since ?? row.changed) - at : 0)))
+  const wasOwed = manifests.some(
+    (one) => one.firstSeen <= at && rows.some(({ name }) => typesIn(one, name)?.includes(type)),
+  )
+  return wasOwed ? ledger.clock.now() - at : 0
+}
