@@ -1,5 +1,6 @@
 import type { Clock } from '../../src/clock.ts'
 import { createDynamoStore, fromItem } from '../../src/ledger/dynamo-ledger.ts'
+import { manifestKey } from '../../src/ledger/items.ts'
 import type { LedgerKey, LedgerRow } from '../../src/ledger/ledger-row.ts'
 import type { PartFault } from '../../src/testing/dynamodb/dynamo-writes.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
@@ -42,4 +43,11 @@ export function createLedgerRows(clock: Clock) {
     all: (): LedgerRow[] => table.items().flatMap((item) => fromItem(item) ?? []),
     row: ({ id, name }: LedgerKey): LedgerRow | undefined => fromItem(table.get(id, name) ?? {}),
   }
+}
+
+/** The items of a ledger that are about events. A consumer writes its manifest in any case. */
+export function withoutManifests<Item extends { readonly pk?: { readonly S?: string | undefined } }>(
+  items: readonly Item[],
+): Item[] {
+  return items.filter(({ pk }) => pk?.S !== manifestKey('').pk)
 }

@@ -13,6 +13,7 @@ import { runs } from '../../model/runs.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { START } from '../../support/consumer-kit.ts'
 import { createFailureKit, DAY } from '../../support/failure-kit.ts'
+import { withoutManifests } from '../../support/ledger-rows.ts'
 
 const HOUR = 3_600_000
 
@@ -145,13 +146,11 @@ it('an event that succeeds takes two writes, and pauses are read once in 10 seco
     await kit.clock.advance(1000)
   }
   const tenEvents = ['BatchGetItem', ...Array(20).fill('BatchExecuteStatement')]
-  expect(kit.wire.requests).toEqual([...tenEvents, ...tenEvents])
-  expect(
-    kit.fake
-      .table('ledger')
-      .items()
-      .map(({ openShard }) => openShard),
-  ).toEqual(Array(20).fill(undefined))
+  // The update is the manifest, which a process writes once an hour.
+  expect(kit.wire.requests).toEqual(['UpdateItem', ...tenEvents, ...tenEvents])
+  expect(withoutManifests(kit.fake.table('ledger').items()).map(({ openShard }) => openShard)).toEqual(
+    Array(20).fill(undefined),
+  )
 })
 
 describe('a retry', () => {

@@ -163,8 +163,13 @@ it('ten groups that are handled together cost two requests to the ledger, and tw
   })
   faults.reset()
   expect(await deliver(...batch)).toEqual(ALL_DONE)
-  // The read is for pauses. A process makes it once in 10 seconds.
-  expect(faults.calls).toEqual(['BatchGetItemCommand', 'BatchExecuteStatementCommand', 'BatchExecuteStatementCommand'])
+  // The read is for pauses. A process makes it once in 10 seconds, and the update of its manifest once an hour.
+  expect(faults.calls).toEqual([
+    'UpdateItemCommand',
+    'BatchGetItemCommand',
+    'BatchExecuteStatementCommand',
+    'BatchExecuteStatementCommand',
+  ])
   faults.reset()
   expect(await deliver(...batch)).toEqual(ALL_DONE)
   expect(faults.calls).toEqual(['BatchExecuteStatementCommand', 'BatchGetItemCommand'])

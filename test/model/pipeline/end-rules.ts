@@ -1,5 +1,6 @@
 import { sha256 } from '../../../src/event/event.ts'
 import { type RowState, rowState } from '../../../src/table/row.ts'
+import { withoutManifests } from '../../support/ledger-rows.ts'
 import { REGION } from '../stage/stage.ts'
 import { type Committed, shortName } from './books.ts'
 import { CONSUMERS, HANDLERS } from './plan.ts'
@@ -69,7 +70,7 @@ function checkWrites({ books, data }: World): void {
 function checkNothingElse({ books, data, ledger }: World): void {
   const known = new Set(books.committed.map(({ id }) => id))
   for (const { id } of books.effects) if (!known.has(id)) books.breach(`an effect of what was never committed: ${id}`)
-  for (const item of ledger.items())
+  for (const item of withoutManifests(ledger.items()))
     if (!known.has(item.pk?.S ?? '')) books.breach('a ledger row of what was never committed')
   for (const item of data.items()) {
     const [kind, id = ''] = (item.pk?.S ?? '').split(' ')

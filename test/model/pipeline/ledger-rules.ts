@@ -1,5 +1,6 @@
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import { FOREVER, type LedgerRow, NEVER } from '../../../src/ledger/ledger-row.ts'
+import { isDead, isGivenUp } from '../../../src/ledger/state.ts'
 import type { Table } from '../stage/dynamo.ts'
 import { type Books, count, roundKey } from './books.ts'
 import { MAX_ATTEMPTS } from './plan.ts'
@@ -30,6 +31,8 @@ export function watchLedger(table: Table, books: Books, { skew, nameOf }: Ledger
     // An operator has stored a copy as a letter. That changes the token, and nothing else of the state.
     const isAdopted = by?.role === 'operator' && before?.letter === undefined && after.letter !== undefined
     if (isAdopted && STATE.every((name) => name === 'token' || before?.[name] === after[name])) return
+    if (by?.role === 'operator' && isRedriveMark(before, after))
+      return void books.displaced.add(`${after.id} ${after.name}`)
     const wrong = (text: string): void =>
       books.breach(`ledger ${nameOf(after.id)} ${after.name}: ${text} (${stateOf(before)} → ${stateOf(after)})`)
     const isClaim = after.token !== before?.token
@@ -55,6 +58,12 @@ export function watchLedger(table: Table, books: Books, { skew, nameOf }: Ledger
     if (after.attempts > Math.max(MAX_ATTEMPTS, books.claims.get(roundKey(after)) ?? 0))
       wrong('more attempts than runs')
   })
+}
+
+/** A redrive marks a row that was given up, or takes its mark back. The row keeps its round and its attempts. */
+function isRedriveMark(before: LedgerRow | undefined, after: LedgerRow): boolean {
+  const kept = STATE.filter((name) => !['status', 'token', 'due'].includes(name))
+  return isGivenUp(before) && isDead(after) && kept.every((name) => before?.[name] === after[name])
 }
 
 function faultOfClaim(before: LedgerRow | undefined, after: LedgerRow, at: number, skew: number): string | undefined {

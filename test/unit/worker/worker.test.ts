@@ -7,6 +7,7 @@ import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
 import { proves } from '../../support/cases.ts'
+import { withoutManifests } from '../../support/ledger-rows.ts'
 import { createWorkerKit, LEASE_MS, type WorkerKit } from '../../support/worker-kit.ts'
 
 const inGroup = (group: string, count: number) =>
@@ -51,7 +52,7 @@ describe('a worker', () => {
     const worker = kit.start([on('order.placed', 'note', () => {})], { ledger: undefined } as object)
     await kit.until(() => isRelayed(kit, 'k'), 60_000)
     await worker.stop()
-    expect(kit.entries.items()).toHaveLength(1)
+    expect(withoutManifests(kit.entries.items())).toHaveLength(1)
   })
 
   it('retries a failed handler after its backoff, and its group waits', async () => {
@@ -327,7 +328,7 @@ describe('a worker', () => {
       expect.stringContaining('not ended after 5 s'),
       expect.objectContaining({ handler: 'shop/h' }),
     )
-    expect(kit.entries.items()).toMatchObject([{ status: { S: 'failed' }, attempts: { N: '1' } }])
+    expect(withoutManifests(kit.entries.items())).toMatchObject([{ status: { S: 'failed' }, attempts: { N: '1' } }])
   })
 
   it.each(['look', 'claim'] as const)('goes on if the ledger never answers a %s', async (call) => {
