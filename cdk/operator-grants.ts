@@ -6,13 +6,18 @@ import { SYSTEMS_PATH } from '../src/deployed-names.ts'
 import { ACTIONS, allow } from './grants.ts'
 import { withinPolicyLimits } from './operator-policies.ts'
 
+/** Lets the grantee read the names that the constructs have written to SSM. */
+export function grantParameters(scope: Construct, grantee: IGrantable): Grant {
+  const path = Stack.of(scope).formatArn({ service: 'ssm', resource: `parameter${SYSTEMS_PATH}` })
+  // AWS does not document whether the last slash of a path counts.
+  return allow(grantee, ACTIONS.parameters, path.slice(0, -1), path)
+}
+
 /** Lets the command find what is deployed, and lets `doctor` read mappings, alarms and their topics. */
 export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
   const stack = Stack.of(scope)
-  const path = stack.formatArn({ service: 'ssm', resource: `parameter${SYSTEMS_PATH}` })
-  // AWS does not document whether the last slash of a path counts.
   return (
-    allow(grantee, ACTIONS.parameters, path.slice(0, -1), path)
+    grantParameters(scope, grantee)
       // AWS has no narrower resource for metrics, for Lambda's quotas, and for lists of mappings and of composite alarms.
       .combine(allow(grantee, ACTIONS.lists, '*'))
       // Anyone can give an alarm another topic later.

@@ -1,4 +1,5 @@
 import type { Construct } from 'constructs'
+import { VERIFIER } from '../src/deployed-settings.ts'
 import { OutboxError } from '../src/errors.ts'
 import type { RouteSetting } from '../src/settings.ts'
 
@@ -39,6 +40,7 @@ export type OutboxFacts = {
   /** Names of the settings that only apply to a new table. */
   readonly tableSettings: readonly string[]
   readonly keepRelayedSeconds: number | undefined
+  readonly verify?: unknown
   readonly batchingSeconds: number | undefined
   readonly reservedConcurrency: number | undefined
   /** Undefined if it is known only at deployment. */
@@ -63,6 +65,16 @@ export const OUTBOX_RULES: readonly Rule<OutboxFacts>[] = [
   {
     broken: ({ keepRelayedSeconds }) => !within(keepRelayedSeconds, 86_400, 31_536_000),
     message: ({ keepRelayedSeconds }) => `keepRelayed must be 1 to 365 days, but is ${keepRelayedSeconds} seconds.`,
+  },
+  {
+    broken: ({ verify = false }) => typeof verify !== 'boolean',
+    message: () => 'verify must be true or false.',
+  },
+  {
+    broken: ({ verify, keepRelayedSeconds }) =>
+      verify === true && !within(keepRelayedSeconds, VERIFIER.leastKeepDays * 86_400, Number.POSITIVE_INFINITY),
+    message: () =>
+      `verify needs a keepRelayed of at least ${VERIFIER.leastKeepDays} days. Otherwise the row of a lost event can expire before it is checked. Raise keepRelayed, or leave it out.`,
   },
   {
     broken: ({ batchingSeconds }) => !within(batchingSeconds, 0, 60),

@@ -6,13 +6,13 @@ import { type Bundle, bundle } from './bundle.ts'
 /**
  * `node functions/build.ts [--out dist/functions] [--quiet]`
  *
- * Bundles relay and sweeper into `<out>/<name>/index.mjs`, together with the AWS SDK. So a deployment needs no other
+ * Bundles the functions into `<out>/<name>/index.mjs`, together with the AWS SDK. So a deployment needs no other
  * file. Prints the sizes, and fails if the relay is over its budget. `--quiet` does neither, because an
  * installation from a git URL builds with it.
  */
 
 const ROOT = join(import.meta.dirname, '..')
-const FUNCTIONS = ['relay', 'sweeper', 'event-bus-v2'] as const
+const FUNCTIONS = ['relay', 'sweeper', 'event-bus-v2', 'verifier'] as const
 /** How many bytes the relay may add to the AWS clients that it uses. Both are gzipped. */
 const BUDGET_BYTES = 38 * 1024
 

@@ -44,7 +44,7 @@ export type DeployedOutbox = {
   })[]
 }
 
-type Parameter = { readonly name: string; readonly value: string }
+export type Parameter = { readonly name: string; readonly value: string }
 
 type Found<Content> = { readonly path: string; readonly content: Content }
 
@@ -93,6 +93,12 @@ function ownersOf(
   )
   const owners = near.length > 0 ? near : outboxes
   return { owners, isTied: owners.length === 1 }
+}
+
+/** The URLs of the queues that an outbox sends to. */
+export function queuesOf(parameters: readonly Parameter[], outbox: DeployedOutbox): readonly string[] {
+  const content = parse(parameters.find(({ name }) => name === SYSTEMS_PATH + outbox.name)?.value ?? '')
+  return content?.kind === 'outbox' ? (content.queues ?? []) : []
 }
 
 function namesOf({ name, ledgerTable, queueUrl, deadLetterQueueUrl, handler, handlers }: ConsumerParameter) {

@@ -14,6 +14,26 @@ export const SWEEPER = {
   memoryMb: 1769,
 } as const
 
+export const VERIFIER = {
+  /** Less than the time between two runs. Two at once are safe, but one of them works in vain. */
+  timeoutSeconds: 600,
+  memoryMb: 512,
+  everyMinutes: 15,
+  /** So long may it go without a whole pass. */
+  lateDays: 2,
+  /** A waiting event is reported two days before its row expires, and a pass may take `lateDays`. */
+  leastKeepDays: 4,
+} as const
+
+/** At `limit` messages in flight, a queue delivers no more. Alarm and commands warn at half of that. */
+export const IN_FLIGHT = { limit: 120_000, warning: 60_000 } as const
+
+/**
+ * The messages of a queue are stuck if, period after period, more are in flight than it would delete in `periods` at its
+ * current rate. So a few that it deletes do not hide the others.
+ */
+export const STUCK = { periodMinutes: 5, periods: 4 } as const
+
 /** The relay's own queues, by the setting that has their URL. */
 export const HINT_QUEUES = {
   /** One message at a time, so that a group waits for no other. */

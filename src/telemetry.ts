@@ -74,6 +74,9 @@ export const METRICS = {
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },
   /** All dead rows, up to a limit. They are counted every 15 minutes. */
   deadRowsTotal: { name: 'DeadRows', unit: 'Count', gauge: true },
+  // verifier
+  /** Unaccounted events, plus the things that the last pass could not check. Not reported after two days without a whole pass. */
+  unverified: { name: 'Unverified', unit: 'Count', gauge: true },
   // consumer
   /** Events that a handler has finished. */
   handled: { name: 'Handled', unit: 'Count' },

@@ -227,6 +227,15 @@ export class OutboxConsumer extends Construct {
     return withFunctions(grant, operator, [this.handler], [this.mapping])
   }
 
+  /**
+   * Lets the role of a verifier read the ledger: `dynamodb:BatchGetItem` and `Query`, and `Query` on its index. An outbox
+   * does this itself for the consumers of its app that it sends to.
+   */
+  grantVerify(grantee: IGrantable): Grant {
+    const use = { actions: ACTIONS.verifyLedger, index: LEDGER_TABLE.index, key: ACTIONS.receiveKey }
+    return grantOnTable(this.ledgerTable, grantee, use)
+  }
+
   /** Returns a metric of `createConsumer`. Undefined without `consumer` and `consumerName`. */
   metric(key: MetricKey, options?: MetricOptions): Metric | undefined {
     if (this.consumerName === undefined) return undefined

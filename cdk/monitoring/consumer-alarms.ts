@@ -1,8 +1,9 @@
 import { Duration } from 'aws-cdk-lib'
-import { TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
+import { MathExpression, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
+import { IN_FLIGHT, STUCK } from '../../src/deployed-settings.ts'
 import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
@@ -49,8 +50,44 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       meaning: `An event has waited in the queue for ${oldest.toMinutes()} minutes. That is longer than all its retries take. The consumer is down or too slow, or its ledger table does not answer.`,
       next: `dynamodb-outbox status; ${tailLogs(handler)}`,
     },
+    ...(queue.fifo ? [] : [stuckAlarm(watched, oldest)]),
+    {
+      id: 'QueueFilling',
+      metric: queue.metricApproximateNumberOfMessagesNotVisible({ statistic: 'Maximum', period: PERIOD }),
+      threshold: IN_FLIGHT.warning,
+      missing: TreatMissingData.NOT_BREACHING,
+      meaning: `The queue has ${IN_FLIGHT.warning.toLocaleString('en')} messages in flight, including those that wait for a retry or a pause. At ${IN_FLIGHT.limit.toLocaleString('en')}, it delivers nothing more to any handler.`,
+      next: 'dynamodb-outbox status',
+    },
   ]
   return { effects, causes: consumerCauses(watched) }
+}
+
+const PERIOD = Duration.minutes(STUCK.periodMinutes)
+/** An alarm with such periods can look back for one day. */
+const MOST_PERIODS = 1440 / STUCK.periodMinutes
+
+/** The age of a standard queue leaves out messages that were received three times. So this stands in for it. */
+function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): AlarmSpec {
+  const wanted = oldest.isUnresolved() ? STUCK.periods : Math.ceil(oldest.toSeconds() / PERIOD.toSeconds())
+  const periods = Math.min(Math.max(1, wanted), MOST_PERIODS - 1)
+  return {
+    id: 'MessagesStuck',
+    metric: new MathExpression({
+      expression: `FILL(held, 0) - ${periods} * FILL(deleted, 0)`,
+      usingMetrics: {
+        held: queue.metricApproximateNumberOfMessagesNotVisible({ statistic: 'Maximum' }),
+        deleted: queue.metricNumberOfMessagesDeleted({ statistic: 'Sum' }),
+      },
+      period: PERIOD,
+    }),
+    threshold: 1,
+    // One more, because the first and the last period may have only a moment of the wait.
+    datapoints: [periods + 1, periods + 1],
+    missing: TreatMissingData.NOT_BREACHING,
+    meaning: `Messages have been in flight for about ${periods * STUCK.periodMinutes} minutes, and the consumer finishes few or none. It cannot use its ledger table, does not start, or a handler waits.`,
+    next: `dynamodb-outbox status; ${tailLogs(handler)}`,
+  }
 }
 
 function consumerCauses({ handler, mapping, ledgerTable }: WatchedConsumer): readonly AlarmSpec[] {

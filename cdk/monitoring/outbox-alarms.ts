@@ -4,6 +4,7 @@ import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
+import type { Verifier } from '../outbox/verifier.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 
@@ -25,6 +26,7 @@ type WatchedOutbox = {
   readonly mapping: IEventSourceMapping
   readonly scheduleName: string
   readonly globalTable: boolean
+  readonly verifier: Verifier | undefined
 }
 
 /** 14.4 minutes: 1 % of the 24 hours that a stream keeps its records. */
@@ -66,8 +68,36 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
         'The sweeper has not run successfully for 10 minutes. Events that the relay misses are not delivered, and the alarm OldestPending does not work.',
       next: `dynamodb-outbox doctor; aws scheduler get-schedule --name ${scheduleName} --query State; ${tailLogs(sweeper)}`,
     },
+    ...(watched.verifier ? verifierAlarms(outbox, watched.verifier) : []),
   ]
   return { effects, causes: outboxCauses(watched) }
+}
+
+/** Both watch one metric: the verifier stops sending it after two days without a whole pass. */
+function verifierAlarms(outbox: OutboxBase, { handler, schedule }: Verifier): readonly AlarmSpec[] {
+  return [
+    {
+      id: 'Unverified',
+      metric: outbox.metric('unverified', { period: QUARTER }),
+      threshold: 1,
+      // If the verifier stops, VerifierLate goes off, and this alarm must not end.
+      missing: TreatMissingData.IGNORE,
+      meaning:
+        'Events have not reached a handler that owes them, or the verifier could not check a consumer. You can repair a loss until its row expires.',
+      next: 'dynamodb-outbox status; dynamodb-outbox verify',
+    },
+    {
+      id: 'VerifierLate',
+      metric: outbox.metric('unverified', { statistic: Stats.SAMPLE_COUNT, period: Duration.hours(1) }),
+      threshold: 1,
+      below: true,
+      datapoints: [2, 2],
+      missing: TreatMissingData.BREACHING,
+      meaning:
+        'The verifier has had no whole pass for two days, or no successful run for two hours. You are not told about lost events.',
+      next: `dynamodb-outbox status; aws scheduler get-schedule --name ${schedule.scheduleName} --query State; ${tailLogs(handler)}`,
+    },
+  ]
 }
 
 function replacedAlarm({ outbox, relay }: WatchedOutbox): AlarmSpec {

@@ -22,7 +22,7 @@ import { given, invalidSetting } from '../../src/options.ts'
 import { ACTIONS, acknowledge } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
 
-/** Settings for the functions relay and sweeper. */
+/** Settings for the functions relay and sweeper. All but `entry` also apply to the verifier. */
 export type FunctionOptions = {
   /**
    * For destinations with your own code: your file that exports `relay` and `sweeper`, created with `createFunctions`.
@@ -38,7 +38,7 @@ export type FunctionOptions = {
   readonly logLevel?: 'INFO' | 'WARN' | 'ERROR'
   /** How long logs are kept. @default - three months */
   readonly logRetention?: RetentionDays
-  /** A VPC for both functions. It needs endpoints for DynamoDB and all destinations. @default - no VPC */
+  /** A VPC for both functions. It needs endpoints for DynamoDB and all destinations, and with `verify` for SSM. @default - no VPC */
   readonly vpc?: IVpc
   /** The subnets in `vpc`. @default - the private ones */
   readonly vpcSubnets?: SubnetSelection
@@ -65,7 +65,7 @@ export const FUNCTION_OPTIONS = {
 
 type BundledFunctionProps = {
   /** The folder in `functions` with the bundle, or the export of the user's `entry`. */
-  readonly code: 'relay' | 'sweeper'
+  readonly code: 'relay' | 'sweeper' | 'verifier'
   readonly description: string
   readonly timeout: Duration
   readonly memoryMb: number
@@ -79,7 +79,7 @@ type BundledFunctionProps = {
 /** Older versions of the CDK have no `Runtime.NODEJS_24_X`. */
 const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS)
 
-/** Creates the relay or the sweeper, with its log group and role. It uses no managed policies. */
+/** Creates a function of the outbox, with its log group and role. It uses no managed policies. */
 export function createBundledFunction(scope: Construct, id: string, props: BundledFunctionProps): LambdaFunction {
   const { code, description, timeout, environment, reservedConcurrentExecutions, options } = props
   const { entry, tracing, vpc, vpcSubnets, securityGroups } = options

@@ -1,12 +1,19 @@
 import { Aspects, type IResource, Resource, Stack, Stage } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
+import type { IRole } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct, IConstruct } from 'constructs'
 import { deployedStack } from '../stacks.ts'
 
 /** What `addConsumer` lets another stack refer to. */
-type Shared = { readonly table: ITable; readonly topic: ITopic | undefined; readonly key: IKey | undefined }
+type Shared = {
+  readonly table: ITable
+  readonly topic: ITopic | undefined
+  readonly key: IKey | undefined
+  /** That of the verifier. */
+  readonly role: IRole | undefined
+}
 
 const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
 
@@ -15,7 +22,7 @@ const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
  * with the last such consumer. CloudFormation refuses that, because the consumer's stack is updated later and still
  * imports them. Weak references use no exports.
  */
-export function keepExports(outbox: Construct, { table, topic, key }: Shared): void {
+export function keepExports(outbox: Construct, { table, topic, key, role }: Shared): void {
   const stack = deployedStack(Stack.of(outbox))
   if (['weak', 'both'].includes(stack.node.tryGetContext(REFERENCES))) return
   const isHere = (resource: IResource | undefined): boolean =>
@@ -33,6 +40,7 @@ export function keepExports(outbox: Construct, { table, topic, key }: Shared): v
         ...(isHere(table) ? [table.tableName, table.tableArn] : []),
         ...(topic && isHere(topic) ? [topic.topicArn] : []),
         ...(key && isHere(key) ? [key.keyArn] : []),
+        ...(role && isHere(role) ? [role.roleName] : []),
       ]
       for (const value of values) stack.exportValue(value)
     },

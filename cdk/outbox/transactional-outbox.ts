@@ -35,8 +35,9 @@ import { createHintQueues, type HintQueue } from './hint-queues.ts'
 import { keepExports } from './kept-exports.ts'
 import { ImportedOutbox, OutboxBase } from './outbox-base.ts'
 import { RoutesVariable } from './routes-variable.ts'
+import { createSchedule } from './schedule.ts'
 import { createStreamMapping } from './stream-mapping.ts'
-import { createSweepSchedule } from './sweep-schedule.ts'
+import { createVerifier } from './verifier.ts'
 
 export type TransactionalOutboxProps = FunctionOptions & {
   /**
@@ -67,6 +68,11 @@ export type TransactionalOutboxProps = FunctionOptions & {
    * @default - 7 days
    */
   readonly keepRelayed?: Duration
+  /**
+   * Adds a function that runs `verify` once a day, with alarms on its result. It needs a `keepRelayed` of at least 4 days.
+   * @default - false: you learn of a purged queue only when you run the command
+   */
+  readonly verify?: boolean
   /**
    * Whether the table may have replicas. If so, the relay restores events whose row another Region has replaced, and an
    * alarm reports them. For this, the stream needs `NEW_AND_OLD_IMAGES`.
@@ -109,6 +115,7 @@ const OPTIONS = {
   encryptionKey: true,
   removalPolicy: true,
   keepRelayed: true,
+  verify: true,
   globalTable: true,
   hints: true,
   takeOverRegions: true,
@@ -145,12 +152,14 @@ export class TransactionalOutbox extends OutboxBase {
   readonly table: ITable
   readonly relay: LambdaFunction
   readonly sweeper: LambdaFunction
+  /** Only with `verify`. */
+  readonly verifier: LambdaFunction | undefined
   readonly mapping: EventSourceMapping
   readonly dashboard: OutboxDashboard | undefined
   /** The topic that its alarms notify. */
   readonly alarmTopic: ITopic | undefined
   private readonly hintQueues: readonly HintQueue[]
-  private readonly scheduleArn: string
+  private readonly scheduleArns: readonly string[]
   private readonly props: TransactionalOutboxProps
   private readonly routes: RouteSetting[] = []
   private readonly routesVariable = new RoutesVariable(this, this.routes, () => [this.relay, this.sweeper])
@@ -183,11 +192,18 @@ export class TransactionalOutbox extends OutboxBase {
     const mapped = { table, streamArn, target: relay, takeOverRegions, wakeUps: hints, globalTable, maxBatchingWindow }
     this.mapping = createStreamMapping(this, 'RelayMapping', mapped)
     warnIfMappingMoves(this.mapping, relay)
-    const { scheduleName, scheduleArn } = createSweepSchedule(this, 'SweeperSchedule', sweeper)
-    this.scheduleArn = scheduleArn
+    const { scheduleName, scheduleArn } = createSchedule(this, 'SweeperSchedule', {
+      target: sweeper,
+      minutes: 1,
+      description: 'Sends the events of an outbox that its relay has missed',
+      roleDescription: 'Starts the sweeper of an outbox every minute',
+    })
+    const verifier = props.verify ? createVerifier(this, { ...props, table }, () => this.consumers()) : undefined
+    this.verifier = verifier?.handler
+    this.scheduleArns = [scheduleArn, ...(verifier ? [verifier.schedule.scheduleArn] : [])]
     this.alarmTopic = alarms === false ? undefined : alarms.topic
-    keepExports(this, { table, topic: this.alarmTopic, key: encryptionKey })
-    const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName, globalTable }
+    keepExports(this, { table, topic: this.alarmTopic, key: encryptionKey, role: this.verifier?.role })
+    const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName, globalTable, verifier }
     if (alarms !== false) createAlarms(this, outboxAlarms(watched, alarms), alarms)
     if (props.dashboard !== false)
       this.dashboard = new OutboxDashboard(this, 'Dashboard', { outbox: this, relay, sweeper, mapping: this.mapping })
@@ -247,12 +263,12 @@ export class TransactionalOutbox extends OutboxBase {
    */
   override grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)
-    let grant = super.grantOperate(operator).combine(allow(operator, ACTIONS.schedule, this.scheduleArn))
+    let grant = super.grantOperate(operator).combine(allow(operator, ACTIONS.schedule, ...this.scheduleArns))
     for (const { queue } of this.hintQueues) grant = grant.combine(allow(operator, ACTIONS.readQueue, queue.queueArn))
     return withFunctions(
       grant,
       operator,
-      [this.relay, this.sweeper],
+      [this.relay, this.sweeper, ...(this.verifier ? [this.verifier] : [])],
       [this, ...this.hintQueues].map(({ mapping }) => mapping),
     )
   }
@@ -343,6 +359,7 @@ function check(scope: TransactionalOutbox, props: TransactionalOutboxProps): voi
       streamKnown: table?.tableStreamArn?.endsWith('/*') === false,
       tableSettings: props.tableName === undefined ? [] : ['tableName'],
       keepRelayedSeconds: keepRelayed?.toSeconds(),
+      verify: props.verify,
       batchingSeconds: props.maxBatchingWindow?.toSeconds(),
       reservedConcurrency: props.reservedConcurrency,
       region: known(Stack.of(scope).region),

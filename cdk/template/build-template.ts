@@ -5,27 +5,33 @@ import { App } from 'aws-cdk-lib'
 import { formatTemplate } from './format-template.ts'
 import { TemplateStack } from './template-stack.ts'
 
-/** `node cdk/template/build-template.ts`: writes dist/functions/template.json, which `dynamodb-outbox template` copies. */
+/** `node cdk/template/build-template.ts`: writes the two templates in dist/functions, which `dynamodb-outbox template` copies. */
 const outdir = mkdtempSync(join(tmpdir(), 'outbox-template-'))
 process.once('exit', () => rmSync(outdir, { recursive: true, force: true }))
-const app = new App({
-  outdir,
-  context: { '@aws-cdk/aws-iam:minimizePolicies': true },
-  analyticsReporting: false,
-  treeMetadata: false,
-  builtinCloudFormationValidation: false,
-})
-const { stackName } = new TemplateStack(app, 'Outbox')
-const { template } = app.synth().getStackByName(stackName)
 
 type Resource = { readonly Properties: object; DependsOn?: readonly string[] }
 
-// The CDK adds dependencies that a reference already implies. cfn-lint warns about them.
-for (const resource of Object.values<Resource>(template.Resources)) {
-  const properties = JSON.stringify(resource.Properties)
-  const others = resource.DependsOn?.filter((id) => !properties.includes(`"${id}"`)) ?? []
-  if (others.length > 0) resource.DependsOn = others
-  else delete resource.DependsOn
+function build(verify: boolean): string {
+  const app = new App({
+    outdir,
+    context: { '@aws-cdk/aws-iam:minimizePolicies': true },
+    analyticsReporting: false,
+    treeMetadata: false,
+    builtinCloudFormationValidation: false,
+  })
+  const { stackName } = new TemplateStack(app, 'Outbox', { verify })
+  const { template } = app.synth().getStackByName(stackName)
+
+  // The CDK adds dependencies that a reference already implies. cfn-lint warns about them.
+  for (const resource of Object.values<Resource>(template.Resources)) {
+    const properties = JSON.stringify(resource.Properties)
+    const others = resource.DependsOn?.filter((id) => !properties.includes(`"${id}"`)) ?? []
+    if (others.length > 0) resource.DependsOn = others
+    else delete resource.DependsOn
+  }
+
+  return formatTemplate(template)
 }
 
-writeFileSync('dist/functions/template.json', formatTemplate(template))
+writeFileSync('dist/functions/template.json', build(false))
+writeFileSync('dist/functions/template-verify.json', build(true))

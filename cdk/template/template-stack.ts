@@ -20,13 +20,13 @@ import { TransactionalOutbox } from '../outbox/transactional-outbox.ts'
  * An outbox with one consumer, as a CloudFormation template for deployments without the CDK. The code comes from S3.
  */
 export class TemplateStack extends Stack {
-  constructor(scope: Construct, id: string) {
+  constructor(scope: Construct, id: string, { verify = false } = {}) {
     super(scope, id, {
       description: 'Transactional outbox with one consumer, made by dynamodb-outbox',
       synthesizer: new DefaultStackSynthesizer({ generateBootstrapVersionRule: false }) as IStackSynthesizer,
     })
     const topic = new Topic(this, 'Alarms') as ITopic
-    const outbox = new TransactionalOutbox(this, 'Outbox', { alarms: { topic } })
+    const outbox = new TransactionalOutbox(this, 'Outbox', { alarms: { topic }, verify })
     const handler = this.createHandler()
     const consumer = outbox.addConsumer('Consumer', { handler, emitsEvents: true })
     const writer = new ManagedPolicy(this, 'WriterPolicy', {
@@ -36,7 +36,8 @@ export class TemplateStack extends Stack {
     const operator = new ManagedPolicy(this, 'OperatorPolicy', { description: 'Allows the command dynamodb-outbox' })
     outbox.grantOperate(operator)
     consumer.grantOperate(operator)
-    this.takeCodeFromBucket({ relay: outbox.relay, sweeper: outbox.sweeper, consumer: handler })
+    const { relay, sweeper, verifier } = outbox
+    this.takeCodeFromBucket({ relay, sweeper, ...(verifier && { verifier }), consumer: handler })
 
     this.output({
       OutboxTable: [outbox.table.tableName, 'Set OUTBOX_TABLE to this name in functions that write events'],

@@ -1,7 +1,8 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
-import { paginateGetParametersByPath, SSMClient } from '@aws-sdk/client-ssm'
-import { type DeployedOutbox, readDeployedOutboxes, SYSTEMS_PATH } from '../deployed-names.ts'
+import { SSMClient } from '@aws-sdk/client-ssm'
+import { readSystemParameters } from '../aws/system-parameters.ts'
+import { type DeployedOutbox, readDeployedOutboxes } from '../deployed-names.ts'
 import { covers, type OutboxSystem } from '../ops/system.ts'
 import { shellWord } from '../ops/words.ts'
 import { given } from '../options.ts'
@@ -62,7 +63,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   const whole =
     byName?.entry ??
     choose(
-      await readAll(new SSMClient({ ...withTimeout(), ...region })),
+      readDeployedOutboxes(await readSystemParameters(new SSMClient({ ...withTimeout(), ...region }))),
       options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM'],
     )
   const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
@@ -140,13 +141,6 @@ function consumerIn(env: Io['env']): readonly string[] {
   if (!OUTBOX_TABLE || !LEDGER_TABLE || !QUEUE_URL || !DEAD_LETTER_QUEUE_URL) return []
   const name = QUEUE_URL.replace(/^.*\/|\.fifo$/g, '')
   return [`${name}=${LEDGER_TABLE},${QUEUE_URL},${DEAD_LETTER_QUEUE_URL}`]
-}
-
-async function readAll(client: SSMClient): Promise<readonly DeployedOutbox[]> {
-  const parameters: { name: string; value: string }[] = []
-  for await (const page of paginateGetParametersByPath({ client }, { Path: SYSTEMS_PATH, Recursive: true }))
-    for (const { Name = '', Value = '' } of page.Parameters ?? []) parameters.push({ name: Name, value: Value })
-  return readDeployedOutboxes(parameters)
 }
 
 function choose(entries: readonly DeployedOutbox[], wanted: string | undefined): DeployedOutbox {

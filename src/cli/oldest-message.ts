@@ -1,13 +1,15 @@
 import { CloudWatchClient, GetMetricStatisticsCommand } from '@aws-sdk/client-cloudwatch'
 import { systemClock } from '../clock.ts'
+import { STUCK } from '../deployed-settings.ts'
 import { queueName } from '../ops/sqs-queues.ts'
 import type { OutboxSystem } from '../ops/system.ts'
+import { isFifo } from '../options.ts'
 import type { Environment } from '../settings.ts'
 import { withTimeout } from './client-settings.ts'
 
 const WINDOW_MS = 600_000
 
-/** Asks CloudWatch for the age of a queue's oldest message. The answer is a few minutes old. */
+/** Asks CloudWatch for the age of a queue's oldest message. The answer is a few minutes old. On a standard queue, it may be too low. */
 export function askCloudWatch(
   region: { readonly region?: string },
   env: Environment,
@@ -18,19 +20,48 @@ export function askCloudWatch(
     const isLocal = queueUrl.startsWith('http:') || Boolean(env['AWS_ENDPOINT_URL_SQS'] || env['AWS_ENDPOINT_URL'])
     if (isLocal && !env['AWS_ENDPOINT_URL_CLOUDWATCH']) return undefined
     client ??= new CloudWatchClient({ ...withTimeout(), ...region })
-    const now = systemClock.now()
+    const read = createReader(client, queueUrl)
+    const ages = await read('ApproximateAgeOfOldestMessage', 'Maximum', { windowMs: WINDOW_MS, periodMs: 60_000 })
+    const seconds = ages.get(Math.max(...ages.keys()))
+    const ageMs = seconds === undefined ? undefined : seconds * 1000
+    const stuckMs = isFifo(queueUrl) ? 0 : await readStuckMs(read)
+    return stuckMs > (ageMs ?? 0) ? stuckMs : ageMs
+  }
+}
+
+type Range = { readonly windowMs: number; readonly periodMs: number }
+/** The values of a metric, by the start of their periods in ms since 1970. */
+type Reader = (metric: string, statistic: 'Maximum' | 'Sum', range: Range) => Promise<ReadonlyMap<number, number>>
+
+function createReader(client: CloudWatchClient, queueUrl: string): Reader {
+  const now = systemClock.now()
+  return async (MetricName, statistic, { windowMs, periodMs }) => {
     const { Datapoints = [] } = await client.send(
       new GetMetricStatisticsCommand({
         Namespace: 'AWS/SQS',
-        MetricName: 'ApproximateAgeOfOldestMessage',
+        MetricName,
         Dimensions: [{ Name: 'QueueName', Value: queueName(queueUrl) }],
-        StartTime: new Date(now - WINDOW_MS),
+        StartTime: new Date(now - windowMs),
         EndTime: new Date(now),
-        Period: 60,
-        Statistics: ['Maximum'],
+        Period: periodMs / 1000,
+        Statistics: [statistic],
       }),
     )
-    const seconds = Datapoints.sort((a, b) => Number(b.Timestamp) - Number(a.Timestamp))[0]?.Maximum
-    return seconds === undefined ? undefined : seconds * 1000
+    return new Map(Datapoints.map((point) => [Number(point.Timestamp), point[statistic] ?? 0]))
   }
+}
+
+/** The age of a standard queue leaves out messages that were received three times. This judges as MessagesStuck does. */
+async function readStuckMs(read: Reader): Promise<number> {
+  const range = { windowMs: 86_400_000, periodMs: STUCK.periodMinutes * 60_000 }
+  const [held, deleted] = await Promise.all([
+    read('ApproximateNumberOfMessagesNotVisible', 'Maximum', range),
+    read('NumberOfMessagesDeleted', 'Sum', range),
+  ])
+  const isStuck = (at: number): boolean => (held.get(at) ?? 0) - STUCK.periods * (deleted.get(at) ?? 0) >= 1
+  const newest = Math.max(...held.keys())
+  if (newest < systemClock.now() - WINDOW_MS - range.periodMs) return 0
+  let periods = 0
+  while (isStuck(newest - periods * range.periodMs)) periods += 1
+  return periods > STUCK.periods ? (periods - 1) * range.periodMs : 0
 }

@@ -175,3 +175,6 @@ export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<
 
 /** The alarm for new dead letters also counts these requests to the ledger table. So nothing else may send one. */
 export const ALARM_OPERATION = 'TransactGetItems'
+
+/** Partition key of the verifier's item in the outbox table. Its sort key is the Region. */
+export const VERIFIER_PK = 'H#verifier'

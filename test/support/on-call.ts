@@ -21,6 +21,8 @@ export const DAY = 86_400_000
 export type Service = Omit<ConsumerOptions, 'name' | 'queue' | 'ledger'> & {
   /** Like a released consumer, it only sends copies. */
   readonly withoutLetters?: boolean
+  /** The client of its ledger. */
+  readonly client?: DynamoDBClient
 }
 
 export type OnCall = Awaited<ReturnType<typeof openOnCall>>
@@ -52,8 +54,8 @@ export async function openOnCall(dynamo: DynamoDBClient, services: Record<string
     const [queue, deadLetters] = [create(name), create(`${name}-dead`)]
     const urls = { queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
     const ledgerTable = `${name}-${clock.id()}`
-    const build = ({ withoutLetters, ...options }: Service) => {
-      const whole = createLedger({ client: dynamo, tableName: ledgerTable, clock })
+    const build = ({ withoutLetters, client = dynamo, ...options }: Service) => {
+      const whole = createLedger({ client, tableName: ledgerTable, clock })
       const { letters: _, ...released } = whole
       const ledger = withoutLetters ? released : whole
       return createConsumer({

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { systemClock } from '../../clock.ts'
 import type { Concern } from '../../ops/inspect/concerns.ts'
 import { type OutboxStatus, type RowCount, readStatus } from '../../ops/inspect/status.ts'
+import type { Verified } from '../../ops/inspect/verified.ts'
 import type { QueueDepth } from '../../ops/sqs-queues.ts'
 import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
@@ -46,7 +47,7 @@ function interval(given: string | true): number {
 }
 
 export function renderStatus(status: OutboxStatus, outboxTable: string | undefined, width: number): string {
-  const { at, pending, waiting, workers, dead, sweepers, consumers } = status
+  const { at, pending, waiting, workers, dead, sweepers, consumers, verified } = status
   const outbox: readonly (readonly [string, string])[] = [
     ['outbox table', outboxTable ?? ''],
     ['pending', rows(pending)],
@@ -59,6 +60,7 @@ export function renderStatus(status: OutboxStatus, outboxTable: string | undefin
       `sweeper ${region}`,
       `ran ${duration(agoMs)} ago, saw ${count(seen, 'pending row')}`,
     ]),
+    ...(verified === undefined ? [] : [['verifier', lastPass(verified, at)] as const]),
   ]
   const fields = [['at', time(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
   const queues = consumers.map(({ name, queue, deadLetters }) => [
@@ -77,6 +79,11 @@ export function renderStatus(status: OutboxStatus, outboxTable: string | undefin
 function rows({ count: amount, capped, oldestMs }: RowCount): string {
   const many = `${capped ? 'at least ' : ''}${count(amount, 'row')}`
   return oldestMs === undefined ? many : `${many}, the oldest ${duration(oldestMs)} old`
+}
+
+function lastPass({ at, checked, unaccounted }: Verified, now: number): string {
+  if (at === undefined) return 'has had no whole pass yet'
+  return `checked ${count(checked, 'delivery', 'deliveries')} ${duration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted`
 }
 
 function depth({ visible, inFlight, unread }: QueueDepth): string[] {

@@ -12,7 +12,15 @@ import { nameConsumers, type TemplateConsumer } from '../template/consumer-part.
 import { readConsumers } from '../template/read-consumers.ts'
 import { archiveOf, repeatConsumer, type Template } from '../template/repeat-consumer.ts'
 
-type Options = { readonly out: string; readonly keep?: string; readonly yes?: boolean; readonly json?: boolean }
+type Options = {
+  readonly out: string
+  readonly keep?: string
+  readonly verify?: boolean
+  readonly yes?: boolean
+  readonly json?: boolean
+}
+
+const WITHOUT_VERIFIER = 'The new template lacks the verifier and its alarms. To keep them, add --verify.'
 
 /** Writes the template and the code that the build has created from the constructs. */
 export function templateCommand(io: Io): Command {
@@ -21,15 +29,17 @@ export function templateCommand(io: Io): Command {
     summary: 'write a CloudFormation template for an outbox and its consumers',
     examples: ['template payment.ts shipping.ts --out infra/', 'template --out infra/'],
   }
-  return createCommand<Options>(about, io, async ({ out, keep, yes, json }, sources) => {
+  return createCommand<Options>(about, io, async ({ out, keep, verify = false, yes, json }, sources) => {
     const path = join(out, 'template.json')
     if (existsSync(path) && !yes)
       throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
     const consumers = nameConsumers(await readAll(sources, io), keep)
-    const contents = await render(consumers)
+    const contents = await render(consumers, verify)
     const template = String(contents['template.json'])
+    const before = await readFile(path, 'utf8').catch(() => '')
     const warnings = [
-      ...describeLostStores(await readFile(path, 'utf8').catch(() => ''), template),
+      ...describeLostStores(before, template),
+      ...(!verify && before.includes('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
       ...describe(consumers, template),
     ]
     await mkdir(out, { recursive: true })
@@ -46,6 +56,7 @@ export function templateCommand(io: Io): Command {
     .argument('[file...]', 'modules that export the options of createConsumer; default: one consumer for all events')
     .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')
     .option('--keep <consumer>', 'the consumer that keeps the queue and ledger of a template without files')
+    .option('--verify', 'add a function that runs verify once a day, and its alarms')
     .option('--yes', 'replace an existing template')
     .option('--json', JSON_HELP)
 }
@@ -58,11 +69,18 @@ async function readAll(files: readonly string[], { signal }: Io): Promise<readon
 }
 
 /** The files to write, by their names. */
-async function render(consumers: readonly TemplateConsumer[]): Promise<Record<string, string | Uint8Array>> {
+async function render(
+  consumers: readonly TemplateConsumer[],
+  verify: boolean,
+): Promise<Record<string, string | Uint8Array>> {
   const folder = builtFolder()
-  const built = await readFile(join(folder, 'template.json'), 'utf8')
+  const built = await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8')
   const codeOf = async (name: string) => zip('index.mjs', await readFile(join(folder, name, 'index.mjs')))
-  const code = { 'relay.zip': await codeOf('relay'), 'sweeper.zip': await codeOf('sweeper') }
+  const code = {
+    'relay.zip': await codeOf('relay'),
+    'sweeper.zip': await codeOf('sweeper'),
+    ...(verify && { 'verifier.zip': await codeOf('verifier') }),
+  }
   if (consumers.length === 0) return { 'template.json': built, ...code }
   const { template, routesFile } = repeatConsumer(JSON.parse(built), consumers)
   const layer = routesFile && { [archiveOf(routesFile)]: zip(routesFile.name, Buffer.from(routesFile.text)) }

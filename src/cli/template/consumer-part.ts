@@ -20,7 +20,7 @@ export function nameConsumers(outlines: readonly ConsumerOutline[], keep: string
   const consumers = outlines.map((outline) => {
     const { name } = outline
     const id = name === keep ? BUILT_ID : name.replace(/(?:^|[._-]+)(.?)/g, (_, first: string) => first.toUpperCase())
-    return { outline, id, archive: /^(relay|sweeper)$/i.test(name) ? `${name}.consumer.zip` : `${name}.zip` }
+    return { outline, id, archive: /^(relay|sweeper|verifier)$/i.test(name) ? `${name}.consumer.zip` : `${name}.zip` }
   })
   for (const same of Map.groupBy(consumers, ({ id }) => id.toLowerCase()).values()) {
     if (same.length === 1) continue

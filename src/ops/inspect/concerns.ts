@@ -1,12 +1,14 @@
 import { errorName } from '../../errors.ts'
-import { given } from '../../options.ts'
+import { given, isFifo } from '../../options.ts'
 import type { HeldGroup } from '../dead-letters/stored-letters.ts'
 import type { PauseState } from '../pause.ts'
 import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../sqs-queues.ts'
 import { type CheckedSystem, consumerOf, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
+import { aboutFillingQueues } from './in-flight.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
+import { aboutVerified } from './verified.ts'
 
 /** Something that needs attention. */
 export type Concern = {
@@ -20,6 +22,9 @@ export type Concern = {
     | 'held'
     | 'paused'
     | 'queue'
+    | 'filling'
+    | 'stuck'
+    | 'unaccounted'
     | 'unread'
   readonly text: string
   /** In ms since 1970. */
@@ -60,8 +65,11 @@ export async function readBacklogs(
       why = isDenied(error) ? 'that needs cloudwatch:GetMetricStatistics' : errorName(error)
       return undefined
     })
-    if (ageMs === undefined) unchecked.add(`how long the messages of ${name} have waited: ${why}`)
     const isExplained = explained.some(({ queueUrl }) => queueUrl === queue.queueUrl)
+    const what = `how long the messages of ${name} have waited`
+    if (ageMs === undefined) unchecked.add(`${what}: ${why}`)
+    else if (!isFifo(queue.queueUrl) && queue.inFlight > 0 && !isExplained && ageMs <= OLD_MESSAGE_MS)
+      unchecked.add(`${what}: the age of a standard queue leaves out those that were received three times`)
     return { name, ageMs, isExplained, ...queue, ...(await readQueueTimes(system.sqs, queue.queueUrl)) }
   }
   return Promise.all(consumers.filter(({ queue }) => queue.visible + queue.inFlight > 0).map(read))
@@ -83,14 +91,20 @@ export function judgeStatus(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
   return {
-    concerns: [...aboutOutbox(facts, system), ...aboutHandlers(facts, leftover), ...aboutQueues(facts, backlogs)],
+    concerns: [
+      ...aboutOutbox(facts, system),
+      ...aboutHandlers(facts, leftover),
+      ...aboutQueues(facts, backlogs),
+      ...aboutFillingQueues(facts),
+      ...aboutVerified(facts.verified),
+    ],
     notes: [
       ...aboutLeftovers(leftover),
       ...unexplained.map(
         ({ name, inFlight, visibilityMs }) =>
           `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
           `not start, as after a bad deployment, they and their groups wait for the queue's visibility timeout` +
-          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback.`,
+          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. If it cannot use its ledger, its log says "ledger unavailable".`,
       ),
     ],
   }
@@ -194,8 +208,9 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
 }
 
 function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<Concern> {
-  for (const { name, ageMs = 0, retentionMs } of backlogs) {
-    const end = retentionMs === undefined ? '' : `. SQS deletes it at ${time(at - ageMs + retentionMs)}`
+  for (const { name, queueUrl, ageMs = 0, retentionMs } of backlogs) {
+    const orEarlier = isFifo(queueUrl) ? '' : ', or earlier'
+    const end = retentionMs === undefined ? '' : `. SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
     if (ageMs > OLD_MESSAGE_MS)
       yield { kind: 'queue', text: `a message of ${name} has waited for ${duration(ageMs)}${end}`, since: at - ageMs }
   }

@@ -2,6 +2,7 @@ import type { Heartbeat } from '../../table/heartbeat.ts'
 import type { PauseState } from '../pause.ts'
 import type { QueueDepth } from '../sqs-queues.ts'
 import type { Failures } from './failures.ts'
+import type { Verified } from './verified.ts'
 
 export type RowCount = {
   readonly count: number
@@ -37,4 +38,6 @@ export type StatusFacts = Pulse &
     readonly workers: readonly (RowCount & { readonly source: string })[]
     readonly dead: RowCount
     readonly pauses: readonly PauseState[]
+    /** Only if the outbox has `verify: true`, and its verifier has run. */
+    readonly verified?: Verified
   }

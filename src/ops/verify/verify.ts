@@ -9,7 +9,9 @@ import type { ProgressOptions } from '../progress.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { acceptLoss } from './accept.ts'
 import { AFTER_SECONDS, type CheckOptions, type Loss, openCheck } from './check.ts'
+import { openEarlierLosses } from './earlier-losses.ts'
 import { addUnchecked, type Findings, findingsOf, MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
+import { eventOf, hasExpired, totalOf } from './kept-losses.ts'
 import { READS_AT_ONCE } from './look-up.ts'
 import { beginPass, continuePass } from './pass.ts'
 import { createRepair, type UnrepairedReason } from './repair.ts'
@@ -62,6 +64,7 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
  * Checks whether each event has reached each handler that owes it, and names those that have not. It reads all rows that
  * the outbox table still keeps, if `onEstimate` agrees, and looks each up where the relay has sent it. It also finds
  * redriven and parked events whose message never came. It never asks SQS, so a long backlog looks the same as a loss.
+ * With `verify: true` on the outbox, it includes the losses that the verifier has stored, also if their rows have expired.
  *
  * Without `repair` or `accept`, it writes nothing. You can stop it at any time, and run it twice at the same time. A
  * repair can run an event after later ones of its group: call it without `repair` first, and look at `overtaken`.
@@ -96,13 +99,33 @@ export async function verify(outbox: OutboxSystem, options: VerifyOptions): Prom
       noted.count += 1
       if (noted.events.length < MOST_EVENTS) noted.events.push(loss.found)
     })
-  const onLosses = repair
+  const act = repair
     ? createRepair(system, { act: signature({ ...repair, at: pass.began }), perSecond, signal, report })
     : accept && acceptAll(accept)
 
   const check = await openCheck(system, options)
+  const earlier = await openEarlierLosses(check)
+  const onLosses = (losses: readonly Loss[]): unknown => {
+    earlier?.note(losses)
+    return act?.(losses)
+  }
   await continuePass(check, pass, given({ signal, onProgress, onLosses }))
   if (!pass.whole) addUnchecked(tally, 'the rest of the table: the call was stopped')
+  else if (earlier !== undefined) {
+    const rest = await earlier.rest()
+    const isGone = (one: { readonly expires?: number }): boolean => hasExpired(one, system.clock.now())
+    const gone = totalOf({ listed: rest.listed.filter(isGone), counted: rest.counted.filter(isGone) })
+    const events = rest.listed.map(eventOf)
+    tally.checked += gone
+    tally.unaccounted += totalOf(rest)
+    tally.events.push(...events.slice(0, MOST_EVENTS - tally.events.length))
+    if (repair && gone > 0) unrepaired.gone = (unrepaired.gone ?? 0) + gone
+    if (accept) {
+      await earlier.accept(signature({ ...accept, at: system.clock.now() }))
+      noted.count += totalOf(rest)
+      noted.events.push(...events.slice(0, MOST_EVENTS - noted.events.length))
+    }
+  }
   if (accept === undefined)
     return {
       ...findingsOf(tally),

@@ -20,10 +20,10 @@ const COMMAND = [
 type Typed = { code: number; out: string; words: string; peakMb: number }
 
 /** Opens a system for one scene, and a shell for the person on call. `DRILL_PRINT=1` shows that shell. */
-export async function openDrill(services: Record<string, Service>) {
+export async function openDrill(services: Record<string, Service>, options?: { fifo: boolean }) {
   const engine = await startDynamo()
   onTestFinished(engine.stop)
-  const world = await openOnCall(engine.client, services)
+  const world = await openOnCall(engine.client, services, options)
   onTestFinished(world.stop)
   const { outboxTable, consumers } = world.system
   const region = await engine.client.config.region()

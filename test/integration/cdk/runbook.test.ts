@@ -10,8 +10,12 @@ const entries = parts.map((entry) => [entry.split('\n', 1)[0] ?? '', entry] as c
 
 it('docs/runbook.md has one entry for each alarm of the constructs', { timeout: 30_000 }, () => {
   const template = synthesise((stack) => {
-    const outbox = new TransactionalOutbox(stack, 'Outbox', { globalTable: true, alarms: { causes: true } })
-    outbox.addConsumer('Orders', { handler: someFunction(stack), consumerName: 'orders' })
+    const outbox = new TransactionalOutbox(stack, 'Outbox', {
+      globalTable: true,
+      verify: true,
+      alarms: { causes: true },
+    })
+    outbox.addConsumer('Orders', { handler: someFunction(stack), consumerName: 'orders', fifo: false })
   })
   const alarms = Object.keys(resourcesOf(template, 'AWS::CloudWatch::Alarm')).map((id) => id.replace(/^.*Alarms/, ''))
   // A title names one alarm, or several with a comma between them.

@@ -1,0 +1,49 @@
+import type { SSMClient } from '@aws-sdk/client-ssm'
+import middy from '@middy/core'
+import type { Context } from 'aws-lambda'
+import { readSystemParameters } from '../../src/aws/system-parameters.ts'
+import { systemClock } from '../../src/clock.ts'
+import { queuesOf, readDeployedOutboxes, SYSTEMS_PATH } from '../../src/deployed-names.ts'
+import { OutboxError } from '../../src/errors.ts'
+import type { OutboxSystem } from '../../src/ops/system.ts'
+import { runVerifier, type VerifierReport } from '../../src/ops/verify/verifier.ts'
+import { OUTBOX_SERVICE } from '../../src/telemetry.ts'
+import { createPowertools } from './powertools.ts'
+
+type VerifierOptions = Pick<OutboxSystem, 'dynamo' | 'sqs' | 'clock'> & {
+  readonly outboxTable: string
+  readonly ssm: SSMClient
+}
+
+/** Time for the last step, and for storing the result, in ms. */
+const RESERVE_MS = 60_000
+
+/** The function of `verify: true`. It reads the consumers anew each time, because other stacks add them. */
+export function createVerifier({
+  ssm,
+  ...system
+}: VerifierOptions): (event: unknown, context: Context) => Promise<VerifierReport> {
+  const { outboxTable, clock = systemClock } = system
+  const { logger, telemetry, middleware } = createPowertools(OUTBOX_SERVICE, outboxTable)
+  const run = async (_: unknown, context: Context): Promise<VerifierReport> => {
+    const until = clock.now() + context.getRemainingTimeInMillis() - RESERVE_MS
+    const parameters = await readSystemParameters(ssm)
+    const outbox = readDeployedOutboxes(parameters).find((one) => one.outboxTable === outboxTable)
+    // Without consumers, every pass would be `ok`.
+    if (outbox === undefined)
+      throw new OutboxError(
+        'INVALID_SETTING',
+        `No SSM parameter under ${SYSTEMS_PATH} names table ${outboxTable}. Deploy the stack of the outbox again.`,
+      )
+    const consumers = outbox.consumers.map(({ handler: _, untied: __, ...consumer }) => consumer)
+    const report = await runVerifier({ ...system, consumers }, { until, queueUrls: queuesOf(parameters, outbox) })
+    const findings = report.unaccounted + report.unchecked.length
+    // The alarm VerifierLate goes off when this metric stops.
+    if (!report.isLate) telemetry.count('unverified', findings)
+    if (report.isLate) logger.error('no pass was whole for two days', report)
+    else if (findings > 0) logger.error('events are unaccounted or unchecked; run `dynamodb-outbox verify`', report)
+    else logger.info(report.seen === undefined ? 'nothing is unaccounted' : 'the pass goes on in the next run', report)
+    return report
+  }
+  return middy(run, { timeoutEarlyInMillis: 0 }).use(middleware)
+}

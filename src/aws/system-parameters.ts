@@ -1,0 +1,10 @@
+import { paginateGetParametersByPath, type SSMClient } from '@aws-sdk/client-ssm'
+import { type Parameter, SYSTEMS_PATH } from '../deployed-names.ts'
+
+/** All parameters that the constructs have written in this account and Region. Throws errors of the AWS SDK. */
+export async function readSystemParameters(client: SSMClient): Promise<readonly Parameter[]> {
+  const parameters: Parameter[] = []
+  for await (const page of paginateGetParametersByPath({ client }, { Path: SYSTEMS_PATH, Recursive: true }))
+    for (const { Name = '', Value = '' } of page.Parameters ?? []) parameters.push({ name: Name, value: Value })
+  return parameters
+}

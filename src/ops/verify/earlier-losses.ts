@@ -1,0 +1,87 @@
+import { OutboxError } from '../../errors.ts'
+import { eachAtOnce } from '../../pool.ts'
+import type { HistoryEntry } from '../../table/history.ts'
+import { ifAllowed } from '../unchecked.ts'
+import { acceptLoss } from './accept.ts'
+import type { Check, Loss } from './check.ts'
+import { readVerifierState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
+import {
+  type CountedLosses,
+  collectLosses,
+  eventOf,
+  type KeptLoss,
+  type KeptLosses,
+  noLosses,
+  recipientOf,
+  stillOpen,
+  unproven,
+} from './kept-losses.ts'
+import { READS_AT_ONCE } from './look-up.ts'
+
+/** The losses that the verifier has stored, for one call of `verify`. */
+export type EarlierLosses = {
+  /** Gets the losses that the call finds itself. */
+  readonly note: (losses: readonly Loss[]) => void
+  /** After a whole pass: those that it has not found, usually because their rows have expired. */
+  readonly rest: () => Promise<KeptLosses>
+  /** After a whole pass that has accepted its own losses: accepts the others, and removes all from the stored result. */
+  readonly accept: (act: Omit<HistoryEntry, 'action'>) => Promise<void>
+}
+
+const MOST_TRIES = 5
+
+/** Undefined if there is no verifier. */
+export async function openEarlierLosses(check: Check): Promise<EarlierLosses | undefined> {
+  const { system } = check
+  const what = `the losses of earlier days: that needs dynamodb:Query on table ${system.outboxTable}`
+  const { state } = (await ifAllowed(readVerifierState(system), what, check.unchecked)) ?? {}
+  if (state === undefined) return undefined
+  const [found, again] = [noLosses(), new Set<KeptLoss>()]
+  const isOwn = (loss: KeptLoss | CountedLosses): boolean => isInSight(check, state, loss)
+  return {
+    note: collectLosses(check, state.losses, found, again),
+    rest: async () => ({
+      listed: await stillOpen(
+        check,
+        state.losses.listed.filter((loss) => isOwn(loss) && !again.has(loss)),
+      ),
+      counted: unproven(check, state.losses, found, false).filter(isOwn),
+    }),
+    accept: (act) => acceptStored(check, state.losses, act),
+  }
+}
+
+/**
+ * A call may leave out a consumer, and must then leave its losses alone. But if the verifier no longer knows the consumer
+ * either, it was removed, and any call has to be able to accept them.
+ */
+function isInSight(check: Check, { last }: VerifierState, loss: KeptLoss | CountedLosses): boolean {
+  const recipient = recipientOf(check, loss)
+  return recipient === undefined ? !last?.consumers.includes(loss.consumer) : recipient.unknown === undefined
+}
+
+/** The notes come first. So after a crash, the verifier drops these losses by itself, or the next call does. */
+async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEntry, 'action'>): Promise<void> {
+  const { system } = check
+  const nameOf = ({ id, consumer, ledgerTable }: KeptLoss): string => `${consumer} ${ledgerTable} ${id}`
+  const names = new Set(shown.listed.map(nameOf))
+  for (let tries = 0; tries < MOST_TRIES; tries++) {
+    const { state, revision = 0 } = (await readVerifierState(system)) ?? {}
+    if (state === undefined) return
+    const open = await stillOpen(check, state.losses.listed)
+    // The verifier may have stored a loss since, which the operator has not seen.
+    const { own = [], others = [] } = Object.groupBy(open, (loss) =>
+      isInSight(check, state, loss) && names.has(nameOf(loss)) ? 'own' : 'others',
+    )
+    await eachAtOnce(own, READS_AT_ONCE, async (loss) => {
+      const recipient = recipientOf(check, loss)
+      if (recipient !== undefined) await acceptLoss({ found: eventOf(loss), recipient }, act)
+    })
+    const losses = { listed: others, counted: state.losses.counted.filter((some) => !isInSight(check, state, some)) }
+    // A pass in progress has counted what is accepted now, so it begins again.
+    const next = { ...state, losses, accepted: act, running: undefined }
+    const last = state.last && { last: { ...state.last, sight: undefined } }
+    if (await writeVerifierState(system, revision, { ...next, ...last })) return
+  }
+  throw new OutboxError('UNAVAILABLE', 'The verifier keeps changing its stored result. Accept the events again.')
+}

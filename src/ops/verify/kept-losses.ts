@@ -1,0 +1,111 @@
+import { eachAtOnce } from '../../pool.ts'
+import { stillLost } from './accept.ts'
+import type { Check, Loss } from './check.ts'
+import { MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
+import { READS_AT_ONCE } from './look-up.ts'
+import type { Recipient } from './recipients.ts'
+
+/** A loss as the verifier remembers it. It has no key, group or data, so `forget` need not look here. */
+export type KeptLoss = UnaccountedEvent & {
+  /** Tells apart consumers with the same name. */
+  readonly ledgerTable: string
+  /** The start of the hour in which its outbox row expires, in ms since 1970. Absent if no row expires with it. */
+  readonly expires?: number
+}
+
+/** Losses beyond the first 1,000: those of one consumer whose rows expire in the same hour. */
+export type CountedLosses = Pick<KeptLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
+
+/** Plain JSON. */
+export type KeptLosses = { readonly listed: KeptLoss[]; readonly counted: CountedLosses[] }
+
+type Owner = Pick<KeptLoss, 'consumer' | 'ledgerTable'>
+
+const HOUR_MS = 3_600_000
+
+export const noLosses = (): KeptLosses => ({ listed: [], counted: [] })
+
+export function totalOf({ listed, counted }: KeptLosses): number {
+  return counted.reduce((sum, { count }) => sum + count, listed.length)
+}
+
+export function eventOf({ id, consumer, handlers }: KeptLoss): UnaccountedEvent {
+  return { id, consumer, handlers }
+}
+
+/** The consumer that has a loss, if the system still has it. Its ledger may have been restored under another name. */
+export function recipientOf({ recipients }: Check, { consumer, ledgerTable }: Owner): Recipient | undefined {
+  const named = recipients.all.filter(({ name }) => name === consumer)
+  return named.find((one) => one.ledgerTable === ledgerTable) ?? (named.length === 1 ? named[0] : undefined)
+}
+
+/**
+ * Collects the losses of a pass in `found`. Those that `before` lists go into `again` instead, so that none is counted
+ * twice.
+ */
+export function collectLosses(check: Check, before: KeptLosses, found: KeptLosses, again = new Set<KeptLoss>()) {
+  const known = Map.groupBy(before.listed, ({ id }) => id)
+  return (losses: readonly Loss[]): void => {
+    for (const { found: lost, recipient, event } of losses) {
+      const same = known.get(lost.id)?.find((one) => recipientOf(check, one) === recipient)
+      const expires = Math.floor((event?.expires ?? Number.NaN) / HOUR_MS) * HOUR_MS
+      if (same !== undefined) again.add(same)
+      else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(Number.isFinite(expires) && { expires }) })
+    }
+  }
+}
+
+function addLoss({ listed, counted }: KeptLosses, loss: KeptLoss): void {
+  if (listed.length < MOST_EVENTS) listed.push(loss)
+  else addCount(counted, loss, 1)
+}
+
+function addCount(counted: CountedLosses[], of: Omit<CountedLosses, 'count'>, count: number): void {
+  const { consumer, ledgerTable, expires } = of
+  const same = counted.find((one) => isSameKind(one, of))
+  if (same !== undefined) same.count += count
+  else counted.push({ consumer, ledgerTable, count, ...(expires !== undefined && { expires }) })
+}
+
+function isSameKind(one: Omit<CountedLosses, 'count'>, other: Omit<CountedLosses, 'count'>): boolean {
+  return one.expires === other.expires && one.consumer === other.consumer && one.ledgerTable === other.ledgerTable
+}
+
+export function hasExpired({ expires }: Pick<KeptLoss, 'expires'>, now: number): boolean {
+  return expires !== undefined && expires <= now
+}
+
+/**
+ * The counted losses that a whole pass has not found again, and of which that proves nothing: their rows may be gone, or
+ * it could not look at their consumer. `wasDenied`: it has lost the access to some ledger on its way.
+ */
+export function unproven(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): CountedLosses[] {
+  const { now } = check.times()
+  return before.counted.flatMap((some) => {
+    const recipient = recipientOf(check, some)
+    if (recipient !== undefined && recipient.unknown === undefined && !wasDenied && !hasExpired(some, now)) return []
+    const isSame = (one: KeptLoss | CountedLosses): boolean => isSameKind(one, some)
+    const count = some.count - totalOf({ listed: found.listed.filter(isSame), counted: found.counted.filter(isSame) })
+    return count > 0 ? [{ ...some, count }] : []
+  })
+}
+
+/** What is lost after a whole pass. A listed loss leaves only through {@link stillOpen}. */
+export function mergeLosses(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): KeptLosses {
+  const merged = { listed: [...before.listed], counted: unproven(check, before, found, wasDenied) }
+  for (const loss of found.listed) addLoss(merged, loss)
+  for (const some of found.counted) addCount(merged.counted, some, some.count)
+  return merged
+}
+
+/** Leaves out what was handled, closed, forgotten or accepted since. It asks only the ledgers. */
+export async function stillOpen(check: Check, listed: readonly KeptLoss[]): Promise<KeptLoss[]> {
+  const open: (KeptLoss | undefined)[] = []
+  await eachAtOnce(listed.entries(), READS_AT_ONCE, async ([n, loss]) => {
+    const recipient = recipientOf(check, loss)
+    const recipients = { ...check.recipients, all: recipient === undefined ? [] : [recipient] }
+    const lost = await stillLost({ ...check, recipients }, eventOf(loss))
+    open[n] = lost && { ...loss, ...lost }
+  })
+  return open.filter((loss) => loss !== undefined)
+}

@@ -1,0 +1,192 @@
+import { SSMClient } from '@aws-sdk/client-ssm'
+import { Duration, NestedStack, Stack } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { User } from 'aws-cdk-lib/aws-iam'
+import { Key } from 'aws-cdk-lib/aws-kms'
+import type { Context } from 'aws-lambda'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { createVerifier } from '../../../functions/runtime/create-verifier.ts'
+import { VERIFIER } from '../../../src/deployed-settings.ts'
+import { redrive } from '../../../src/ops/index.ts'
+import {
+  createApp,
+  permissionsOf,
+  resourceOf,
+  resourcesOf,
+  someFunction,
+  statementsIn,
+  synthesise,
+  textOf,
+} from '../../support/cdk.ts'
+import { awsError } from '../../support/faults.ts'
+import { DAY } from '../../support/on-call.ts'
+import { neededFor, resourceName } from '../../support/policies.ts'
+import { LATER } from '../../support/verified.ts'
+import { openWatched, through } from '../../support/verifier.ts'
+
+const withVerify = (verify: boolean): Template =>
+  synthesise((stack) => {
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { verify })
+    outbox.addConsumer('Shop', { handler: someFunction(stack) })
+  })
+const template = withVerify(true)
+afterEach(() => vi.restoreAllMocks())
+
+describe('the construct', () => {
+  it('adds a function, its schedule and two alarms, and changes no other resource', () => {
+    const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
+    expect(after).toMatchObject(before)
+    const added = Object.keys(after).filter((id) => !(id in before))
+    expect(added.filter((id) => !id.startsWith('OutboxVerifier')).map((id) => id.slice(0, -8))).toEqual([
+      'OutboxAlarmsUnverified',
+      'OutboxAlarmsVerifierLate',
+    ])
+    expect(JSON.stringify(before)).not.toMatch(/verif/i)
+    const { ScheduleExpression, Target } = resourceOf(
+      template,
+      'AWS::Scheduler::Schedule',
+      'VerifierSchedule',
+    ).Properties
+    expect([ScheduleExpression, textOf(Object(Target).Arn)]).toEqual(['rate(15 minutes)', 'OutboxVerifier.Arn'])
+    const MetricName = 'Unverified'
+    template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName, Threshold: 1, TreatMissingData: 'ignore' })
+    const late = { MetricName, ComparisonOperator: 'LessThanThreshold', TreatMissingData: 'breaching' }
+    template.hasResourceProperties('AWS::CloudWatch::Alarm', late)
+  })
+
+  it('needs rows that are kept for four days', () => {
+    const create = (props: object) => () => new TransactionalOutbox(new Stack(createApp(), 'Stack'), 'Outbox', props)
+    expect(create({ verify: true, keepRelayed: Duration.hours(95) })).toThrow(/keepRelayed of at least 4 days/)
+    expect(create({ verify: 'false' })).toThrow(/verify must be true or false/)
+    expect(create({ verify: true, keepRelayed: Duration.days(4) })).not.toThrow()
+    expect(create({ keepRelayed: Duration.days(1) })).not.toThrow()
+  })
+
+  it('may read the ledgers that it sends to in any stack, without a cycle', () => {
+    const app = createApp()
+    const env = { account: '123456789012', region: 'eu-west-1' }
+    const stackNamed = (id: string): Stack => new Stack(app, id, { env })
+    const [shop, later, earlier] = [stackNamed('Shop'), stackNamed('Later'), stackNamed('Earlier')]
+    const outbox = new TransactionalOutbox(shop, 'Outbox', { verify: true })
+    const encryptionKey = new Key(later, 'Key')
+    outbox.addConsumer('Mail', { handler: someFunction(later), emitsEvents: true, encryptionKey })
+    outbox.addConsumer('Nested', { handler: someFunction(new NestedStack(shop, 'Inner')) })
+    outbox.addRoute({
+      to: new SqsDestination(new OutboxConsumer(earlier, 'Stats', { handler: someFunction(earlier) }).queue),
+    })
+    new OutboxConsumer(shop, 'Stranger', { handler: someFunction(shop) })
+    outbox.grantOperate(new User(shop, 'Operator'))
+
+    const own = permissionsOf(Template.fromStack(shop), 'OutboxVerifierRoleDefaultPolicy').join('\n')
+    expect(own).toMatch(/BatchGetItem, dynamodb:Query on .*StatsLedger/)
+    expect(own).toMatch(/BatchGetItem, dynamodb:Query on .*NestedLedger/)
+    expect(own).not.toMatch(/Mail|Stranger/)
+    const [id = '', policy] =
+      Object.entries(resourcesOf(Template.fromStack(later), 'AWS::IAM::Policy')).find(([id]) => /Verifier/.test(id)) ??
+      []
+    expect(textOf(policy?.Properties['Roles'])).toContain('VerifierRole')
+    expect(permissionsOf(Template.fromStack(later), id)).toEqual([
+      'Allow dynamodb:BatchGetItem, dynamodb:Query on OutboxConsumersMailLedger.Arn',
+      'Allow dynamodb:Query on OutboxConsumersMailLedger.Arn/index/open',
+      'Allow kms:Decrypt on Key.Arn',
+    ])
+    const operator = JSON.stringify(
+      Object.entries(Template.fromStack(shop).toJSON()['Resources']).filter(([id]) => id.startsWith('Operator')),
+    )
+    for (const part of ['VerifierLogs', 'VerifierSchedule']) expect(operator).toContain(part)
+  })
+})
+
+describe('the function', () => {
+  const statements = statementsIn(resourceOf(template, 'AWS::IAM::Policy', 'OutboxVerifierRoleDefaultPolicy'))
+  const granted = statements.flatMap(({ Action, Resource, Condition }) =>
+    [Action].flat().flatMap((action) =>
+      [Resource].flat().map((arn) => ({
+        permission: `${action} on ${resourceName(arn)}`,
+        keys: Object(Condition)['ForAllValues:StringEquals']?.['dynamodb:LeadingKeys'] as string[] | undefined,
+      })),
+    ),
+  )
+
+  /** Its clients refuse each request that the synthesized policy does not allow. */
+  async function openFunction() {
+    const world = await openWatched()
+    const { outboxTable, consumers, sqs, clock } = world.system
+    const ids = { [outboxTable]: 'OutboxTable', [world.ledger.tableName]: 'OutboxShopLedger' }
+    const used = new Set<string>()
+    const authorize = (request: string, input: object): void => {
+      for (const needed of neededFor(request, input, (name) => ids[name] ?? name)) {
+        const { pk } = Object(Object(input).Key)
+        if (!granted.some(({ permission, keys }) => permission === needed && (keys?.includes(pk?.S) ?? true)))
+          throw awsError('AccessDeniedException')
+        used.add(needed)
+      }
+    }
+    const dynamo = through(world.system.dynamo, async ({ name, input }, send) => {
+      authorize(`dynamodb:${name}`, input)
+      return send()
+    })
+    const parameters = [
+      { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [world.queue.url] },
+      { kind: 'consumer', handler: 'shop', ...consumers[0] },
+      {
+        kind: 'consumer',
+        handler: 'other',
+        ...consumers[0],
+        name: 'other',
+        ledgerTable: 'other',
+        queueUrl: world.queue.url.replace('shop', 'other'),
+      },
+    ]
+    const ssm = new SSMClient({ region: 'eu-west-1' })
+    vi.spyOn(ssm, 'send').mockImplementation(async ({ input }) => {
+      authorize('ssm:GetParametersByPath', input)
+      return {
+        Parameters: parameters.map((one, n) => ({ Name: `/dynamodb-outbox/Stack/${n}`, Value: JSON.stringify(one) })),
+      }
+    })
+    const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+    vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+    const handler = createVerifier({ outboxTable, dynamo, sqs, ssm, clock })
+    /** Returns the value of the metric. */
+    const invoke = async (ms = VERIFIER.timeoutSeconds * 1000): Promise<string | undefined> => {
+      written.mockClear()
+      await handler({}, { getRemainingTimeInMillis: () => ms } as Context)
+      return /"Unverified":(\d+)/.exec(written.mock.calls.join())?.[1]
+    }
+    return { world, parameters, used, invoke }
+  }
+
+  it('finds a loss with its synthesized permissions, and needs each of them', async () => {
+    const { world, used, invoke } = await openFunction()
+    expect(await invoke()).toBe('0')
+    // Only the check of a redriven letter reads single rows of the outbox.
+    world.refusing.add('pay dead')
+    await world.deliver({ key: 'dead' })
+    await redrive(world.system, { by: 'ann', select: { handler: 'shop/pay' } })
+    await world.lose({ key: 'lost' })
+    world.skip(DAY + LATER)
+    expect(await invoke()).toBe('2')
+    const all = granted.map(({ permission }) => permission).filter((one) => !one.startsWith('logs:'))
+    expect([...used].sort()).toEqual(all.sort())
+    const writes = granted.filter(({ permission }) => permission.includes('UpdateItem'))
+    expect(writes).toEqual([{ permission: 'dynamodb:UpdateItem on OutboxTable', keys: ['H#verifier'] }])
+  })
+
+  it('sends no metric after two days without a whole pass', async () => {
+    const { world, invoke } = await openFunction()
+    expect(await invoke(1000)).toBe('0')
+    world.skip(2 * DAY)
+    expect(await invoke(1000)).toBeUndefined()
+    expect(await invoke()).toBe('0')
+  })
+
+  it('raises the alarm for a ledger that it may not read, and fails without the parameter of its outbox', async () => {
+    const { parameters, invoke } = await openFunction()
+    Object.assign(parameters[1] ?? {}, { ledgerTable: 'not-granted' })
+    expect(await invoke()).toBe('1')
+    parameters.shift()
+    await expect(invoke()).rejects.toThrow(/No SSM parameter under \/dynamodb-outbox\/ names table/)
+  })
+})
