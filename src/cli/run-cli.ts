@@ -13,6 +13,7 @@ import { replayCommand } from './commands/replay.ts'
 import { showCommand } from './commands/show.ts'
 import { statusCommand } from './commands/status.ts'
 import { templateCommand } from './commands/template.ts'
+import { verifyCommand } from './commands/verify.ts'
 import { EXIT, type ExitCode, type Io } from './io.ts'
 
 const EXIT_CODES = `
@@ -55,6 +56,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     deadLettersCommand(io),
     showCommand(io),
     listCommand(io),
+    verifyCommand(io),
     redriveCommand(io, 'redrive'),
     redriveCommand(io, 'discard'),
     pauseCommand(io),

@@ -41,6 +41,8 @@ export type Findings = MaybeUnchecked & {
   readonly accepted?: number
   /** The first 100 groups in which a repair would run an event after later ones. Absent if there are none. */
   readonly overtaken?: readonly OvertakenGroup[]
+  /** Things to know that do not change `ok`, such as a handled type that no route sends. Absent if there are none. */
+  readonly notes?: readonly string[]
 }
 
 /** The findings so far, as plain JSON. */
@@ -54,13 +56,14 @@ export type Tally = {
   readonly skipped: Record<string, number>
   readonly overtaken: OvertakenGroup[]
   readonly unchecked: string[]
+  readonly notes: string[]
 }
 
 export const MOST_EVENTS = 1000
 export const MOST_GROUPS = 100
 
 export function emptyTally(): Tally {
-  const lists = { events: [], overtaken: [], unchecked: [] }
+  const lists = { events: [], overtaken: [], unchecked: [], notes: [] }
   return { checked: 0, unaccounted: 0, waiting: 0, accepted: 0, unknown: {}, skipped: {}, ...lists }
 }
 
@@ -75,6 +78,10 @@ export function addUnknown({ unknown }: Tally, why: UnknownReason): void {
 
 export function addUnchecked({ unchecked }: Tally, what: string): void {
   if (!unchecked.includes(what)) unchecked.push(what)
+}
+
+export function addNote({ notes }: Tally, note: string): void {
+  if (!notes.includes(note)) notes.push(note)
 }
 
 export function addOvertaken({ overtaken }: Tally, found: OvertakenGroup): void {
@@ -101,6 +108,7 @@ export function findingsOf(tally: Tally): Findings {
       unknownBecause: unknown > 0 ? { ...tally.unknown } : undefined,
       accepted: accepted || undefined,
       overtaken: ifAny(overtaken),
+      notes: ifAny(tally.notes),
       unchecked: ifAny(unchecked),
     }),
   }

@@ -73,9 +73,17 @@ export function judgeDelivery(
     versions.current === undefined || [...stored].some((one) => !took.some(({ version }) => version === one))
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
-  if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], ...more }
+  // A paused handler writes no row. So it may keep the message in the queue even if it does not owe the event.
+  const blocks = takers(versions.manifests, event.type).some(
+    (name) => !traces.some((trace) => trace.name === name) && waitsForPause(name, versions, times),
+  )
+  if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
 
-  const verdict = { ...judgeOpen(open, versions, times), ...more }
+  const verdict = {
+    ...judgeOpen(open, versions, times),
+    ...(blocks && { status: 'waiting' as const, blocks }),
+    ...more,
+  }
   // A letter does not expire, so it can wait as long as it takes.
   const needsRow = open.length === 0 || open.some(({ hasLetter }) => !hasLetter)
   return needsRow && times.now >= event.expires - LAST_CALL_MS ? { ...verdict, status: 'unaccounted' } : verdict

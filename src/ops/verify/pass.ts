@@ -1,3 +1,4 @@
+import { handlerNames } from '../../declaration.ts'
 import { pagesOf } from '../../pages.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'
@@ -8,7 +9,7 @@ import type { CheckedSystem } from '../system.ts'
 import type { Check, Loss } from './check.ts'
 import { createLetterCheck } from './check-letters.ts'
 import { checkRows, type Lane } from './check-rows.ts'
-import { addUnchecked, emptyTally, type Tally } from './findings.ts'
+import { addNote, addUnchecked, emptyTally, type Tally } from './findings.ts'
 
 /** How far one pass over the letters and the outbox table has come. It is plain JSON, so another process can go on. */
 export type Pass = {
@@ -56,11 +57,13 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
   }
   const endStep = async (seen: number, losses: readonly Loss[]): Promise<void> => {
     pass.seen += seen
+    for (const note of losses.flatMap(removedHandlers)) addNote(pass.tally, note)
     noteUnchecked()
     onProgress?.(pass.seen)
     if (losses.length > 0) await onLosses?.(losses)
   }
 
+  for (const note of check.recipients.unrouted) addNote(pass.tally, note)
   // The letters come first. Those without an outbox row are the oldest of their groups, and a repair keeps that order.
   const followed = check.recipients.all.filter(({ unknown }) => unknown === undefined)
   for (const [name, ledger] of new Map(followed.map(({ ledger }) => [ledger.tableName, ledger]))) {
@@ -87,6 +90,17 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
   }
   noteUnchecked()
   pass.whole = true
+}
+
+/** A version that has not run yet may have such a handler again, unless the deployment declares its handlers. */
+function removedHandlers({ found, recipient }: Loss): readonly string[] {
+  const { name, current, handlers: deployed = current && handlerNames(current) } = recipient
+  return found.handlers
+    .filter((handler) => !handler.endsWith('/-') && deployed?.includes(handler) === false)
+    .map(
+      (handler) =>
+        `${handler} is not in the newest known version of ${name}. Deploy it again before you repair, or accept its events.`,
+    )
 }
 
 async function* stepsOf(system: CheckedSystem, after: RowKey | undefined): AsyncGenerator<readonly RowImage[]> {

@@ -2,6 +2,7 @@ import { readPauseEnds } from '../../ledger/dynamo-pauses.ts'
 import { queueHash } from '../../table/sent.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { unroutedNotes } from '../unrouted.ts'
 import { readWiring, type WiredConsumer } from '../wiring.ts'
 import type { Versions } from './judge.ts'
 
@@ -16,6 +17,8 @@ export type Recipient = Omit<WiredConsumer, 'manifests'> &
 
 export type Recipients = {
   readonly all: readonly Recipient[]
+  /** A note for each that handles a type which no route sends to it. */
+  readonly unrouted: readonly string[]
   /** Those that have, or had, the queue with this hash. `region`: that of the outbox row. */
   readonly of: (hash: string, region: string | undefined) => readonly Recipient[]
 }
@@ -27,7 +30,8 @@ export async function readRecipients(
   unchecked: Unchecked,
 ): Promise<Recipients> {
   const denied: Unchecked = new Set()
-  const { consumers, others } = await readWiring(system, denied)
+  const wiring = await readWiring(system, denied)
+  const { consumers, others } = wiring
   const read = async (consumer: WiredConsumer): Promise<Recipient> => {
     const { name, ledger, manifests } = consumer
     const isExcepted = except.includes(name)
@@ -48,6 +52,7 @@ export async function readRecipients(
   const regions = new Map<string | undefined, ReadonlyMap<string, readonly Recipient[]>>()
   return {
     all,
+    unrouted: unroutedNotes(wiring),
     of: (hash, region) => {
       if (!regions.has(region)) regions.set(region, byQueue(all, region))
       return regions.get(region)?.get(hash) ?? []

@@ -57,7 +57,7 @@ async function typeLine(line: string, folder: string): Promise<void> {
   const send = line.endsWith(' -- bash') ? ` <<< ${JSON.stringify(SEND)}` : line.includes(' -- ') ? '' : ` -- ${SEND}`
   if (name === 'dev') return typeUntil(line + send, /\w+\/[\w-]+ \(.*: done/, folder)
   // These end with 1 if something needs attention.
-  const looks = /^(status|dead-letters|doctor)$/.test(name) && !line.includes('--yes')
+  const looks = /^(status|dead-letters|doctor|verify)$/.test(name) && (name === 'verify' || !line.includes('--yes'))
   // `logs tail` needs version 2 of the AWS CLI. The emulator has version 1.
   const older = line.replace(/^aws logs tail (.*) --since 30m$/, 'aws logs filter-log-events --log-group-name $1')
   await type(looks ? `${line} || [ $? = 1 ]` : older, folder)

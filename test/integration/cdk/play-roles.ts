@@ -146,6 +146,7 @@ async function operate({ aws, queue, deadLetterQueueUrl, command }: World): Prom
     expect(code, `${line}: ${err}`).toBeLessThan(EXIT.refused)
   }
   const looks = ['status', 'dead-letters', 'show shop a', 'list --state dead', 'list --state relayed --scan']
+  looks.push('verify --after-seconds 0')
   command.role = 'Reader'
   for (const line of looks) await type(`${line} --outbox-table ${aws.outboxTable}`)
 
@@ -167,6 +168,8 @@ async function operate({ aws, queue, deadLetterQueueUrl, command }: World): Prom
     'forget shop b --undelivered --related --yes',
     'redrive --all --yes',
     'replay --source shop --missing --handler shop/new --from 1h --per-second 1000 --yes',
+    'verify --after-seconds 0 --repair --yes',
+    'verify --after-seconds 0 --accept --reason test --yes',
     'pause shop --reason test --yes',
     'doctor --fix --yes',
   ])

@@ -1,0 +1,85 @@
+import type { Command } from 'commander'
+import { checkSystem } from '../../ops/system.ts'
+import { AFTER_SECONDS } from '../../ops/verify/check.ts'
+import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
+import { given } from '../../options.ts'
+import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { collect, perSecondOf, wholeNumber } from '../flags.ts'
+import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
+import { consentToScan } from '../render.ts'
+import { renderVerified } from '../render-verified.ts'
+import { announce, createTally, renderTarget, withTarget } from '../target.ts'
+
+type Options = ActFlags & {
+  readonly repair?: boolean
+  readonly accept?: boolean
+  readonly afterSeconds?: string
+  readonly except?: readonly string[]
+  readonly perSecond?: string
+}
+
+/** Ends with exit code 1 unless every event is accounted for. That is also so after a repair, until its events have run. */
+export function verifyCommand(io: Io): Command {
+  const about = {
+    name: 'verify',
+    summary: 'check that each event has reached each of its handlers',
+    examples: [
+      'verify',
+      'verify --after-seconds 600',
+      'verify --repair',
+      'verify --repair --yes',
+      'verify --accept --reason "handler was removed" --yes',
+    ],
+    changes: ({ repair, accept }: Options) => repair === true || accept === true,
+  }
+  const command = systemCommand<Options>(about, io, async ({ system, target, options }) => {
+    const { yes = false } = options
+    const action = actionOf(options)
+    const progress = showProgress(io, 'rows read')
+    const request: VerifyOptions = {
+      ...settingsOf(options),
+      onEstimate: consentToScan(io),
+      signal: io.signal,
+      onProgress: progress.seen,
+    }
+    const act = action && { [action]: { by: whoActs(options.by, io), ...given({ reason: options.reason }) } }
+    checkVerify(checkSystem('verify', system), { ...request, ...act })
+    if (yes) announce(io, target)
+    const found = await verify(system, { ...request, ...(yes && act) }).finally(progress.end)
+    const result = { ...found, ok: found.ok && target.leftAlone.length === 0 }
+    const tally = createTally()
+    for (const { consumer, handlers } of result.noted?.events ?? result.events)
+      for (const handler of handlers.length === 0 ? [consumer] : handlers) tally.add(handler, 'unaccounted')
+    const { afterSeconds = AFTER_SECONDS.default } = request
+    if (options.json) printJson(io, action === undefined ? result : withTarget(result, target, tally))
+    else
+      io.out(
+        renderVerified(result, { action, yes, afterSeconds }, io.columns) +
+          (action === undefined ? '' : renderTarget(target, tally, io.columns)),
+      )
+    return result.ok ? EXIT.ok : EXIT.incomplete
+  })
+    .option('--repair', 'send the unaccounted events to the handlers that owe them (needs --yes)')
+    .option('--accept', 'stop reporting the unaccounted events (needs --reason and --yes)')
+    .option('--after-seconds <seconds>', 'look up events that were sent this long ago; default: 21600, six hours')
+    .option('--except <consumer>', 'do not follow the events of this consumer; can be repeated', collect)
+    .option('--per-second <events>', 'with --repair: at most this many events per second; default: 100')
+  return addActOptions(command)
+}
+
+function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept' | undefined {
+  if (repair && accept) throw usageError('Use --repair or --accept, not both. Repair first, and accept what is left.')
+  if (accept && reason === undefined) throw usageError('--accept needs --reason: say why you accept these events.')
+  if (yes && !repair && !accept) throw usageError('--yes needs --repair or --accept. `verify` alone changes nothing.')
+  if (repair) return 'repair'
+  return accept ? 'accept' : undefined
+}
+
+function settingsOf({ afterSeconds, except, perSecond }: Options): VerifyOptions {
+  const { min, max } = AFTER_SECONDS
+  return given({
+    afterSeconds: afterSeconds === undefined ? undefined : wholeNumber('--after-seconds', afterSeconds, min, max),
+    except,
+    perSecond: perSecondOf(perSecond),
+  })
+}

@@ -1,0 +1,75 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { createRecorder } from '../../support/verified.ts'
+
+let engine: TestDynamo
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+/** The first event of a group was purged, and the second was handled. */
+async function open() {
+  const { handler, runs } = createRecorder()
+  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')] } })
+  const id = await world.write({ key: '1', group: 'customer 7' })
+  await world.relayPending()
+  world.queue.purge()
+  await world.write({ key: '2', group: 'customer 7' })
+  await world.run()
+  const type = async (...flags: string[]) => {
+    const ran = await runCommand(['verify', '--after-seconds', '0', ...flags, ...world.where])
+    return { ...ran, words: ran.out.replace(/[\s│]+/g, ' ') }
+  }
+  return { ...world, id, runs, type }
+}
+
+it('names a loss, repairs it only with --yes, and then exits with 0', async () => {
+  const { type, id, run, runs, where } = await open()
+  const young = await runCommand(['verify', ...where])
+  expect(young).toMatchObject({ code: 0, out: expect.stringContaining('Waiting: 2 (sent in the last 6 h') })
+  expect(young.out).not.toContain('Every event')
+  const found = await type()
+  expect(found).toMatchObject({ code: 1, words: expect.stringContaining(`${id} shop shop/pay`) })
+  expect(found.words).toContain('a long backlog looks the same')
+  expect(JSON.parse((await type('--json')).out)).toMatchObject({ ok: false, checked: 2, events: [{ id }] })
+
+  const plan = await type('--repair')
+  expect(plan.words).toContain('1 delivery would be sent again. Add --yes')
+  expect(plan.out).toContain("replay --source shop --group 'customer 7' --handler shop/pay")
+  expect(plan.words).toMatch(/System: .* Region: eu-central-1. shop\/pay: 1 unaccounted/)
+  await run()
+  expect(runs).toEqual(['pay 2'])
+  expect(await type('--repair', '--yes')).toMatchObject({ code: 1, words: expect.stringContaining('1 delivery sent') })
+  await run()
+  expect(runs).toEqual(['pay 2', 'pay 1'])
+  expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Every event is accounted for.') })
+})
+
+it('accepts a loss only with --reason and --yes', async () => {
+  const { type, id } = await open()
+  expect(await type('--accept', '--reason', 'test data')).toMatchObject({ code: 1 })
+  expect(await type()).toMatchObject({ code: 1 })
+  const { code, out } = await type('--accept', '--reason', 'test data', '--yes', '--json')
+  expect(code).toBe(0)
+  const counts = { 'shop/pay': { unaccounted: 1 } }
+  expect(JSON.parse(out)).toMatchObject({ noted: { events: [{ id }] }, target: { counts } })
+  expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Accepted: 1.') })
+})
+
+it('refuses wrong flags before it reads the table', async () => {
+  const { type } = await open()
+  for (const [flags, message] of [
+    ['--yes', '--yes needs --repair or --accept'],
+    ['--accept --yes', '--accept needs --reason'],
+    ['--repair --accept', 'not both'],
+    ['--after-seconds 6h', '--after-seconds must be a whole number'],
+    ['--except shp', "the system's consumers: shop"],
+  ] as const) {
+    const { code, err } = await type(...flags.split(' '))
+    expect([code, err], flags).toEqual([2, expect.stringContaining(message)])
+    expect(err).not.toContain('Reading')
+  }
+})
