@@ -1,0 +1,188 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { expect } from 'vitest'
+import { type Clock, systemClock } from '../../../src/clock.ts'
+import {
+  createConsumer,
+  createLedger,
+  createSqsQueue,
+  on,
+  permanentError,
+  retryLater,
+} from '../../../src/consumer/index.ts'
+import { decodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
+import { createOutbox, type Event } from '../../../src/index.ts'
+import type { OutboxSystem } from '../../../src/ops/index.ts'
+import { createRelay, createSqsPublisher } from '../../../src/relay/index.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
+import { fastClient } from '../../support/fast-client.ts'
+import { sqsRecord } from '../stage/sqs-record.ts'
+import { silent } from '../stage/stage.ts'
+import { type Step, VERSIONS } from './plan.ts'
+
+export const HOUR = 3_600_000
+const context = { getRemainingTimeInMillis: () => 600_000 }
+
+/** What the model itself has seen of one event that was routed to the consumer. It never reads the ledger. */
+export type Entry = {
+  readonly id: string
+  readonly type: string
+  readonly troubles: Map<string, 'dies' | 'waits'>
+  /** The versions that have received one of its messages. */
+  readonly versions: Set<number>
+  /** The handlers that a message was for, whether they ran or not. */
+  readonly asked: Set<string>
+  /** All handlers of each version that has run one of them for the first time, for a message that names none. */
+  readonly owed: Set<string>
+  /** How the last run of each handler ended, or that an operator has given it up. */
+  readonly outcomes: Map<string, 'finished' | 'dies' | 'waits' | 'discarded'>
+  /** The handler of each run. */
+  readonly runs: string[]
+  wasPurged: boolean
+}
+
+export type World = ReturnType<typeof openWorld>
+
+/** The real outbox, relay and consumer on fakes. Nothing runs by itself, and no time passes by itself. */
+export function openWorld(first: number) {
+  let now = Date.UTC(2026, 5, 1, 8)
+  let ids = 0
+  const never = createManualClock()
+  const clock: Clock = {
+    ...systemClock,
+    now: () => now,
+    random: () => 0.5,
+    id: () => `00000000-0000-4000-8000-${String(++ids).padStart(12, '0')}`,
+    // Longer waits are timeouts.
+    sleep: async (ms, signal) => {
+      if (ms > 1000) return never.sleep(ms, signal)
+      const end = now + Math.ceil(ms)
+      await nextTurn()
+      signal?.throwIfAborted()
+      now = Math.max(now, end)
+    },
+  }
+  const fake = createFakeDynamo({ clock })
+  const sqs = createFakeSqs({ clock })
+  const { queue } = sqs
+  queue.setAttributes({ MessageRetentionPeriod: '1209600' })
+  const { outboxTable, ledgerTable } = fake
+  const client = fastClient(fake)
+  const urls = { queueUrl: sqs.queueUrl, deadLetterQueueUrl: sqs.deadLetterUrl }
+  const system: OutboxSystem = {
+    dynamo: client,
+    sqs: sqs.client,
+    clock,
+    outboxTable,
+    consumers: [{ name: 'c', ledgerTable, ...urls }],
+  }
+  const outbox = createOutbox({ client, tableName: outboxTable, clock })
+  const record = new Map<string, Entry>()
+  /** Events that only a backfill brings to the consumer. */
+  const unrouted = new Map<string, Entry>()
+  const entryOf = (id: string): Entry => record.get(id) ?? unrouted.get(id) ?? expect.fail(`${id} was never written`)
+
+  /** While a message that names no handlers is delivered: the handlers that its version has for it. */
+  let takers: readonly string[] = []
+  const handle = (name: string) => (event: Event) => {
+    const entry = entryOf(event.id)
+    const trouble = entry.troubles.get(name)
+    // `ship` may run an event that another version has parked.
+    if (name !== 'ship' && !entry.outcomes.has(name)) for (const taker of takers) entry.owed.add(taker)
+    entry.runs.push(name)
+    entry.outcomes.set(name, trouble ?? 'finished')
+    if (trouble !== undefined) throw trouble === 'dies' ? permanentError('no') : retryLater({ seconds: 4 * 3600 })
+  }
+  const start = (version: number) => ({
+    version,
+    invoke: createConsumer({
+      name: 'c',
+      clock,
+      logger: silent,
+      handlers: Object.entries(VERSIONS[version] ?? {}).map(([name, type]) =>
+        on(type, name, handle(name), { onDeadLetter: name === 'ship' ? 'hold' : 'continue' }),
+      ),
+      ledger: createLedger({ client, tableName: ledgerTable, clock }),
+      queue: createSqsQueue({ client: sqs.client, ...urls }),
+    }),
+  })
+  let running = [start(first)]
+  let routed: readonly string[] = ['a', 'b']
+  let turns = 0
+  const handles = new Set<string>()
+
+  /** One message at a time, so that the model knows which version has seen which. */
+  const deliver = async (): Promise<boolean> => {
+    const [message] = queue.receive(1)
+    if (message === undefined) return false
+    const { version, invoke } = running[++turns % running.length] ?? expect.fail('no version runs')
+    const received = sqsRecord(message, queue.arn)
+    const entry = entryOf(JSON.parse(message.body).id)
+    const named = decodeRerun(message.attributes[RERUN_ATTRIBUTE]?.StringValue ?? '')?.handlers
+    const own = Object.entries(VERSIONS[version] ?? {}).flatMap(([name, type]) => (type === entry.type ? [name] : []))
+    takers = named === undefined ? own : []
+    entry.versions.add(version)
+    for (const name of [
+      ...(named ?? []).map((one) => one.slice('c/'.length)),
+      ...((named?.includes('c/-') ?? true) ? own : []),
+    ])
+      entry.asked.add(name)
+    handles.add(received.receiptHandle)
+    const { batchItemFailures } = await invoke({ Records: [received] }, context)
+    if (batchItemFailures.length === 0) queue.delete(received.receiptHandle)
+    now += 10
+    return true
+  }
+  /** Deletes the messages one by one, to learn which they are. */
+  const purge = (): void => {
+    for (const handle of handles) queue.changeVisibility(handle, 0)
+    handles.clear()
+    for (let [message] = queue.receive(1); message !== undefined; [message] = queue.receive(1)) {
+      entryOf(JSON.parse(message.body).id).wasPurged = true
+      queue.delete(message.handle ?? '')
+    }
+    expect(queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
+  }
+
+  return {
+    system,
+    queue,
+    record,
+    entryOf,
+    deliver,
+    purge,
+    skip: (ms: number): void => {
+      now += ms
+    },
+    deploy: (versions: readonly number[]): void => {
+      running = versions.map(start)
+    },
+    route: (types: readonly string[]): void => {
+      routed = types
+    },
+    write: async ({ type, group, handler, trouble }: Extract<Step, { do: 'write' }>): Promise<void> => {
+      const { events } = await outbox.transact({ events: [{ source: 'shop', type, group, data: null }] })
+      const id = events[0]?.id ?? ''
+      const troubles = new Map(trouble === undefined ? [] : [[handler, trouble]])
+      const sets = { versions: new Set<number>(), asked: new Set<string>(), owed: new Set<string>() }
+      const entry: Entry = { id, type, troubles, ...sets, outcomes: new Map(), runs: [], wasPurged: false }
+      ;(routed.includes(type) ? record : unrouted).set(id, entry)
+      const to = createSqsPublisher({ client: sqs.client, queueUrl: sqs.queueUrl })
+      const routes = [{ type: routed, to }, { to: [] }]
+      const pending = fake
+        .table(outboxTable)
+        .items()
+        .filter(({ shard }) => shard !== undefined)
+      const Records = pending.map((newImage) =>
+        streamRecord({
+          keys: { pk: newImage.pk, sk: newImage.sk } as never,
+          newImage: newImage as never,
+          region: 'us-east-1',
+        }),
+      )
+      await createRelay({ client, tableName: outboxTable, routes, clock, logger: silent })({ Records }, context)
+    },
+  }
+}
