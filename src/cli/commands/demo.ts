@@ -41,7 +41,9 @@ function isWhole(figures: DemoFigures): boolean {
   const { deadLettered, redriven, paid, unpaid, canceled } = figures
   const isDelivered = handled === orders && delivered === events && lost + doubled + outOfOrder === 0
   const isRepaired = deadLettered === 1 && redriven === 1
-  return isDelivered && isRepaired && canceled === unpaid && paid + canceled === orders
+  // The timer of each unpaid order is an event too.
+  const isVerified = figures.verified === events + unpaid
+  return isDelivered && isVerified && isRepaired && canceled === unpaid && paid + canceled === orders
 }
 
 const LABELS = {
@@ -60,6 +62,8 @@ const LABELS = {
   paid: 'orders paid',
   unpaid: 'orders without a payment',
   canceled: 'orders canceled after 15 minutes',
+  verified: 'events and timers that `verify` has accounted for',
+  unaccounted: 'events that `verify` has found unaccounted',
   latencyP50Ms: 'ms from write to effect, median',
   latencyP99Ms: 'ms from write to effect, 99th percentile',
   seconds: 'seconds for this run',

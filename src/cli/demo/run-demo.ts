@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import type { Order } from '../../../examples/shop/src/place-order.ts'
 import { systemClock } from '../../clock.ts'
 import { redrive } from '../../ops/dead-letters/redrive.ts'
+import { verify } from '../../ops/verify/verify.ts'
 import { eachAtOnce } from '../../pool.ts'
 import { startLocalAws } from '../../testing/local-aws.ts'
 import { audit, countDead, readBooks } from './audit.ts'
@@ -21,7 +22,9 @@ type Say = (text: string) => void
 type DemoOptions = { readonly orders: number; readonly seed: number; readonly signal: AbortSignal; readonly say: Say }
 
 export type DemoFigures = ReturnType<typeof audit> &
-  Readonly<Record<'dropped' | 'outageSeconds' | 'unpaid' | 'deadLettered' | 'seconds', number>>
+  Readonly<
+    Record<'dropped' | 'outageSeconds' | 'unpaid' | 'deadLettered' | 'verified' | 'unaccounted' | 'seconds', number>
+  >
 
 /**
  * Runs the sample shop with faults on local engines. Then it reads the tables and counts.
@@ -71,12 +74,18 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
 
   say('15 minutes pass. Orders without a payment are canceled.')
   while (await aws.skipToNextEvent(patience));
+
+  say('`verify` looks up each event in the ledger.')
+  const found = await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
+  for (const what of found.unchecked ?? []) say(`Not checked: ${what}.`)
   return {
     ...audit(await readBooks(aws), available * SKUS),
     dropped: shop.dropped(),
     outageSeconds: OUTAGE_SECONDS,
     unpaid: Math.ceil(orders.length / UNPAID),
     deadLettered,
+    verified: found.ok ? found.checked - found.waiting - found.unknown : 0,
+    unaccounted: found.unaccounted,
     seconds: Math.round((systemClock.now() - started) / 100) / 10,
   }
 }

@@ -71,7 +71,16 @@ export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOpt
       dynamo: aws.dynamo,
       sqs: aws.sqs,
       clock,
-      consumers: [{ name: 'shop', ledgerTable: aws.ledgerTable, ...queues }],
+      outboxTable: aws.outboxTable,
+      consumers: [
+        { name: 'shop', ledgerTable: aws.ledgerTable, ...queues },
+        {
+          name: 'shipping',
+          ledgerTable: aws.ledgerTable,
+          queueUrl: shipping.url,
+          deadLetterQueueUrl: shipping.deadLetterUrl ?? '',
+        },
+      ],
     },
     placeOrder: createPlaceOrder({ outbox, shopTable: SHOP_TABLE, now: clock.now }),
     payOrder: createPayOrder({ outbox, shopTable: SHOP_TABLE, now: clock.now }),

@@ -25,6 +25,7 @@ describe('demo', () => {
     expect(JSON.parse(out)).toEqual({
       ...{ orders: 60, handled: 60, events: 180, delivered: 180, paid: 54, unpaid: 6, canceled: 6 },
       ...{ lost: 0, doubled: 0, outOfOrder: 0, deadLettered: 1, redriven: 1, outageSeconds: 100 },
+      ...{ verified: 186, unaccounted: 0 },
       ...{ dropped: some, duplicatesSuppressed: some, latencyP50Ms: some, latencyP99Ms: some, seconds: some },
     })
   })
