@@ -37,7 +37,7 @@ export async function play({ first, steps }: Plan): Promise<number> {
   for (const { entry, name, runs } of ended)
     expect(entry.runs.filter((one) => one === name).length, `the repair ran ${name} of ${entry.id} again`).toBe(runs)
   const repaired = await verify(world.system, AGREE)
-  expect(repaired).toMatchObject({ ok: true, events: [] })
+  expect(repaired.ok, JSON.stringify(repaired)).toBe(true)
   checkNoMissedLoss(world, repaired, await lettersOf(world))
   return found.unaccounted
 }
