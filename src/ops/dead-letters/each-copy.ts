@@ -12,7 +12,7 @@ import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type Copy, judgeCopy } from './judge-copy.ts'
 import { groupOf, readDeadLetter } from './read-copy.ts'
 import { copyId, type DeadLetter, readStored } from './stored-letters.ts'
-import { walkDeadLetters } from './walk-queue.ts'
+import { SHOWN_OF_GROUP, walkDeadLetters } from './walk-queue.ts'
 
 /** Deletes copies from their queue. Returns those that are gone. */
 export type RemoveCopies = (copies: readonly Copy[]) => Promise<readonly Copy[]>
@@ -81,9 +81,19 @@ async function readQueue(
   let byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
   /** The first message that stays, of each group in SQS. Hidden copies are newer than it. */
   const fronts = new Map<string, Pick<ExpectedCopy, 'groupHash' | 'since'>>()
+  const staying = new Map<string, number>()
+  const notedIds = new Set(noted.map((copy) => copy.copyId))
+  /** A redrive deletes each copy that it can reach. Then its letter neither asks for a search nor explains a message. */
+  const isDeleted = (id: string, group: string): boolean =>
+    dead.get(id)?.item.redriven === true &&
+    !options.isExact &&
+    !notedIds.has(id) &&
+    (staying.get(group) ?? 0) < SHOWN_OF_GROUP
   const hiddenIn = (group: string): readonly ExpectedCopy[] => {
     const { groupHash = '', since = 0 } = fronts.get(group) ?? {}
-    return (byGroup.get(groupHash) ?? []).filter((copy) => unseen.has(copy.copyId) && copy.since >= since - SKEW_MS)
+    return (byGroup.get(groupHash) ?? []).filter(
+      (copy) => unseen.has(copy.copyId) && copy.since >= since - SKEW_MS && !isDeleted(copy.copyId, group),
+    )
   }
   const match = createMatcher(system, dead, noted, options)
   const wanted = new Set(letters.map(({ groupHash }) => groupHash))
@@ -113,7 +123,8 @@ async function readQueue(
       const stays = !gone.includes(message)
       unseen.delete(id)
       visited.add(id)
-      if (!stays) deleted.add(id)
+      if (stays) staying.set(group, (staying.get(group) ?? 0) + 1)
+      else deleted.add(id)
       if (stays && kind === 'resolved') leftover += 1
       if (stays && !fronts.has(group))
         fronts.set(group, { groupHash: letter.groupHash, since: Number(message.Attributes?.SentTimestamp) })

@@ -7,7 +7,7 @@ import { groupOf } from './read-copy.ts'
 type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 
 /** SQS returns at most ten messages of a group at a time. */
-const SHOWN_OF_GROUP = 10
+export const SHOWN_OF_GROUP = 10
 /** After this many groups in a row without a message, the search ends: somebody else is reading the queue. */
 const SILENT_GROUPS = 3
 /** A search may spend this many requests in vain for each page of the first pass. That took two: receive and release. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
-import { asks, followedBy } from '../../support/wire.ts'
+import { asks, followedBy, refused } from '../../support/wire.ts'
 import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
@@ -83,4 +83,29 @@ it('a listing of many groups costs at most twice as much, whatever hides a messa
     { listed: 301, hidden: 2 },
   ])
   for (const { cost } of cases) expect(cost).toBeLessThanOrEqual(2 * calm.cost)
+})
+
+it('redriven letters, whose copies are gone, neither cost a search nor explain a hidden message', async () => {
+  const shop = openWiredShop()
+  const ids = []
+  for (const n of upTo(120)) ids.push(await shop.write({ key: String(n), group: `g${Math.ceil(n / 2)}` }))
+  await shop.run()
+  await redrive(shop.direct, { ...ANN, select: { ids: ids.filter((_, n) => n % 2 === 1) } })
+  moved(shop, 'other')
+  // Somebody else reads the only message that has no letter.
+  const received = upTo(7).flatMap(() => shop.deadLetters.receive(10))
+  for (const { body, handle = '' } of received) if (body !== 'moved') shop.deadLetters.changeVisibility(handle, 0)
+
+  expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 120 }, hidden: 1 })
+  expect(shop.operator.requests.filter(asks('ReceiveMessage')).length).toBeLessThan(20)
+})
+
+it('a repeated redrive notes the copy that an interrupted one could not reach', async () => {
+  const shop = openWiredShop()
+  shop.handle = ({ event }) => Promise.reject(new Error(event.key === '12' ? 'another cause' : 'refused'))
+  await shop.order(upTo(12), 'g')
+  const options = { ...ANN, select: { failure: 'another cause' } }
+  shop.operator.once(asks('TransactWrite', 'leftovers'), refused())
+  await expect(redrive(shop.system, options)).rejects.toThrow()
+  expect(await redrive(shop.system, options)).toMatchObject({ done: 1, leftover: 1, hidden: 0 })
 })
