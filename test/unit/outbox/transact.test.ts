@@ -191,6 +191,39 @@ describe('a transaction', () => {
     expect(sent.map((rows) => rows.map(({ pk }) => pk?.S?.at(-1)).join(''))).toEqual(['abcd', 'bcd', 'bd'])
   })
 
+  it.each([
+    ['keeps its number if it may have been applied', [networkError()], 1],
+    ['gets the next number if it was not applied', [], 2],
+  ])('that meets another one %s', async (_, before, numbers) => {
+    const pages = [[], [{ sk: { S: '0099999999999999' } }]]
+    const { outbox, sent } = open({ answers: [...before, transactionCanceled('TransactionConflict')], pages })
+    await outbox.transact({ events: [auto] })
+    expect(new Set(sent.map(([row]) => row?.['sk']?.S)).size).toBe(numbers)
+  })
+
+  it.each([
+    ['has an unknown outcome if an answer was lost', [networkError()], 'OUTCOME_UNKNOWN'],
+    ['was not written if each try was answered', [], 'UNAVAILABLE'],
+  ])('that is canceled, and whose rows cannot be read, %s', async (_, before, code) => {
+    const found = (): never => {
+      throw awsError('AccessDeniedException')
+    }
+    const { outbox } = open({ answers: [...before, transactionCanceled(FAILED)], found })
+    await expect(outbox.transact({ events: [event] })).rejects.toMatchObject({ code })
+  })
+
+  it('is retried for two minutes at most, even if its deadline is later', async () => {
+    const { outbox, clock } = open({ answers: Array(1000).fill(transactionCanceled('TransactionConflict')) })
+    const begun = clock.now()
+    const outcome = await outbox.commit({
+      writes: [],
+      events: [event],
+      onExisting: 'cancel',
+      deadline: begun + 600_000,
+    })
+    expect([outcome.status, Math.ceil((clock.now() - begun) / 1000)]).toEqual(['busy', 120])
+  })
+
   it('is retried after longer and longer waits, and counts conflicts and lost answers separately', async () => {
     const pauses = async (...answers: readonly Error[]) => {
       const { outbox, clock } = open({ answers })
