@@ -19,7 +19,7 @@ const INLINE_LIMITS = { role: 10_240, group: 5_120, user: 2_048 }
 const INLINE_SHARE = 0.6
 /** IAM allows 6,144 characters. The rest is a margin, because the lengths of most ARNs are estimated. */
 const MANAGED_CHARACTERS = 5_600
-/** So many managed policies can be attached to one identity. Only for a role can AWS raise this quota. */
+/** So many managed policies can be attached to one identity. For a group, AWS cannot raise this quota. */
 const MAX_MANAGED = 10
 /** `{"Effect":"Allow","Action":[],"Resource":[]},` */
 const STATEMENT_CHARACTERS = 46
@@ -32,7 +32,7 @@ type Kind = keyof typeof INLINE_LIMITS
 /** What the grants have used of an identity. An identity can be imported several times. */
 type Usage = { readonly inline: { characters: number }; managed: number }
 
-/** A policy, with one statement for each list of actions. */
+/** A policy, with one statement for each list of actions with its conditions. */
 type FilledPolicy = {
   readonly room: number
   readonly used: { characters: number }
@@ -76,9 +76,9 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
   // An immutable role takes no policy. That shows only in its answer to the first statement.
   let takesPolicies = false
 
-  const grant = (actions: readonly string[], arn: string): AddToPrincipalPolicyResult => {
+  const grant = ({ actions, conditions }: PolicyStatement, arn: string): AddToPrincipalPolicyResult => {
     const resolved: unknown = Stack.of(identity).resolve(arn)
-    const list = JSON.stringify(actions)
+    const list = JSON.stringify([actions, conditions])
     const cost = (): number =>
       estimatedLength(resolved) + '"",'.length + (policy.statements.has(list) ? 0 : list.length + STATEMENT_CHARACTERS)
     if (takesPolicies && policy.used.characters + cost() > policy.room) {
@@ -91,18 +91,19 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
     const earlier = policy.statements.get(list)
     earlier?.statement.addResources(arn)
     if (earlier !== undefined) return earlier.added
-    const statement = new PolicyStatement({ actions: [...actions], resources: [arn] })
+    // A key that was imported by its alias is granted as `key/*`. Only the condition narrows that.
+    const statement = new PolicyStatement({ actions, conditions, resources: [arn] })
     const added = policy.add(statement)
     policy.statements.set(list, { statement, added })
     takesPolicies = Construct.isConstruct(added.policyDependable)
     return added
   }
 
-  return ({ actions, resources }) => {
-    const results = resources.map((arn) => {
+  return (statement) => {
+    const results = statement.resources.map((arn) => {
       // Logical ids are unique only within a stack, so references count as equal only if they are the same token.
-      const key = JSON.stringify([actions, arn])
-      const added = granted.get(key) ?? grant(actions, arn)
+      const key = JSON.stringify([statement.actions, statement.conditions, arn])
+      const added = granted.get(key) ?? grant(statement, arn)
       granted.set(key, added)
       return added
     })

@@ -1,7 +1,7 @@
 import { Stack } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
 import { AccountRootPrincipal, Group, type IGrantable, Role, User } from 'aws-cdk-lib/aws-iam'
-import { Key } from 'aws-cdk-lib/aws-kms'
+import { Alias, Key } from 'aws-cdk-lib/aws-kms'
 import { describe, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createApp, type Resource, someFunction, statementsIn, textOf } from '../../support/cdk.ts'
@@ -110,4 +110,20 @@ it('a function with an imported role can operate its own consumer without a cycl
   expect(permissionsIn(Template.fromStack(stack), 'Shared')).toContain(
     'sqs:SetQueueAttributes on OutboxOrdersQueue.Arn',
   )
+})
+
+it('keys that were imported by their alias are granted only under that alias', () => {
+  const stack = new Stack(createApp(), 'Shop', { env })
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
+  const team = new Group(stack, 'Team')
+  for (const id of ['a', 'b']) {
+    const encryptionKey = Alias.fromAliasName(stack, `${id}Key`, `alias/${id}`)
+    outbox.addConsumer(id, { handler: someFunction(stack, id), encryptionKey }).grantOperate(team)
+  }
+  const statements = Object.values(policiesOf(Template.fromStack(stack), 'Team'))
+    .flat()
+    .flatMap(statementsIn)
+  const onKeys = statements.filter(({ Action }) => String(Action).includes('kms:'))
+  const aliases = onKeys.map(({ Condition }) => /alias\/\w/.exec(JSON.stringify(Condition))?.[0])
+  expect(new Set(aliases)).toEqual(new Set(['alias/a', 'alias/b']))
 })
