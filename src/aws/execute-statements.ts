@@ -10,7 +10,10 @@ import {
  * assignment before a REMOVE. The local engine dynoxide cannot parse these two, and has its own forms for them.
  */
 
-/** The clients whose engine has refused a statement, and has taken its local form. */
+/**
+ * The clients whose engine has refused a statement, and has taken its local form. DynamoDB refuses statements with the
+ * same code for other reasons too, such as the size of a row. So a client can change back in the same way.
+ */
 const localClients = new WeakSet<object>()
 
 /** The part of an UPDATE between the table and WHERE. An assignment is a text such as `"due" = ?`. */
@@ -28,7 +31,7 @@ export function localForm(statement: string): string {
 
 /**
  * Sends up to 25 statements, and returns a response for each: undefined if DynamoDB gave none. A statement that the engine
- * cannot parse has changed nothing, and is sent again in its local form. Rejects if a request fails. Then each statement
+ * cannot parse has changed nothing, and is sent again in its other form. Rejects if a request fails. Then each statement
  * may have been applied or not.
  */
 export async function executeStatements(
@@ -41,14 +44,14 @@ export async function executeStatements(
     const { Responses } = await client.send(command, options)
     return Statements.map((_, n) => Responses?.[n])
   }
-  if (localClients.has(client)) return send(statements.map(toLocal))
-  const responses = await send(statements)
+  const isLocal = localClients.has(client)
+  const responses = await send(isLocal ? statements.map(toLocal) : statements)
   const unparsed = statements.filter(
     (statement, n) => isInvalid(responses[n]) && toLocal(statement).Statement !== statement.Statement,
   )
   if (unparsed.length === 0) return responses
-  const again = await send(unparsed.map(toLocal))
-  if (again.some(wasParsed)) localClients.add(client)
+  const again = await send(isLocal ? unparsed : unparsed.map(toLocal))
+  if (again.some(wasParsed)) localClients[isLocal ? 'delete' : 'add'](client)
   return statements.map((statement, n) =>
     unparsed.includes(statement) ? again[unparsed.indexOf(statement)] : responses[n],
   )

@@ -57,3 +57,12 @@ it.each([
   expect([await run(mark('a'), fire('b')), await run(mark('c'))]).toEqual([[code, code], [code]])
   expect(sent()).toEqual(expected)
 })
+
+it('a client that has changed its form for another refusal changes back when that form is refused', async () => {
+  let refused = 'attribute_not_exists'
+  const { run, sent } = engine((text) => (text.includes(refused) ? 'ValidationError' : undefined))
+  await run(mark('a'))
+  refused = 'IS MISSING'
+  expect([await run(mark('b')), await run(mark('c'))]).toEqual([['applied'], ['applied']])
+  expect(sent()).toEqual(['known', 'local', 'local', 'known', 'known'])
+})
