@@ -21,7 +21,6 @@ jobs:
           fetch-depth: 0 # the tests of upgrades run released commits
       - run: npm ci
       - uses: aws-actions/configure-aws-credentials@e6de054238d6b7531b4efff3b6587d9aade6a06c # v6.2.3
-        id: credentials
         with:
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
           aws-region: ${{ vars.AWS_REGION }}
@@ -33,13 +32,14 @@ jobs:
         if: always() && hashFiles('deploy-report.md') != ''
         run: cat deploy-report.md >> "$GITHUB_STEP_SUMMARY"
       - uses: aws-actions/configure-aws-credentials@e6de054238d6b7531b4efff3b6587d9aade6a06c # v6.2.3
-        if: always() && steps.credentials.outcome == 'success'
+        if: always() && hashFiles('deploy-report.md') != ''
         with:
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
           aws-region: ${{ vars.AWS_REGION }}
           role-duration-seconds: 14400
           unset-current-credentials: true
+      # This deletes by name. The report exists only if the test has found all its names free.
       - name: Delete what a killed run has left
-        if: always() && steps.credentials.outcome == 'success'
+        if: always() && hashFiles('deploy-report.md') != ''
         timeout-minutes: 90
         run: npm run test:deploy -- --target aws --clean-up

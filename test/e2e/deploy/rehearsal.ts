@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CloudFormationClient, CreateStackCommand } from '@aws-sdk/client-cloudformation'
@@ -29,16 +30,22 @@ export async function rehearse(folder: string, emulator: Emulator): Promise<void
   assert.deepEqual(await existing('assumptions'), [false, false])
 
   const child = spawn(process.execPath, args('assumptions'), { stdio: ['ignore', 'pipe', 'inherit'] })
-  child.stdout
-    .setEncoding('utf8')
-    .on('data', (text: string) => text.includes('✓') && !child.killed && child.kill('SIGINT'))
+  let meanwhile = ''
+  const interrupt = (): void => {
+    meanwhile = readFileSync(report, 'utf8')
+    child.kill('SIGINT')
+  }
+  child.stdout.setEncoding('utf8').on('data', (text: string) => text.includes('✓') && !child.killed && interrupt())
   assert.deepEqual(await once(child, 'exit'), [130, null])
+  assert.match(meanwhile, /table dynamodb-outbox-check: may be left/)
   assert.match(await readFile(report, 'utf8'), /: interrupted(.|\n)*## Not deleted\n\nNothing/)
   assert.deepEqual(await existing('assumptions'), [false, false])
 
   const TemplateBody = JSON.stringify({ Resources: { Queue: { Type: 'AWS::SQS::Queue' } } })
   await new CloudFormationClient().send(new CreateStackCommand({ StackName: 'GreenShop', TemplateBody }))
+  await rm(report)
   const taken = await run(process.execPath, args('stacks'))
+  assert(!existsSync(report), 'With a report, the workflow would delete the stack that the test has found')
   assert.deepEqual(
     [taken.code, await existing('stacks')],
     [2, [false, true]],

@@ -218,14 +218,16 @@ async function test(): Promise<number> {
     )
     return 2
   }
-  let left: readonly string[]
+  const { out: commit } = await run('git', ['describe', '--always', '--dirty']).catch(() => ({ out: 'unknown' }))
+  const facts = { target, region, commit: commit.trim(), node: process.version, parts: wanted.join(', ') }
+  // For a run that is killed. The workflow takes this file as the sign that it may delete these names.
+  let left: readonly string[] = things.map(({ name }) => `${name}: may be left, because the test did not end`)
+  await writeFile(values.report, renderReport({ facts, statements, results, left }))
   try {
     await runSteps()
   } finally {
     left = await cleanUp()
   }
-  const { out: commit } = await run('git', ['describe', '--always', '--dirty']).catch(() => ({ out: 'unknown' }))
-  const facts = { target, region, commit: commit.trim(), node: process.version, parts: wanted.join(', ') }
   await writeFile(values.report, renderReport({ facts, statements, results, left }))
   print(`The report is in ${values.report}.`)
   const failed = results.filter(({ status }) => status === 'failed').map(({ title }) => title)

@@ -1,8 +1,12 @@
-import { readFileSync } from 'node:fs'
-import { describe, expect, it, vi } from 'vitest'
+import { once } from 'node:events'
+import { existsSync, mkdtempSync, readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { describe, expect, inject, it, vi } from 'vitest'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { renderReport } from '../../e2e/deploy/report.ts'
-import { AWS_PACE, eventually, type } from '../../e2e/deploy/shell.ts'
+import { AWS_PACE, eventually, run, type } from '../../e2e/deploy/shell.ts'
 import { createSteps } from '../../e2e/deploy/steps.ts'
 import { removeAll, type Thing, untilTableRests } from '../../e2e/deploy/things.ts'
 
@@ -89,4 +93,35 @@ it('the limits on AWS outlast a new index, and the credentials of the workflow o
   expect(job).toBeGreaterThan(test + cleanUp)
   const [forTest = 0, forCleanUp = 0] = numbers('role-duration-seconds')
   expect([forTest > test * 60, forCleanUp > cleanUp * 60]).toEqual([true, true])
+})
+
+it('the workflow deletes nothing if the test has refused to start, and so has written no report', () => {
+  const steps = readFileSync('.github/workflows/aws.yml', 'utf8').split(/^ +- /m)
+  const deleting = steps.filter((step) => step.includes('--clean-up'))
+  expect(deleting).toEqual([expect.stringContaining("if: always() && hashFiles('deploy-report.md') != ''\n")])
+})
+
+it.each([
+  ['a name is taken', 200, { Table: { TableStatus: 'ACTIVE' } }, 'these exist already'],
+  ['it may not look for the names', 400, { __type: 'AccessDeniedException' }, 'could not run'],
+])('the test changes nothing and writes no report if %s', { timeout: 60_000 }, async (_, status, answer, said) => {
+  const actions = new Set<unknown>()
+  await using server = createServer(({ headers }, response) => {
+    actions.add(headers['x-amz-target'])
+    // A test that goes on must not wait for its tables to go.
+    if (actions.size > 1) response.writeHead(400).end('{"__type":"AccessDeniedException"}')
+    else response.writeHead(status).end(JSON.stringify(answer))
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const env = {
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    AWS_REGION: 'local',
+    AWS_ACCESS_KEY_ID: 'local',
+    AWS_SECRET_ACCESS_KEY: 'local',
+  }
+  const report = join(mkdtempSync(join(inject('testFiles'), 'report-')), 'report.md')
+  const args = ['test/e2e/deploy/run.ts', '--target', 'running-emulator', '--only', 'assumptions', '--report', report]
+  const { code, out } = await run(process.execPath, args, { env })
+  expect(out).toContain(said)
+  expect([code, [...actions], existsSync(report)]).toEqual([2, ['DynamoDB_20120810.DescribeTable'], false])
 })
