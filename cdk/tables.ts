@@ -1,4 +1,4 @@
-import { CfnDeletionPolicy, type CfnResource, type IResolvable, Lazy, RemovalPolicy } from 'aws-cdk-lib'
+import { Annotations, CfnDeletionPolicy, type CfnResource, type IResolvable, Lazy, RemovalPolicy } from 'aws-cdk-lib'
 import {
   AttributeType,
   Billing,
@@ -45,21 +45,36 @@ export function createTable(
     removalPolicy: removalPolicy === RemovalPolicy.SNAPSHOT ? RemovalPolicy.RETAIN : removalPolicy,
     ...given({ tableName }),
   })
+  table.node.addValidation({ validate: () => warnIfKeptUnprotected(table) })
   // The types differ only in how they declare the optional stream.
   return table as ITable
 }
 
 /** Decided at synthesis, because `RemovalPolicies` and `applyRemovalPolicy` change the policy later. */
 function protectionOf(table: () => TableV2): boolean | IResolvable {
-  return Lazy.any({ produce: () => !mayBeDeleted(table()) })
+  return Lazy.uncachedAny({ produce: () => !mayBeDeleted(table()) })
 }
 
 /** CloudFormation cannot delete a protected table, not even to roll back the deployment that has created it. */
 function mayBeDeleted(table: TableV2): boolean {
+  const policy = deletionPolicyOf(table)
+  return policy === CfnDeletionPolicy.DELETE || policy === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE
+}
+
+function deletionPolicyOf(table: TableV2): unknown {
   const resource = table.node.defaultChild as CfnResource
   // `addOverride` writes to `rawOverrides`.
-  const policy: unknown = Reflect.get(resource, 'rawOverrides')?.DeletionPolicy ?? resource.cfnOptions.deletionPolicy
-  return policy === CfnDeletionPolicy.DELETE || policy === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE
+  return Reflect.get(resource, 'rawOverrides')?.DeletionPolicy ?? resource.cfnOptions.deletionPolicy
+}
+
+/** This policy asks to keep the data, and released versions protected such a table. Returns no errors. */
+function warnIfKeptUnprotected(table: TableV2): string[] {
+  if (deletionPolicyOf(table) === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE)
+    Annotations.of(table).addWarningV2(
+      'dynamodb-outbox:unprotected-table',
+      'With RETAIN_ON_UPDATE_OR_DELETE, this table has no deletion protection, so that a failed first deployment can delete it. Once the table exists, use RETAIN to protect it.',
+    )
+  return []
 }
 
 /**

@@ -163,6 +163,17 @@ describe('a table is protected only if its removal policy never deletes it', () 
     )
     expect(tables).toEqual(expected)
   })
+
+  it.each([
+    [RETAIN_ON_UPDATE_OR_DELETE, 2],
+    [RemovalPolicy.RETAIN, 0],
+    [DESTROY, 0],
+  ])('synthesis warns of each table that is kept but not protected: %s', (policy, count) => {
+    const stack = new Stack(createApp(), 'Shop')
+    new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack) })
+    RemovalPolicies.of(stack).apply(policy)
+    expect(warningsOf(stack, 'unprotected-table')).toHaveLength(count)
+  })
 })
 
 describe('a producer and an OutboxConsumer in a nested stack', () => {
