@@ -1,8 +1,17 @@
 import type { ConsumerDeclaration, Selection } from './declaration.ts'
 import type { Logger } from './telemetry.ts'
 
-/** A star; the wildcards of RabbitMQ, MQTT, NATS and SQL as a whole part; the start of a regular expression; alternatives. */
-const WILDCARD = /\*|(^|\.)[#>+%?]($|\.)|\/[#+]$|^\^|\{.*,.*\}|\(.*\|.*\)/
+const WILDCARDS: readonly RegExp[] = [
+  /\*/,
+  // Those of RabbitMQ, MQTT and NATS are a whole part of the name.
+  /(^|[./:])[#>+%?]($|[./:])/,
+  // Those of SQL and shells can also end a part.
+  /[%?]($|\.)/,
+  // Regular expressions, and ranges such as [0-9].
+  /^\^|\\[.dw]|\[\w-\w/,
+  // Alternatives.
+  /\{.*,.*\}|\(.*\|.*\)|\..*\|.*\./,
+]
 
 /** The sources and types of these routes that look like patterns. An object such as `{ prefix }` counts too. */
 export function patternsInRoutes(routes: readonly Selection[]): string[] {
@@ -15,7 +24,7 @@ export function patternsInHandlers({ handlers, ignore = [] }: ConsumerDeclaratio
 }
 
 function patternsAmong(names: readonly unknown[]): string[] {
-  const patterns = names.filter((name) => typeof name !== 'string' || WILDCARD.test(name))
+  const patterns = names.filter((name) => typeof name !== 'string' || WILDCARDS.some((form) => form.test(name)))
   return [...new Set(patterns.map((name) => (name instanceof RegExp ? String(name) : JSON.stringify(name))))]
 }
 

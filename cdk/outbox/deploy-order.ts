@@ -10,9 +10,9 @@ import { Construct, type IConstruct } from 'constructs'
  * `senders` is called at the end of synthesis. Only then all references are known, and with them the cycles.
  */
 export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders: () => readonly IFunction[]): void {
-  // A version or an alias has its function in `lambda`.
-  const own = Construct.isConstruct(writer) ? ((writer as { readonly lambda?: IFunction }).lambda ?? writer) : undefined
-  if (own === undefined || !Resource.isOwnedResource(own)) return
+  // A version or an alias has its function in `lambda`, and a `SingletonFunction` in `lambdaFunction`.
+  const own: unknown = Reflect.get(writer, 'lambda') ?? Reflect.get(writer, 'lambdaFunction') ?? writer
+  if (!Construct.isConstruct(own) || !Resource.isOwnedResource(own)) return
   const id = `AfterRoutes${outbox.node.addr}`
   if (own.node.tryFindChild(id) !== undefined) return
   // A role stands for the functions of its stack that have it.

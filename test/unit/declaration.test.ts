@@ -41,6 +41,10 @@ it.each(['parcel.*', '*', 'a.**', 'par*', 'a.#', '#', 'a.>', 'a/+', 'a.%', '^par
   (name) => expect(patternsInRoutes([{ type: name as string }])).toHaveLength(1),
 )
 
+it.each(['a/+/b', 'a:#', 'parcel%', 'a.v?', 'a.v[1-3]', 'a\\.b', 'a.b|a.c'])('so does %s', (type) => {
+  expect(patternsInRoutes([{ type }])).toHaveLength(1)
+})
+
 it.each(['order.placed', 'Object Created', 'ORDER#PLACED', 'c++', 'https://example.org/a?b=%20#c', 'urn:a:b', 'a->b'])(
   '%s is an ordinary name',
   (name) => expect(patternsInRoutes([{ source: name, type: [name] }])).toEqual([]),

@@ -2,6 +2,7 @@ import middy from '@middy/core'
 import { NestedStack, Stack, Stage } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
 import { AttributeType, type ITable, StreamViewType, Table } from 'aws-cdk-lib/aws-dynamodb'
+import { Code, Runtime, SingletonFunction } from 'aws-cdk-lib/aws-lambda'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
 import { type AddConsumerProps, OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
@@ -194,8 +195,11 @@ describe('the order of a deployment', () => {
     outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
     outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
     outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
+    const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
+    outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
     const resources = resourcesIn(stack)
-    for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'InnerNestedStackInnerNestedStackResource'])
+    const nested = 'InnerNestedStackInnerNestedStackResource'
+    for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
       expect(waitsFor(resources, name), name).toEqual(expected)
     expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
   })
