@@ -55,6 +55,7 @@ export { type ListOptions, listRows, type RowList, type ScanConsent, type ScanEs
 export type { HistoryEntry, OperatorAction, RowSummary } from './inspect/row-summary.ts'
 export { type EventView, type ShowOptions, showEvent } from './inspect/show-event.ts'
 export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './inspect/status.ts'
+export type { Verified } from './inspect/verified.ts'
 export type { DeadLetterOptions, RedriveOptions, ReplayOptions, RetryOptions, Selection } from './named-options.ts'
 export {
   type PauseOptions,

@@ -3,11 +3,12 @@ import type { LedgerTable } from '../ledger/items.ts'
 import { checkOptions, given, HANDLER, invalidSetting } from '../options.ts'
 import { findPaused } from './find-paused.ts'
 import type { MaybeWarned } from './handler-names.ts'
+import { warnBeforePause } from './inspect/in-flight.ts'
 import { signature } from './inspect/row-summary.ts'
 import { openEntries } from './ledger/open-lists.ts'
-import { readQueueTimes } from './sqs-queues.ts'
+import { readQueueDepth, readQueueTimes } from './sqs-queues.ts'
 import { type CheckedSystem, checkSystem, consumerOf, ledgers, type OutboxSystem } from './system.ts'
-import { ifAllowed, type Unchecked } from './unchecked.ts'
+import { ifAllowed, ifAny, type Unchecked } from './unchecked.ts'
 
 /** A pause that is in force. */
 export type PauseState = Pause & {
@@ -49,7 +50,8 @@ export type PauseReport = MaybeWarned & {
 
 /**
  * Pauses a handler or a consumer. Within 10 seconds, it starts no more events. They wait in their queue, in order, and
- * use up no attempts. The pause is stored in the ledger, so it survives deployments.
+ * use up no attempts. The pause is stored in the ledger, so it survives deployments. Waiting messages count as in flight, and
+ * at 120,000 the queue delivers nothing more: `warnings` says so once it has half as many.
  *
  * Throws `INVALID_SETTING`, also for an unknown handler of a consumer whose `handlers` are declared, and errors of the
  * AWS SDK unchanged.
@@ -63,14 +65,18 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
     throw invalidSetting('until', 'must be a time in the future')
   const { fitting, ...found } = await findPaused(checked, name)
   const pauses: PauseState[] = []
+  const warnings = [...(found.warnings ?? [])]
   for (const ledger of fitting) {
+    const consumer = consumerOf(checked, { ledger, name })
+    const filling = consumer && warnBeforePause(consumer.name, await readQueueDepth(checked.sqs, consumer.queueUrl))
+    if (filling !== undefined) warnings.push(filling)
     // A repeated pause keeps its start, because events have waited since then.
     const since = (await listPauses(ledger)).find((one) => one.name === name)?.operator?.since ?? at
     const operator = { by, since, ...given({ reason, until }) }
     pauses.push(await withDeadline(checked, ledger, { name, operator }))
     if (!dryRun) await setPause(ledger, name, operator)
   }
-  return { pauses, ...found }
+  return { pauses, ...found, ...given({ warnings: ifAny(warnings) }) }
 }
 
 const LATEST = Date.UTC(9999, 0)

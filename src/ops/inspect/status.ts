@@ -9,8 +9,10 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts
 import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
+import { findStuck } from './in-flight.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
+import { readVerified } from './verified.ts'
 import { readWiringNotes } from './wiring-notes.ts'
 
 export type { Pulse, RowCount } from './status-facts.ts'
@@ -29,13 +31,13 @@ const SHARDS_AT_ONCE = 16
  * counts as empty, because that count can be a minute old.
  *
  * It costs one query for each of 80 shards, 8 more for each source of workers, 18 for each ledger, and about three requests
- * per consumer. Throws `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry
- * says so.
+ * per consumer. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
+ * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
   const checked = checkSystem('readStatus', system)
   const unchecked: Unchecked = new Set()
-  const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses] = await Promise.all([
+  const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses, verified] = await Promise.all([
     readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
     countShards(checked, ALL_PENDING_SHARDS),
     countWaiting(checked),
@@ -43,17 +45,20 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
     countShards(checked, ALL_DEAD_SHARDS),
     readFailures(checked, unchecked),
     readPauses(checked, unchecked),
+    readVerified(checked, unchecked),
   ])
-  const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses }
+  const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...given({ verified }) }
   const [backlogs, leftover, wiringNotes] = await Promise.all([
     readBacklogs(checked, facts, unchecked),
     countResolvedCopies(checked, facts),
     readWiringNotes(checked, unchecked),
   ])
   const verdict = judgeStatus(facts, backlogs, checked, leftover)
+  const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
+  const stuck = await findStuck(checked, unexplained, unchecked)
   return {
     ...facts,
-    ...verdict,
+    concerns: [...verdict.concerns, ...stuck],
     notes: [...verdict.notes, ...wiringNotes],
     pull: workers,
     ...given({ unchecked: ifAny(unchecked) }),

@@ -5,7 +5,7 @@ import { createFunction } from '../../../examples/shop/create-function.ts'
 
 /**
  * Two teams, each with its consumer in another stack. Blue deploys the consumer first, and has its outbox in a nested
- * stack. Green deploys the outbox first, and its handlers may write events.
+ * stack. Green deploys the outbox first, and its handlers may write events. It also has a verifier.
  */
 const removalPolicy = RemovalPolicy.DESTROY
 const app = new App()
@@ -19,6 +19,7 @@ function createTeam(name: string) {
   })
   const outbox = new TransactionalOutbox(name === 'Blue' ? new NestedStack(shop, 'Events') : shop, 'Outbox', {
     removalPolicy,
+    verify: name === 'Green',
   })
   new CfnOutput(shop, 'OutboxTable', { value: outbox.table.tableName })
   return { shipping, outbox, props: { handler, consumerName: 'shipping', removalPolicy } }
@@ -33,3 +34,4 @@ const operator = new Role(green.shipping, 'OnCall', { assumedBy: new AccountRoot
 green.outbox.addConsumer('Shipping', { ...green.props, emitsEvents: true }).grantOperate(operator)
 green.outbox.grantOperate(operator)
 new CfnOutput(green.shipping, 'Operator', { value: operator.roleArn })
+new CfnOutput(Stack.of(green.outbox), 'Verifier', { value: green.outbox.verifier?.functionName ?? '' })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createOutbox } from '../../../src/index.ts'
-import type { EventView, Finding } from '../../../src/ops/index.ts'
+import type { EventView, Finding, OutboxStatus } from '../../../src/ops/index.ts'
 import { outboxAs } from './outbox-command.ts'
 import { dynamo } from './sample.ts'
 import { eventually, type } from './shell.ts'
@@ -28,7 +28,7 @@ export async function deployTwoStacksTwice(parent: string): Promise<void> {
   await type(`npx cdk deploy ${APP} ${out} --all --require-approval never --outputs-file ${outputs}`)
   const values = JSON.parse(await readFile(outputs, 'utf8')) as Record<
     string,
-    { readonly OutboxTable?: string; readonly Operator?: string }
+    { readonly OutboxTable?: string; readonly Operator?: string; readonly Verifier?: string }
   >
   for (const name of ['Blue', 'Green']) {
     const tableName = values[`${name}Shop`]?.OutboxTable ?? ''
@@ -56,5 +56,17 @@ export async function deployTwoStacksTwice(parent: string): Promise<void> {
       )
     })
   }
+  await invokeVerifier(values['GreenShop']?.Verifier ?? '', parent, operators.GreenShop)
   await type(`npx cdk destroy ${APP} ${out} --all --force`)
+}
+
+/** It has its own role, and the consumer's stack has let that role read the ledger. */
+async function invokeVerifier(name: string, folder: string, operator: NodeJS.ProcessEnv): Promise<void> {
+  await eventually('a whole pass of the verifier', async () => {
+    await type(`aws lambda invoke --function-name ${name} verified.json`, folder)
+    const report = JSON.parse(await readFile(join(folder, 'verified.json'), 'utf8'))
+    assert.deepEqual(report, { unaccounted: 0, unchecked: [], isLate: false })
+  })
+  const { verified } = (await outboxAs<OutboxStatus>(operator, 'status', '--system', 'GreenShop')).json
+  assert.equal(typeof verified?.at, 'number')
 }

@@ -1,0 +1,55 @@
+import { expect, it } from 'vitest'
+import { type Pulse, readPulse } from '../../../src/ops/inspect/status.ts'
+import { runVerifier } from '../../../src/ops/verify/verifier.ts'
+import { awsError } from '../../support/faults.ts'
+import { DAY, MINUTE } from '../../support/on-call.ts'
+import { consumerAlarm, goesOff, type Periods } from '../../support/queue-alarms.ts'
+import { createRecorder, LATER } from '../../support/verified.ts'
+import { through } from '../../support/verifier.ts'
+import { openDrill } from './drill.ts'
+
+it('on a standard queue, the consumer may not use its ledger', async () => {
+  const { handler, runs } = createRecorder()
+  const drill = await openDrill({ shop: { handlers: [handler('pay')] } }, { fifo: false })
+  const client = through(drill.system.dynamo, () => Promise.reject(awsError('AccessDeniedException')))
+  drill.deploy({ client })
+  const id = await drill.write({ key: '1' })
+
+  const alarm = consumerAlarm('MessagesStuck', { fifo: false })
+  const periods: Periods[number][] = []
+  const watch = async (): Promise<boolean> => {
+    const before = runs.length
+    await drill.run(5 * MINUTE)
+    const [{ queue }] = (await readPulse(drill.system)).consumers as [Pulse['consumers'][number]]
+    periods.push({
+      ApproximateNumberOfMessagesNotVisible: queue.inFlight,
+      NumberOfMessagesDeleted: runs.length - before,
+    })
+    return goesOff(alarm, periods)
+  }
+  for (const isOn of [false, false, false, false, true]) expect(await watch()).toBe(isOn)
+  const { words } = await (await drill.read('runbook.md#messagesstuck'))('status', 1)
+  expect(words).toMatch(new RegExp(`! shop has 1 message in flight, and has not finished ${id}.*ledger unavailable`))
+  expect(drill.logs).toContainEqual(expect.objectContaining({ message: 'ledger unavailable' }))
+
+  drill.deploy()
+  expect(await watch()).toBe(false)
+  expect(runs).toEqual(['pay 1'])
+  await drill.type('status')
+})
+
+it('the verifier finds a purged queue, and the loss stays in `status` until it is accepted', async () => {
+  const drill = await openDrill({ shop: { handlers: [createRecorder().handler('pay')] } })
+  await drill.write({ key: 'handled' })
+  await drill.run()
+  const id = await drill.write({ key: 'lost' })
+  await drill.relayPending()
+  drill.queue.purge()
+  for (const ms of [LATER, 8 * DAY]) {
+    drill.skip(ms)
+    await runVerifier(drill.system, { until: drill.clock.now() + MINUTE, queueUrls: [drill.queue.url] })
+    expect((await drill.type('status', 1)).words).toContain(`1 unaccounted event, such as ${id} in shop`)
+  }
+  await (await drill.read('runbook.md#unverified'))('verify --accept')
+  expect((await drill.type('status')).words).toContain('0 unaccounted')
+})

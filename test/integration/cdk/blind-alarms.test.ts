@@ -1,0 +1,104 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { json } from 'node:stream/consumers'
+import type { SQSClient } from '@aws-sdk/client-sqs'
+import { Duration } from 'aws-cdk-lib'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { askCloudWatch } from '../../../src/cli/oldest-message.ts'
+import { pause, readStatus } from '../../../src/ops/index.ts'
+import { consumerAlarm, goesOff, type Periods } from '../../support/queue-alarms.ts'
+import { createRecorder, openVerified } from '../../support/verified.ts'
+
+const series = (held: readonly number[], deleted: readonly number[]): Periods =>
+  held.map((messages, n) => ({
+    ApproximateNumberOfMessagesNotVisible: messages,
+    ...(deleted[n] !== undefined && { NumberOfMessagesDeleted: deleted[n] }),
+  }))
+
+const CASES: readonly (readonly [string, Periods, boolean])[] = [
+  ['one message that is never deleted', series([1, 1, 1, 1, 1], []), true],
+  ['a few ignored messages beside stuck ones', series([9, 18, 27, 36, 45], [2, 2, 2, 2, 2]), true],
+  ['all retries of one event', series([0, 1, 1, 1, 1], []), false],
+  ['a busy queue', series([500, 500, 500, 500, 500], [900, 900, 900, 900, 900]), false],
+  ['an idle queue', series([0, 0, 0, 0, 0], []), false],
+  ['a consumer that has recovered', series([5, 5, 5, 5, 5, 5], [0, 0, 0, 0, 0, 5]), false],
+]
+
+describe('stuck messages of a standard queue', () => {
+  const alarm = consumerAlarm('MessagesStuck', { fifo: false })
+
+  it.each(CASES)('the alarm and `status` agree about %s', async (_, periods, isStuck) => {
+    expect(goesOff(alarm, periods)).toBe(isStuck)
+    const now = Math.floor(Date.now() / 1000)
+    const cloudWatch = createServer(async (request, response) => {
+      const { MetricName, Statistics } = (await json(request)) as { MetricName: string; Statistics: [string] }
+      const Datapoints = periods.flatMap((values, n) =>
+        MetricName in values
+          ? [{ Timestamp: now - (periods.length - n) * 300, [Statistics[0]]: values[MetricName] }]
+          : [],
+      )
+      response.end(JSON.stringify({ Datapoints }))
+    }).listen(0, '127.0.0.1')
+    await once(cloudWatch, 'listening')
+    onTestFinished(() => void [cloudWatch.close(), vi.unstubAllEnvs()])
+    vi.stubEnv('AWS_ENDPOINT_URL_CLOUDWATCH', `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`)
+    for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'test')
+    const ageMs = await askCloudWatch({ region: 'eu-west-1' }, process.env)('http://127.0.0.1/1/shop')
+    expect(ageMs).toBe(isStuck ? 1_200_000 : undefined)
+  })
+
+  it('the alarm follows `oldestMessage`, up to the day that CloudWatch allows', () => {
+    const periodsFor = (oldestMessage: Duration) =>
+      consumerAlarm('MessagesStuck', { fifo: false, alarms: { oldestMessage } }).EvaluationPeriods
+    expect([Duration.hours(1), Duration.days(3)].map(periodsFor)).toEqual([13, 288])
+  })
+
+  it('`status` has a concern for an event that was never finished, and none for a consumer that keeps up', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo: false })
+    const read = async () => {
+      const { concerns, unchecked } = await readStatus({ ...world.system, readOldestMessage: async () => 0 })
+      return { concerns: concerns.filter(({ kind }) => kind !== 'no-sweeper'), unchecked }
+    }
+    await world.deliver({ key: 'handled' })
+    world.skip(3_600_000)
+    const id = await world.write({ key: 'in flight' })
+    await world.relayPending()
+    world.queue.receive(1)
+    expect(await read()).toEqual({ concerns: [], unchecked: [expect.stringContaining('received three times')] })
+    world.skip(21 * 60_000)
+    expect((await read()).concerns).toMatchObject([{ kind: 'stuck', text: expect.stringContaining(id) }])
+  })
+})
+
+describe('a queue that fills up', () => {
+  it.each([true, false])('raises an alarm at half of the limit. FIFO: %s', (fifo) => {
+    const alarm = consumerAlarm('QueueFilling', { fifo })
+    expect([59_999, 60_000].map((held) => goesOff(alarm, series([held], [held])))).toEqual([false, true])
+  })
+
+  it('is a concern of `status`, and a warning of `pause`, which also counts the visible messages', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    await world.deliver({})
+    const counting = (visible: number, inFlight: number) => {
+      const send = async (command: { readonly input: { readonly QueueUrl?: string } }): Promise<unknown> => {
+        const answer = Object(await world.system.sqs.send(command as never))
+        const counts = {
+          ApproximateNumberOfMessages: `${visible}`,
+          ApproximateNumberOfMessagesNotVisible: `${inFlight}`,
+        }
+        return command.input.QueueUrl === world.queue.url ? { Attributes: { ...answer.Attributes, ...counts } } : answer
+      }
+      return { ...world.system, sqs: { send } as unknown as SQSClient }
+    }
+    const filling = async (inFlight: number) =>
+      (await readStatus(counting(0, inFlight))).concerns.filter(({ kind }) => kind === 'filling')
+    expect(await filling(59_999)).toEqual([])
+    expect(await filling(60_000)).toMatchObject([{ text: expect.stringMatching(/shop has 60,000 .* at 120,000/) }])
+    const options = { name: 'shop/pay', by: 'ann', dryRun: true }
+    expect(await pause(counting(50_000, 9_999), options)).not.toHaveProperty('warnings')
+    expect((await pause(counting(50_000, 10_000), options)).warnings).toEqual([
+      expect.stringMatching(/60,000 messages.* at 120,000/),
+    ])
+  })
+})
