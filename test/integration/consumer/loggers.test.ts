@@ -85,6 +85,12 @@ describe.each(Object.entries(LOGGERS))('with %s', (_, create) => {
     ])
   })
 
+  it('ctx.logger does not fail the handler for fields that cannot be read', async () => {
+    const fields = Object.defineProperty({}, 'kg', { enumerable: true, get: () => expect.fail() })
+    const { lines } = await run((_, { logger }) => logger.info('weighed', fields))
+    expect(lines).toMatchObject([{ text: 'weighed', ...ABOUT, fields: 'cannot be read' }])
+  })
+
   it('ctx.logger takes a message alone, a text after it, and the order of pino', async () => {
     const { lines } = await run((_, { logger }) => {
       logger.info('alone')
@@ -148,6 +154,7 @@ describe('a description of an error', () => {
     [new Late(), 'Late'],
     [new Named(), 'Chosen'],
     [new RangeError(), 'RangeError'],
+    [Object.assign(new Error(), { name: 'TypeError' }), 'TypeError'],
     [new e(), 'Error'],
     [new (class extends Error {})(), 'Error'],
     [new DOMException('late', 'AbortError'), 'AbortError'],

@@ -175,6 +175,11 @@ describe('a follow-up event', () => {
     expect(JSON.stringify(lines)).not.toContain('secret')
   })
 
+  it('does not log the name of such a header if it could be data', async () => {
+    const { lines } = await follow({ 'ann@example.com': 'a' }, copy)
+    expect(lines).toMatchObject([{ fields: { headers: ['…'] } }])
+  })
+
   it("is still refused for a wrong header of the handler's own", async () => {
     const { reasons } = await follow({ [LONG]: 'a' }, () => ({ headers: { [LONG]: 'b' } }))
     expect(reasons).toEqual([expect.stringContaining('1–20 lower-case letters')])

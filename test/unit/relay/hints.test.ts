@@ -65,6 +65,13 @@ describe('a busy group', () => {
     expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
   })
 
+  it('begins with its earlier pending rows if the queue refuses', async () => {
+    const world = withHints(true)
+    for (const row of rows(1, 2)) world.store.put(row)
+    await world.relay(rows(3, 4))
+    expect([world.sent.length, arrivals(world.queue, 'shop/g')]).toEqual([1, range(1, 4)])
+  })
+
   it('is not handed over if the sweeper could not find its rows', async () => {
     const world = withHints()
     await world.relay(rows(1, 40, { extra: { due: undefined, v: undefined } }))

@@ -105,6 +105,7 @@ describe('while the table throttles marks', () => {
 
   it.each([
     ['of a group', group(1, 200), 75],
+    ['of many groups', range(1, 600).map((n) => orderedRow(`g${n}`, 1)), 300],
     ['without a group', singles(600), 300],
   ])('a sweep sends rows %s no faster than it marks them, and ends in time', async (_, rows, most) => {
     const world = setUp()
@@ -120,6 +121,22 @@ describe('while the table throttles marks', () => {
     world.throttle(0)
     await world.sweep()
     expect([world.queue.delivered.length, world.pending()]).toEqual([rows.length, 0])
+  })
+
+  it('a sweep sends a row whose mark was throttled, although a later row is marked', async () => {
+    const world = setUp()
+    await world.backlog(group(1, 4).map((row, n) => (n % 2 === 0 ? relayedRow(row) : row)))
+    await world.sweep()
+    expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[2, 4], 0])
+  })
+
+  it('a sweep still fires each timer that it waits for', async () => {
+    const world = setUp()
+    for (const n of range(1, 40))
+      world.store.put(unorderedRow(`t${n}`, { due: world.clock.now() + 200 * n, shard: 't#3' }))
+    world.throttle(90_000)
+    await world.sweep({ remainingMs: 20_000 })
+    expect(world.queue.accepted).toHaveLength(40)
   })
 
   it('a sweep also waits if whole requests are throttled, and logs that once', async () => {
