@@ -69,7 +69,7 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
 function checkTopic(topic: TopicFacts): readonly Finding[] {
   const resource = `alarm topic ${topic.arn}`
   const found = (wrong: string, property: string, command: string): Finding => {
-    return { severity: 'warning', advice: true, resource, wrong, effect: UNHEARD, property, command }
+    return { severity: 'warning', resource, wrong, effect: UNHEARD, property, command }
   }
   if ('error' in topic)
     return topic.error.startsWith('NotFound')
@@ -78,7 +78,8 @@ function checkTopic(topic: TopicFacts): readonly Finding[] {
   const findings: Finding[] = []
   if (topic.subscriptions === 0) {
     const command = `aws sns subscribe --topic-arn ${topic.arn} --protocol email --notification-endpoint <address>, then confirm the mail`
-    findings.push(found('has no confirmed subscription', 'topic.addSubscription', command))
+    // A subscription is optional. A topic that is gone or refuses the alarms is a mistake.
+    findings.push({ ...found('has no confirmed subscription', 'topic.addSubscription', command), advice: true })
   }
   if (!topic.allowsAlarms) {
     const command = 'allow sns:Publish for cloudwatch.amazonaws.com in its policy'

@@ -25,7 +25,9 @@ async function findings({ alarm = {}, topic = {}, CompositeAlarms = [] as object
   })
   const alarms = await readAlarms(REGION, ['q'])
   const deployment = { names: {}, consumers: [], alarms, topics: await readTopics(REGION, alarms) }
-  return checkAlarms(deployment as never).map(({ resource, wrong }) => `${resource} ${wrong}`)
+  return checkAlarms(deployment as never).map(
+    ({ resource, wrong, advice }) => `${resource} ${wrong}${advice ? ' (advice)' : ''}`,
+  )
 }
 
 describe('alarms', () => {
@@ -54,6 +56,15 @@ describe('alarms', () => {
     ['could not be checked (AuthorizationErrorException)', { topic: awsError('AuthorizationErrorException') }],
   ])('are reported: %s', async (text, given) => {
     expect(await findings(given)).toEqual([expect.stringContaining(text)])
+  })
+
+  it.each([
+    ['has no subscription', true, { SubscriptionsConfirmed: '0' }],
+    ['refuses CloudWatch', false, { Policy: policy('Deny', '*') }],
+    ['has a key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
+    ['is gone', false, awsError('NotFoundException')],
+  ])('a topic that %s is only advice: %s', async (_, isAdvice, topic) => {
+    expect((await findings({ topic })).map((text) => text.endsWith('(advice)'))).toEqual([isAdvice])
   })
 })
 
