@@ -12,7 +12,9 @@ export type Trace = {
   readonly hasLetter?: boolean
   /** When an operator has last sent its letter again. */
   readonly sentAgainAt?: number | undefined
-  /** Only for a parked event at the head of its hold: since when it is there. */
+  /** Other events stand before it in its hold. Then it needs no message, even if its row is still that of a retry. */
+  readonly isHeld?: boolean
+  /** Only for an event at the head of its hold: since when it is there. */
   readonly headSince?: number | undefined
 }
 
@@ -118,8 +120,8 @@ export function openHandlers(owed: readonly string[], traces: readonly Trace[]):
 }
 
 /** When its message should reach the handler. Undefined if none is expected: it is done, closed, dead or parked. */
-export function expectedAt({ row, hasLetter, sentAgainAt = 0, headSince }: Trace): number | undefined {
-  if (isDone(row)) return undefined
+export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince = 0 }: Trace): number | undefined {
+  if (isDone(row) || isHeld) return undefined
   if (row === undefined) return hasLetter && sentAgainAt === 0 ? undefined : sentAgainAt
   switch (stateOf(row)) {
     case 'dead':
@@ -128,9 +130,9 @@ export function expectedAt({ row, hasLetter, sentAgainAt = 0, headSince }: Trace
     case 'exhausted':
       return hasLetter ? undefined : row.changed
     case 'parked':
-      return headSince === undefined ? undefined : Math.max(headSince, row.changed, sentAgainAt)
+      return Math.max(headSince, row.changed, sentAgainAt)
     default:
-      return Math.max(nextTry(row) ?? 0, sentAgainAt)
+      return Math.max(nextTry(row) ?? 0, headSince, sentAgainAt)
   }
 }
 

@@ -3,7 +3,7 @@ import { glanceAtRows, type HoldHead, readAcceptance, readHoldHead } from '../..
 import { type Handling, readEvent } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { groupHash } from '../../ledger/open-index.ts'
-import { isActive, isDone, placeInHold, stateOf } from '../../ledger/state.ts'
+import { isActive, isDone, placeInHold } from '../../ledger/state.ts'
 import { isFifo } from '../../options.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { queueName } from '../sqs-queues.ts'
@@ -65,7 +65,7 @@ export function createReader({ ledger, owns }: Recipient): Reader {
   }
   const traceOf = async (handling: Handling): Promise<ReadTrace> => {
     const { id, name, row, parts, redrivenAt = 0 } = handling
-    const hold = stateOf(row) === 'parked' ? placeInHold(row)?.hold : undefined
+    const hold = isActive(row) ? placeInHold(row)?.hold : undefined
     const first = hold === undefined ? undefined : await head(hold)
     const redrives = (row?.history ?? []).filter(({ action }) => action === 'redrive').map(({ at }) => at)
     const sentAgainAt = Math.max(redrivenAt, ...redrives)
@@ -75,6 +75,7 @@ export function createReader({ ledger, owns }: Recipient): Reader {
       handling,
       hasLetter: parts > 0,
       sentAgainAt,
+      isHeld: hold !== undefined && first?.id !== id,
       headSince: first?.id === id ? first.since : undefined,
     }
   }

@@ -199,6 +199,20 @@ describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) =
   })
 })
 
+it('a repaired retry that is parked behind a later dead letter is accounted for', async () => {
+  const { handler, retrying, refusing } = createRecorder()
+  const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+  retrying.add('pay 1')
+  refusing.add('pay 2')
+  await world.deliver({ key: '1', group: 'g' })
+  world.queue.purge()
+  await world.deliver({ key: '2', group: 'g' })
+  world.skip(4 * HOUR + LATER)
+  expect(await world.check({ repair: ANN })).toMatchObject({ repaired: 1 })
+  await world.run(LATER)
+  expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
+})
+
 it('repairs the purged redrive of a dead letter that an older version has not stored', async () => {
   const { handler, runs, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')], withoutLetters: true } })

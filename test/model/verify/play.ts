@@ -111,7 +111,7 @@ async function lettersOf({ system }: World): Promise<Letters> {
       id,
       new Map(
         own.map(({ handler, state, redriven, behind }) => {
-          const rests = state === 'dead' ? !redriven : state === 'parked' && behind !== undefined
+          const rests = state === 'dead' ? !redriven : behind !== undefined
           return [handler.slice('c/'.length), rests ? 'rests' : 'expects a message'] as const
         }),
       ),
