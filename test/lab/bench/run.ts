@@ -17,6 +17,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   overload: async () => (await import('./simulated/overload.ts')).measureOverload,
   handlers: async () => (await import('./simulated/handlers.ts')).measureHandlers,
   listing: async () => (await import('./listing.ts')).measureListing,
+  verify: async () => (await import('./verify.ts')).measureVerify,
   volume: async () => (await import('./simulated/volume.ts')).measureVolume,
   'end-to-end': async () => (await import('./end-to-end.ts')).measureEndToEnd,
   growth: async () => (await import('./growth.ts')).measureGrowth,

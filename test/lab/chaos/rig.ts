@@ -131,6 +131,13 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     crew,
     journal,
     left,
+    system: {
+      dynamo: aws.dynamo,
+      sqs: aws.sqs,
+      clock,
+      outboxTable,
+      consumers: QUEUES.map((name) => ({ name, ledgerTable, ...queues[name] })),
+    },
     /** What the event sources still have to do. */
     pending: (): readonly string[] => [stream, ...hinted, ...consumers].flatMap((source) => source.pending()),
     /** Writes transactions until the signal aborts. */

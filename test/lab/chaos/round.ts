@@ -1,5 +1,6 @@
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
 import { listOpen } from '../../../src/ledger/list-open.ts'
+import { verify } from '../../../src/ops/index.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, workerShards } from '../../../src/table/row.ts'
 import { audit, type Breach } from './audit/audit.ts'
 import { type Books, readBooks } from './audit/books.ts'
@@ -24,6 +25,8 @@ const TRACED = 5
 
 export type RoundResult = {
   readonly events: number
+  /** Deliveries that `verify` has looked up in the ledger. */
+  readonly verified: number
   readonly journal: Books['journal']
   /** The first ones have a trace with everything that is known about their events. */
   readonly breaches: readonly (Breach & { readonly trace: readonly string[] })[]
@@ -44,13 +47,27 @@ export async function runRound(options: RigOptions, seconds: number): Promise<Ro
     const early = audit(await readBooks(rig.aws, rig.journal, {})).filter(({ kind }) => kind === 'reappeared')
     await drain(rig)
     const books = await readBooks(rig.aws, rig.journal, rig.left())
-    const breaches = [...early, ...audit(books)].map((breach, n) => {
+    const { verified, unverified } = await verifyRound(rig)
+    const breaches = [...early, ...audit(books), ...unverified].map((breach, n) => {
       return { ...breach, trace: n < TRACED ? traceOf(rig, books, breach) : [] }
     })
-    return { events: books.rows.length, journal: books.journal, breaches }
+    return { events: books.rows.length, verified, journal: books.journal, breaches }
   } finally {
     await rig.close()
   }
+}
+
+/** A wrong clock may have marked the last rows, which then count as young. But most must be looked up. */
+async function verifyRound({ system }: Rig): Promise<{ verified: number; unverified: readonly Breach[] }> {
+  const found = await verify(system, { afterSeconds: 0, onEstimate: () => true })
+  const { checked, waiting, unknown, events, unchecked = [] } = found
+  const verified = checked - waiting - unknown
+  const problems = [
+    ...events.map(({ id, handlers }) => ({ id, what: `verify finds it unaccounted for ${handlers.join(', ')}` })),
+    ...unchecked.map((what) => ({ what: `verify has not checked ${what}` })),
+    ...(verified > checked / 2 ? [] : [{ what: `verify has looked up too little: ${JSON.stringify(found)}` }]),
+  ]
+  return { verified, unverified: problems.map((problem) => ({ kind: 'unverified', ...problem })) }
 }
 
 /** Repeats a command of the operator until it ends. Its process may have been killed, or the machine may be busy. */

@@ -85,12 +85,14 @@ async function main(): Promise<void> {
     discarded: noted('discarded'),
     forgotten: noted('forgotten'),
     paused: noted('paused'),
+    verified: rounds.reduce((sum, { verified }) => sum + verified, 0),
     lost: broken('lost'),
     doubled: broken('doubled'),
     reordered: broken('reordered'),
     deadUnrun: broken('deadUnrun'),
     stuck: broken('stuck'),
     reappeared: broken('reappeared'),
+    unverified: broken('unverified'),
   }
   process.stdout.write(values.json ? `${JSON.stringify(figures)}\n` : renderTables(figures, counts))
   if (breaches.length > 0) process.stderr.write(renderBreaches(breaches, seed))

@@ -3,7 +3,7 @@ import type { Books, StoredEntry, StoredRow } from './books.ts'
 
 /** Something that went wrong. */
 export type Breach = {
-  readonly kind: 'lost' | 'doubled' | 'reordered' | 'deadUnrun' | 'stuck' | 'reappeared'
+  readonly kind: 'lost' | 'doubled' | 'reordered' | 'deadUnrun' | 'stuck' | 'reappeared' | 'unverified'
   readonly what: string
   readonly id?: string | undefined
   readonly tx?: string | undefined

@@ -1,0 +1,134 @@
+import { expect, it } from 'vitest'
+import type { Handler } from '../../../src/consumer/index.ts'
+import { DAY, MINUTE } from '../../support/on-call.ts'
+import { createRecorder, HOUR, LATER } from '../../support/verified.ts'
+import { openDrill } from './drill.ts'
+
+/* Each drill loses events in another way. `verify` names them, and its repair runs these and no others. */
+
+async function open(handlers: readonly Handler[], runs: string[]) {
+  const drill = await openDrill({ shop: { handlers } })
+  const send = async (key: string, group?: string): Promise<string> => {
+    const id = await drill.write({ key, group })
+    await drill.relayPending()
+    return id
+  }
+  const repair = async (ids: readonly string[], expected: readonly string[]): Promise<void> => {
+    runs.length = 0
+    const { words } = await drill.type('verify', 1)
+    expect(words).toContain(`: ${ids.length} unaccounted.`)
+    for (const id of ids) expect(words).toContain(id)
+    await drill.type('verify --repair --yes', 1)
+    await drill.run(20 * MINUTE)
+    expect(runs.toSorted()).toEqual(expected.toSorted())
+  }
+  const expectOk = async (): Promise<void> =>
+    expect(await drill.json('verify')).toMatchObject({ ok: true, unaccounted: 0, waiting: 0, unknown: 0, skipped: {} })
+  return { ...drill, send, repair, expectOk }
+}
+
+it('a queue is purged', async () => {
+  const { handler, runs } = createRecorder()
+  const drill = await open([handler('reserve-stock'), handler('send-confirmation')], runs)
+  await drill.send('1')
+  await drill.run()
+  const ids = [await drill.send('2'), await drill.send('3')]
+  drill.queue.purge()
+  await drill.send('4')
+  await drill.run(LATER)
+  await drill.repair(ids, ['reserve-stock 2', 'reserve-stock 3', 'send-confirmation 2', 'send-confirmation 3'])
+  await drill.expectOk()
+})
+
+it('a dead letter is redriven, and the queue is then purged', async () => {
+  const { handler, runs, refusing } = createRecorder()
+  const drill = await open([handler('pay'), handler('mail')], runs)
+  refusing.add('mail 1')
+  const id = await drill.send('1')
+  await drill.run(MINUTE)
+  refusing.clear()
+  await drill.type('redrive --all --yes')
+  drill.queue.purge()
+  await drill.run(LATER)
+  await drill.repair([id], ['mail 1'])
+  await drill.expectOk()
+})
+
+it('a handler is renamed, and later one event is purged', async () => {
+  const { handler, runs } = createRecorder()
+  const drill = await open([handler('confirm')], runs)
+  for (const key of '12345') await drill.send(key)
+  await drill.run(MINUTE)
+  drill.deploy({ handlers: [handler('notify')] })
+  await drill.send('6')
+  await drill.run(MINUTE)
+  const id = await drill.send('7')
+  drill.queue.purge()
+  await drill.run(LATER)
+  await drill.repair([id], ['notify 7'])
+  await drill.expectOk()
+})
+
+it('a rollback for ten minutes, to a version without a handler that was paused', async () => {
+  const { handler, runs } = createRecorder()
+  const drill = await open([handler('pay'), handler('mail')], runs)
+  await drill.send('before')
+  await drill.run(MINUTE)
+  await drill.type('pause shop/mail --yes')
+  await drill.run(MINUTE)
+  const keys = Array.from({ length: 20 }, (_, n) => String(n))
+  const ids: string[] = []
+  for (const key of keys) ids.push(await drill.send(key))
+  await drill.run()
+  drill.deploy({ handlers: [handler('pay')] })
+  await drill.run(10 * MINUTE)
+  drill.deploy()
+  await drill.type('resume shop/mail')
+  await drill.run(LATER)
+  await drill.repair(
+    ids,
+    keys.map((key) => `mail ${key}`),
+  )
+  await drill.expectOk()
+})
+
+it('a rollback while a new handler retries an event', async () => {
+  const { handler, runs, retrying } = createRecorder()
+  const drill = await open([handler('pay'), handler('mail')], runs)
+  retrying.add('mail 1')
+  const id = await drill.send('1')
+  await drill.run(MINUTE)
+  drill.deploy({ handlers: [handler('pay')] })
+  await drill.run(4 * HOUR + LATER)
+  retrying.clear()
+  drill.deploy()
+  await drill.repair([id], ['mail 1'])
+  await drill.expectOk()
+})
+
+it('a function cannot start for 15 days', async () => {
+  const { handler, runs } = createRecorder()
+  const drill = await open([handler('pay')], runs)
+  const ids: string[] = []
+  for (let day = 0; day < 16; day += 1) {
+    if (day > 0) drill.skip(DAY)
+    ids.push(await drill.send(String(day)))
+  }
+  // The local engine deletes no expired rows, as if `keepRelayed` were longer than the outage.
+  await drill.run(LATER)
+  expect(runs).toHaveLength(14)
+  await drill.repair(ids.slice(0, 2), ['pay 0', 'pay 1'])
+  await drill.expectOk()
+})
+
+it('a handler was removed on purpose, and its open event is accepted', async () => {
+  const { handler, runs, retrying } = createRecorder()
+  const drill = await open([handler('pay'), handler('mail')], runs)
+  retrying.add('mail 1')
+  await drill.send('1')
+  await drill.run(MINUTE)
+  drill.deploy({ handlers: [handler('pay')] })
+  await drill.run(4 * HOUR + LATER)
+  expect((await drill.type('verify --accept --reason removed --yes')).words).toContain('1 delivery accepted')
+  await drill.expectOk()
+})
