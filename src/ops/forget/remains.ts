@@ -154,6 +154,8 @@ async function readKeeps(system: CheckedSystem): Promise<readonly number[]> {
 function lastSent({ row, handlings }: FoundEvent, keeps: readonly number[], now: number): number {
   // The message of a row that `forget` has closed was sent before that.
   const closed = handlings.flatMap((one) => (one.row && messageDue(one.row) !== undefined ? one.row.changed : []))
+  // Other destinations may have accepted a dead row.
+  if (row?.summary.state === 'dead') return Math.max((row.summary.due ?? 0) - GRACE_MS, ...closed)
   if (row?.summary.state !== 'relayed') return Math.max(0, ...closed)
   const { due = 0, expires = 0, forgotten = 0 } = row.summary
   // A row becomes due a while after its first sending. The expiry tells when the row was marked as relayed, unless `forget` has set it.

@@ -3,8 +3,10 @@ import { forget, redrive } from '../../../src/ops/index.ts'
 import { createRelay } from '../../../src/relay/relay.ts'
 import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { GRACE_MS } from '../../../src/table/row.ts'
 import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
-import { REGION } from '../../support/outbox-rows.ts'
+import { deadAs } from '../../support/operated.ts'
+import { REGION, unorderedRow } from '../../support/outbox-rows.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
@@ -132,6 +134,18 @@ describe('while SQS still counts 0 messages', () => {
     shop.queue.purge()
     shop.skip(2 * MINUTE)
     expect(await places(shop)).toBeUndefined()
+  })
+
+  it.each([
+    [MINUTE, ['queue']],
+    [3 * MINUTE, undefined],
+  ])('a dead row that one destination accepted %i ms ago is reported in %j', async (ago, expected) => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
+    shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
+    if (expected) shop.send('the message')
+    expect(await places(shop)).toEqual(expected)
   })
 
   it('a timer that never fired is not in the queue', async () => {
