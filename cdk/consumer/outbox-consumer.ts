@@ -7,13 +7,13 @@ import { EventSourceMapping, type IFunction, MetricType } from 'aws-cdk-lib/aws-
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { Construct } from 'constructs'
 import { type ConsumerDeclaration, type ConsumerOutline, handledTypes, handlerNames } from '../../src/declaration.ts'
-import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { given, invalidSetting } from '../../src/options.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { MetricKey } from '../../src/telemetry.ts'
 import { isElsewhere, known } from '../destinations/routes.ts'
 import { ACTIONS, allow, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
+import { checkProps } from '../mistyped-props.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import { type ConsumerAlarmOptions, consumerAlarms } from '../monitoring/consumer-alarms.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
@@ -287,7 +287,7 @@ const QUEUE_SETTINGS = ['fifo', 'queueName', 'retentionPeriod', 'visibilityTimeo
 
 function check(scope: OutboxConsumer, props: OutboxConsumerProps): void {
   const { handler, queue, deadLetterQueue, retentionPeriod, visibilityTimeout, ledgerRetention } = props
-  checkOptionsLeniently(scope.node.path, props, OPTIONS)
+  checkProps(scope, scope.node.path, props, OPTIONS)
   const stack = Stack.of(scope)
   const tables = { outbox: props.outbox?.table, ledgerTable: props.ledgerTable }
   const visibility = visibilityTimeout ?? (queue === undefined ? visibilityFor(handler) : undefined)

@@ -4,8 +4,8 @@ import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { IN_FLIGHT, STUCK } from '../../src/deployed-settings.ts'
-import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
+import { checkProps } from '../mistyped-props.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 import { sumOf, uncopiedLettersOf } from './metrics.ts'
@@ -28,7 +28,7 @@ type WatchedConsumer = {
 
 /** Alarms on dead letters and on messages that wait too long. */
 export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmOptions) {
-  checkOptionsLeniently('alarms', options, OPTIONS)
+  checkProps(watched.handler, 'alarms', options, OPTIONS)
   const { handler, queue, deadLetterQueue } = watched
   const oldest = options.oldestMessage ?? Duration.minutes(20)
   const effects: readonly AlarmSpec[] = [

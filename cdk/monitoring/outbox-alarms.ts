@@ -1,8 +1,8 @@
 import { Duration } from 'aws-cdk-lib'
 import { Stats, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
-import { checkOptionsLeniently } from '../../src/lenient-options.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
+import { checkProps } from '../mistyped-props.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
 import type { Verifier } from '../outbox/verifier.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
@@ -34,7 +34,7 @@ const ITERATOR_AGE_MS = 864_000
 
 /** Alarms on events that wait too long or are dead, and on a sweeper that does not run. */
 export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions) {
-  checkOptionsLeniently('alarms', options, OPTIONS)
+  checkProps(watched.outbox, 'alarms', options, OPTIONS)
   const { outbox, relay, sweeper, scheduleName } = watched
   const oldest = options.oldestPending ?? Duration.minutes(10)
   const effects: readonly AlarmSpec[] = [

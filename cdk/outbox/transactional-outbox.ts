@@ -19,6 +19,7 @@ import { withDestinations } from '../deprecated.ts'
 import { bindRoute, isElsewhere, known, type OutboxRoute } from '../destinations/routes.ts'
 import { SqsDestination } from '../destinations/sqs-destination.ts'
 import { ACTIONS, allow, grantOnTable } from '../grants.ts'
+import { checkProps, warnOfTypos } from '../mistyped-props.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
 import { type OutboxAlarmOptions, outboxAlarms } from '../monitoring/outbox-alarms.ts'
@@ -221,6 +222,7 @@ export class TransactionalOutbox extends OutboxBase {
   /** Adds a route. */
   addRoute(route: OutboxRoute): void {
     const current = withDestinations(route)
+    warnOfTypos(this, route, { source: true, type: true })
     this.routes.push(bindRoute(current, this.relay))
     bindRoute(current, this.sweeper)
     warnOfPatterns(this, patternsInRoutes([route]))
@@ -242,6 +244,7 @@ export class TransactionalOutbox extends OutboxBase {
       alarms: this.consumerAlarms(props.alarms),
       ...(emitsEvents ? { outbox: this } : {}),
     })
+    warnOfTypos(consumer, { source, type, emitsEvents, ...props }, { source: true, type: true, emitsEvents: true })
     const { outline } = consumer
     const [selection, to] = [given({ source, type }), new SqsDestination(consumer.queue, { name: id })]
     if (outline !== undefined) checkTypes(consumer, outline, type)
@@ -349,7 +352,7 @@ function canUseHints({ vpc, role, reservedConcurrency = CONCURRENCY_FOR_HINTS }:
 
 function check(scope: TransactionalOutbox, props: TransactionalOutboxProps): void {
   const { table, keepRelayed, takeOverRegions = [] } = props
-  checkOptionsLeniently(scope.node.path, props, OPTIONS)
+  checkProps(scope, scope.node.path, props, OPTIONS)
   checkRules(
     scope,
     {
