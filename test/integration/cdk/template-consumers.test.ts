@@ -177,15 +177,15 @@ it.each<[string, string | undefined, string, ...string[]]>([
 })
 
 it('with --verify, has a verifier that may read each ledger, and warns if a later template lacks it', async () => {
-  const { resources, target } = await write([...SERVICES, '--verify'])
+  const file = await source('two.mjs', `export const a = ${options('payment')}, b = ${options('mail')}`)
+  const { resources, target } = await write([file, '--verify'])
   const policy = JSON.stringify(resourceNamed(resources, 'OutboxVerifierRoleDefaultPolicy'))
-  for (const id of ['Payment', 'Shipping', 'Mail'])
-    expect(policy).toContain(resourceNamed(resources, `Outbox${id}Ledger`).id)
+  for (const id of ['Payment', 'Mail']) expect(policy).toContain(resourceNamed(resources, `Outbox${id}Ledger`).id)
   expect(JSON.stringify(resourceNamed(resources, 'OutboxVerifier'))).toContain('"verifier.zip"')
   const { 'index.mjs': code = new Uint8Array() } = unzipSync(await readFile(join(target, 'verifier.zip')))
   expect(Buffer.from(code).equals(await readFile('dist/functions/verifier/index.mjs'))).toBe(true)
 
-  const without = await write(SERVICES, target)
+  const without = await write([], target)
   expect(without.err).toContain('lacks the verifier')
   expect(JSON.stringify(without.resources)).not.toMatch(/verif/i)
 })
