@@ -286,9 +286,19 @@ describe('what cannot be followed', () => {
   })
 
   it.for([
-    ['Query', { ok: false, unaccounted: 0, unknown: 2, unchecked: [expect.stringContaining('dynamodb:Query')] }],
+    [
+      'Query',
+      {
+        ok: false,
+        unaccounted: 0,
+        unknown: 2,
+        unchecked: ['events of shop', 'losses of earlier days'].map((what) =>
+          expect.stringMatching(`${what}: that needs dynamodb:Query`),
+        ),
+      },
+    ],
     ['BatchGetItem', { unaccounted: 1, unknown: 0, checked: 2 }],
-  ] as const)('a role without %s on the ledger is never told that all is well', async ([action, expected]) => {
+  ] as const)('a role without %s is never told that all is well', async ([action, expected]) => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({})
