@@ -1,4 +1,4 @@
-import { Aspects, type IResource, Resource, Stack, Stage } from 'aws-cdk-lib'
+import { Aspects, CfnResource, type IResource, Reference, Resource, Stack, Stage, Tokenization } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { IRole } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
@@ -32,17 +32,26 @@ export function keepExports(outbox: Construct, { table, topic, key, role }: Shar
     deployedStack(other) !== stack &&
     other.environment === stack.environment &&
     Stage.of(other) === Stage.of(stack)
-  // Only at synthesis are all stacks and logical ids known.
-  Aspects.of(outbox).add({
-    visit: (node: IConstruct): void => {
-      if (node !== outbox || !Stage.of(stack)?.node.findAll().some(isNeighbor)) return
-      const values = [
-        ...(isHere(table) ? [table.tableName, table.tableArn] : []),
-        ...(topic && isHere(topic) ? [topic.topicArn] : []),
-        ...(key && isHere(key) ? [key.keyArn] : []),
-        ...(role && isHere(role) ? [role.roleName] : []),
-      ]
-      for (const value of values) stack.exportValue(value)
-    },
-  })
+  const values = [
+    ...(isHere(table) ? [table.tableName, table.tableArn] : []),
+    ...(topic && isHere(topic) ? [topic.topicArn] : []),
+    ...(key && isHere(key) ? [key.keyArn] : []),
+    ...(role && isHere(role) ? [role.roleName] : []),
+  ]
+  // Only references can be exported. The ARN of a key's alias is a text that contains one.
+  for (const reference of values.flatMap((value) => Tokenization.reverseString(value).tokens)) {
+    if (!Reference.isReference(reference) || !CfnResource.isCfnResource(reference.target)) continue
+    const resource = reference.target
+    // Only at synthesis are all stacks, logical ids and conditions known.
+    Aspects.of(resource).add({
+      visit: (): void => {
+        if (!isConditional(resource) && Stage.of(stack)?.node.findAll().some(isNeighbor)) stack.exportValue(reference)
+      },
+    })
+  }
+}
+
+/** CloudFormation refuses an output of a resource that it does not create. */
+function isConditional({ cfnOptions, stack: { nestedStackResource } }: CfnResource): boolean {
+  return cfnOptions.condition !== undefined || (nestedStackResource !== undefined && isConditional(nestedStackResource))
 }

@@ -1,6 +1,10 @@
 import {
+  Aspects,
+  Aws,
+  CfnCondition,
   type CfnElement,
-  type CfnResource,
+  CfnResource,
+  Fn,
   NestedStack,
   RemovalPolicies,
   RemovalPolicy,
@@ -117,6 +121,40 @@ describe('the exports of the outbox', () => {
     const { imported } = deploy({ consumer: true, nested })
     expect(imported).toHaveLength(4)
     expect(deploy({ nested }).exported).toEqual(imported)
+  })
+
+  function outputsBesideAnotherStack(create: (shop: Stack) => TransactionalOutbox): readonly string[] {
+    const shop = new Stack(createApp({ context: { '@aws-cdk/core:defaultCrossStackReferences': 'strong' } }), 'Shop', {
+      env,
+    })
+    new Stack(shop.node.root, 'Other', { env })
+    const outbox = create(shop)
+    outbox.addConsumer('Orders', { handler: someFunction(Stack.of(outbox)) })
+    return Object.keys(Template.fromStack(shop).findOutputs('*'))
+  }
+
+  it('can be made for the alias of a key, whose ARN is not a reference', () => {
+    const outputs = outputsBesideAnotherStack(
+      (shop) => new TransactionalOutbox(shop, 'Outbox', { encryptionKey: new Key(shop, 'Key').addAlias('events') }),
+    )
+    expect(outputs).toHaveLength(3)
+  })
+
+  it.each([false, true])('are not made for an outbox that has a condition (nested: %s)', (nested) => {
+    const outputs = outputsBesideAnotherStack((shop) => {
+      const condition = new CfnCondition(shop, 'IsOn', { expression: Fn.conditionEquals(Aws.REGION, 'us-east-1') })
+      const inner = nested ? new NestedStack(shop, 'Events') : undefined
+      const outbox = new TransactionalOutbox(inner ?? shop, 'Outbox')
+      if (inner?.nestedStackResource) inner.nestedStackResource.cfnOptions.condition = condition
+      else
+        Aspects.of(outbox).add({
+          visit: (node) => {
+            if (CfnResource.isCfnResource(node)) node.cfnOptions.condition = condition
+          },
+        })
+      return outbox
+    })
+    expect(outputs).toEqual([])
   })
 
   it('are not made with weak references, or for an app of one stack', () => {
