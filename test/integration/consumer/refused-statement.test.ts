@@ -45,3 +45,11 @@ it.for(['runWorker', 'createClaimer'])('%s logs it too', async (how) => {
   await until(() => hasEnded)
   expect(logs).toContainEqual(expect.objectContaining(LOGGED))
 })
+
+it('a value of the statement is also hidden if DynamoDB does not put it in quotes', async () => {
+  const shop = openWiredShop()
+  const refused = { Error: { Code: 'ValidationError', Message: 'Invalid value ann@example.com' } }
+  shop.consumer.once(asks('BatchExecuteStatement'), async () => ({ Responses: [refused] }))
+  await shop.order(['ann@example.com'])
+  expect(shop.logs).toContainEqual(expect.objectContaining({ detail: 'ValidationError: Invalid value …@….…' }))
+})
