@@ -46,8 +46,9 @@ export function forgetCommand(io: Io): Command {
               io.columns,
             ),
         )
-      // A consumer that was left alone may still have the data.
-      const isWhole = (report.remains ?? report.unchecked) === undefined && target.leftAlone.length === 0
+      // A consumer that was left alone may still have the data, unless the operator has said which ones are theirs.
+      const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
+      const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
       return isFound(report) && isWhole ? EXIT.ok : EXIT.incomplete
     }
     if (report.events?.length === 0)

@@ -78,6 +78,15 @@ describe('two stages in one account', () => {
     expect(await dead()).toEqual(['green/run'])
   })
 
+  it('forget is complete once the operator has said which of these consumers are theirs', async () => {
+    const world = await openAccount()
+    const forget = `forget ${world.id} --undelivered --yes ${BLUE}`
+    expect((await type(forget)).code).toBe(EXIT.incomplete)
+    const { code, out } = await type(`${forget} ${WITH_BLUE}`)
+    expect([code, out]).toEqual([EXIT.ok, expect.stringContaining(WITH_GREEN)])
+    expect(await world.dead()).toEqual(['green/run'])
+  })
+
   it('no other command changes such a consumer, or reports success if you asked for it', async () => {
     const world = await openAccount()
     const green = world.system.consumers[2] ?? expect.fail()
