@@ -95,8 +95,8 @@ export function replayCommand(io: Io): Command {
           renderUnchecked(summary, io.columns),
       )
     printHints(io, options, unmatchedHints(summary.unmatched ?? {}, 'repeat'))
-    const { whole, ended, tooOld, mayBeLost, leftBecause } = summary
-    const isDone = whole && ended === undefined && !tooOld && !mayBeLost && !leftBecause?.refused
+    const { whole, ended, tooOld, leftBecause } = summary
+    const isDone = whole && ended === undefined && !tooOld && !leftBecause?.refused
     return isDone || plan !== undefined ? EXIT.ok : EXIT.incomplete
   })
     .requiredOption('--source <source>', 'events of this source; can be repeated', collect)
