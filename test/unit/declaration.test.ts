@@ -5,6 +5,7 @@ import { readDeployedOutboxes } from '../../src/deployed-names.ts'
 import { environmentBytes } from '../../src/deployed-sizes.ts'
 import { checkSystem } from '../../src/ops/system.ts'
 import { patternsInRoutes } from '../../src/patterns.ts'
+import { splitRoutes } from '../../src/routes-file.ts'
 
 const NAMES = {
   name: 'shipping',
@@ -49,3 +50,9 @@ it.each(['order.placed', 'Object Created', 'ORDER#PLACED', 'c++', 'https://examp
   '%s is an ordinary name',
   (name) => expect(patternsInRoutes([{ source: name, type: [name] }])).toEqual([]),
 )
+
+it('the file of other routes has another name, so that no variable is read with it', () => {
+  const nameOf = (type: string): string => splitRoutes([{ type, to: [{ queueUrl: '<queue>' }] }], /(<\w+>)/).name
+  expect(nameOf('order.placed')).toBe(nameOf('order.placed'))
+  expect(nameOf('order.placed')).not.toBe(nameOf('order.paid'))
+})
