@@ -46,6 +46,8 @@ export function openKeys(list: OpenList, place: string): Record<(typeof OPEN_KEY
 }
 
 export const groupAt = (place: string): string => place.split(' ')[1] ?? ''
+/** Sorts the events of one handler and group. */
+export const orderAt = (place: string): string => place.split(' ')[2] ?? ''
 export const shardOf = (group: string): number => Number.parseInt(group.slice(0, 2), 16) % OPEN_SHARDS
 export const shardName = (list: OpenList, shard: number): string => `${list[0]}#${shard}`
 

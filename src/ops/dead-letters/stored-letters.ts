@@ -2,7 +2,7 @@ import { sha256 } from '../../event/event.ts'
 import type { Handling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
-import { groupAt } from '../../ledger/open-index.ts'
+import { groupAt, orderAt } from '../../ledger/open-index.ts'
 import { isActive, isDone, openState, placeInHold, stateOf } from '../../ledger/state.ts'
 import { given } from '../../options.ts'
 import { openEntries } from '../ledger/open-lists.ts'
@@ -59,7 +59,7 @@ export function storedLetter(system: CheckedSystem, found: Found): DeadLetter {
   }
   const place = {
     groupHash,
-    order: openKey.split(' ')[2] ?? '',
+    order: orderAt(openKey),
     ...placeInHold(row),
   }
   return {
