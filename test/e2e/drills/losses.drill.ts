@@ -83,7 +83,7 @@ it('a rollback for ten minutes, to a version without a handler that was paused',
   drill.deploy({ handlers: [handler('pay')] })
   await drill.run(10 * MINUTE)
   drill.deploy()
-  await drill.type('resume shop/mail')
+  await drill.type('resume shop/mail --yes')
   await drill.run(LATER)
   await drill.repair(
     ids,
