@@ -13,6 +13,8 @@ import { type Item, identities, pendingRow, REGION, relayedRow, SOURCE, TYPE } f
 import type { Figure, Part } from './figure.ts'
 
 const CHILD = join(import.meta.dirname, 'verify-child.ts')
+/** As in `memory.ts`. Without a limit, Node.js sizes its heap by the machine, and collects garbage late. */
+const HEAP = '--max-old-space-size=160'
 const RUNNING = describeRunning({ name: 'shop', handlers: [{ name: 'ship', types: [TYPE] }] })
 /** One event in so many is lost. */
 const LOST = 100
@@ -71,7 +73,7 @@ async function measure(events: number): Promise<Measured> {
   try {
     const { dynamo } = createClients('peer', { dynamo: engine.endpoint, sqs: engine.endpoint })
     await createLedger({ client: dynamo, tableName: 'ledger' }).noteManifest?.({ ...RUNNING, queueUrl })
-    const { stdout } = await promisify(execFile)(process.execPath, [CHILD, engine.endpoint, queueUrl])
+    const { stdout } = await promisify(execFile)(process.execPath, [HEAP, CHILD, engine.endpoint, queueUrl])
     const measured: Measured = JSON.parse(stdout)
     if (measured.checked !== events || measured.unaccounted !== events / LOST)
       throw new Error(`verify has found ${stdout}`)
