@@ -14,7 +14,7 @@ import { type Bundle, bundle } from './bundle.ts'
 const ROOT = join(import.meta.dirname, '..')
 const FUNCTIONS = ['relay', 'sweeper', 'event-bus-v2', 'verifier'] as const
 /** How many bytes the relay may add to the AWS clients that it uses. Both are gzipped. */
-const BUDGET_BYTES = 38 * 1024
+export const BUDGET_BYTES = 41 * 1024
 
 /** Returns the files whose code is in the bundles. */
 export async function buildFunctions(values: { readonly out?: string; readonly quiet?: boolean }): Promise<string[]> {

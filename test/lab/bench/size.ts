@@ -1,3 +1,4 @@
+import { BUDGET_BYTES } from '../../../functions/build.ts'
 import { bundle } from '../../../functions/bundle.ts'
 import type { Part } from './figure.ts'
 
@@ -16,7 +17,12 @@ export const measureSize: Part = async () => {
   const label = 'relay function: KB above its AWS clients, gzip'
   const consumer = await measureConsumerBundle()
   return [
-    { key: 'relayGzipOverSdkKb', label, value: (relay.gzip - clients.gzip) / 1024, bound: { atMost: 41 } },
+    {
+      key: 'relayGzipOverSdkKb',
+      label,
+      value: (relay.gzip - clients.gzip) / 1024,
+      bound: { atMost: BUDGET_BYTES / 1024 },
+    },
     { key: 'consumerKb', label: 'consumer: kB, minified', value: consumer.kb },
     {
       key: 'consumerOverSdkKb',
