@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { bodyOf } from '../../../src/table/read-row.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { runs } from '../../model/runs.ts'
@@ -15,7 +16,11 @@ it('every name that a141603 accepts is stored exactly as it stores it', async ()
     const dynamo = createFakeDynamo()
     const clock = { ...createManualClock(1_800_000_000_000), id: () => 'the-id' }
     await createOutbox({ client: dynamo.client, ...where, clock, delivery }).transact({ events: [given] })
-    return dynamo.table('outbox').items()
+    // Which bodies are compressed depends on the room that a version leaves for the relay's mark. Both read either form.
+    return dynamo
+      .table('outbox')
+      .items()
+      .map(({ body, ...row }) => ({ ...row, body: bodyOf(body) }))
   }
   await fc.assert(
     fc.asyncProperty(event, fc.constantFrom('relay', 'worker'), async (given, delivery) => {

@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest'
+import { createOutbox } from '../../../src/index.ts'
+import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import { destinationHash, encodeSent, isSameQueue, MARK_BYTES, queueHash, readSent } from '../../../src/table/sent.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
+import { fastClient } from '../../support/fast-client.ts'
 import { keyOfRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 
@@ -58,6 +62,19 @@ describe('the mark of a relayed row', () => {
       message: 'rows could not be marked as relayed',
       fields: { reason: 'ValidationError: too large' },
     })
+  })
+
+  it('makes no row cost a unit more, if compression can prevent that', async () => {
+    const fake = createFakeDynamo()
+    const outbox = createOutbox({ client: fastClient(fake), tableName: fake.outboxTable, region: 'eu-west-1' })
+    for (let n = 450; n < 900; n += 10)
+      await outbox.transact({ events: [{ source: 's', type: 't', data: 'x'.repeat(n) }] })
+    const sizes = fake
+      .table(fake.outboxTable)
+      .items()
+      .map((item) => itemSize(item))
+    expect(Math.max(...sizes)).toBeGreaterThan(1024 - MARK_BYTES - 10)
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(1024 - MARK_BYTES)
   })
 
   it('fits into the room that a writer leaves', () => {
