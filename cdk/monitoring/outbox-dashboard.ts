@@ -9,6 +9,9 @@ import type { OutboxBase } from '../outbox/outbox-base.ts'
 import { usesStackOf } from '../stacks.ts'
 import { busyKeyOf, mappingMetric, throttlesOf } from './metrics.ts'
 
+/** The dashboard needs nothing of a consumer's declaration. */
+type ShownConsumer = Omit<OutboxConsumer, 'outline' | 'handledTypes' | 'grantVerify'>
+
 type OutboxDashboardProps = {
   /** The outbox to show. */
   readonly outbox: OutboxBase
@@ -33,7 +36,7 @@ export class OutboxDashboard extends Construct {
   readonly dashboard: Dashboard
   private readonly queues: Column
   private readonly consumers: Column
-  private readonly shown = new Set<OutboxConsumer>()
+  private readonly shown = new Set<ShownConsumer>()
 
   constructor(scope: Construct, id: string, props: OutboxDashboardProps) {
     super(scope, id)
@@ -49,7 +52,7 @@ export class OutboxDashboard extends Construct {
    * Adds a consumer. Only needed for a consumer that you did not create with `outbox.addConsumer`. If its stack uses the
    * outbox, it gets a dashboard in that stack, because two stacks cannot refer to each other.
    */
-  addConsumer(consumer: OutboxConsumer): void {
+  addConsumer(consumer: ShownConsumer): void {
     if (this.shown.has(consumer)) return
     this.shown.add(consumer)
     const name = consumer.node.id
@@ -129,7 +132,7 @@ function sweeperWidget({ outbox, sweeper }: OutboxDashboardProps) {
   ])
 }
 
-function queueWidget(consumer: OutboxConsumer, name: string) {
+function queueWidget(consumer: ShownConsumer, name: string) {
   return new GraphWidget({
     title: `3 ${name}: queue`,
     width: WIDTH,
@@ -141,7 +144,7 @@ function queueWidget(consumer: OutboxConsumer, name: string) {
   })
 }
 
-function functionWidget(title: string, { handler, mapping }: OutboxConsumer) {
+function functionWidget(title: string, { handler, mapping }: ShownConsumer) {
   return graph(`4 ${title}`, [
     pollsOf(mapping),
     handler.metricInvocations({ label: 'invocations' }),

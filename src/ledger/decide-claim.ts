@@ -19,6 +19,8 @@ export type ClaimRequest = LedgerKey & {
   readonly backoff: Backoff
   /** The event's names, and what orders it in listings. */
   readonly about?: Ordered | undefined
+  /** @deprecated It is not stored. The manifests say which types a handler takes. */
+  readonly takes?: string | undefined
   /** The version of the consumer, for a new row. A replay has none: it runs only the handlers that it names. */
   readonly version?: string | undefined
   /** Only for an event with a hashed id. Rounds before this one belong to an earlier event with the same id. */

@@ -40,6 +40,8 @@ export type LedgerRow = LedgerKey & {
 /** What a row may have besides its state. A row that an older version wrote has none of it. */
 type RowDetails = {
   readonly event: EventNames
+  /** @deprecated Only rows of commit 1dce0ea have it. The manifests say which types a handler takes. */
+  readonly takes: string
   /** The version of the consumer that created the row. The event is owed to all its handlers of that type. */
   readonly version: string
   /** The last failed attempts, oldest first. */
@@ -160,6 +162,7 @@ const isAttempt = (value: unknown): boolean =>
 
 const DETAILS = Object.entries({
   event: isNames,
+  takes: isText,
   version: isText,
   errors: (value) => Array.isArray(value) && value.every(isAttempt),
   since: Number.isFinite,

@@ -23,7 +23,7 @@ export async function rehearse(folder: string, emulator: Emulator): Promise<void
   assert.equal(refused.code, 1, refused.out + refused.err)
   assert.match(
     written,
-    /✗ mark a redriven row.*\n +UPDATE "[\w-]+" SET "expires" = \? REMOVE "shard" .*\n +ValidationError/,
+    /✗ mark a redriven row.*\n +UPDATE "[\w-]+" SET "expires" = \? SET "sent" = \? REMOVE "shard" .*\n +ValidationError/,
   )
   assert.match(written, /✓ claim an event/)
   assert.match(written, /arn:aws:dynamodb:[\w-]+:<account>:/)
