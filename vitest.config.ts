@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
+import { NO_ACCOUNT } from './test/support/tooling/no-account.ts'
 import { unitTests } from './test/support/tooling/unit-tests.ts'
 
 const unit = (await unitTests()).filter((file) => !file.startsWith('test/e2e/'))
@@ -18,8 +19,7 @@ export default defineConfig(({ mode }) => ({
     isolate: false,
     // Node runs the TypeScript files directly.
     experimental: { viteModuleRunner: false, nodeLoader: false },
-    // Otherwise a client without a Region or credentials would ask the instance metadata service.
-    env: { AWS_EC2_METADATA_DISABLED: 'true' },
+    env: NO_ACCOUNT,
     testTimeout: 20_000,
     hookTimeout: 20_000,
     reporters: ['default', './test/support/tooling/cases-reporter.ts'],
