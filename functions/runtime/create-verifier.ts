@@ -1,7 +1,6 @@
 import type { SSMClient } from '@aws-sdk/client-ssm'
 import middy from '@middy/core'
 import type { Context } from 'aws-lambda'
-import { readSystemParameters } from '../../src/aws/system-parameters.ts'
 import { systemClock } from '../../src/clock.ts'
 import { queuesOf, readDeployedOutboxes, SYSTEMS_PATH } from '../../src/deployed-names.ts'
 import { OutboxError } from '../../src/errors.ts'
@@ -9,6 +8,7 @@ import type { OutboxSystem } from '../../src/ops/system.ts'
 import { runVerifier, type VerifierReport } from '../../src/ops/verify/verifier.ts'
 import { OUTBOX_SERVICE } from '../../src/telemetry.ts'
 import { createPowertools } from './powertools.ts'
+import { readSystemParameters } from './system-parameters.ts'
 
 type VerifierOptions = Pick<OutboxSystem, 'dynamo' | 'sqs' | 'clock'> & {
   readonly outboxTable: string

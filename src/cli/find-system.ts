@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SSMClient } from '@aws-sdk/client-ssm'
-import { readSystemParameters } from '../aws/system-parameters.ts'
+import { readSystemParameters } from '../../functions/runtime/system-parameters.ts'
 import { type DeployedOutbox, readDeployedOutboxes } from '../deployed-names.ts'
 import { covers, type OutboxSystem } from '../ops/system.ts'
 import { shellWord } from '../ops/words.ts'

@@ -1,6 +1,6 @@
 import { yieldSeconds } from '../backoff.ts'
 import type { ClaimRequest } from '../ledger/decide-claim.ts'
-import { unavailable } from '../ledger/ledger.ts'
+import { unavailable } from '../ledger/unavailable.ts'
 import { eachAtOnce } from '../pool.ts'
 import { claimRequest, type Job } from './attempt/run-handler.ts'
 import { deliver } from './delivery.ts'

@@ -2,13 +2,20 @@ import { waitSeconds } from '../backoff.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
 import type { Exhausted } from '../ledger/decide-claim.ts'
-import { unavailable, wasDenied } from '../ledger/ledger.ts'
 import type { Letter } from '../ledger/letter.ts'
+import { unavailable, wasDenied } from '../ledger/unavailable.ts'
 import { given } from '../options.ts'
-import { claimRequest, type HandlerRun, notWritten, type RunOutcome } from './attempt/run-handler.ts'
-import type { DeadLetterCopy, SqsAttribute } from './queue.ts'
-import { isExpiring } from './retention.ts'
-import type { DeliveryDependencies } from './run-job.ts'
+import {
+  claimRequest,
+  type HandlerRun,
+  notWritten,
+  type RunDependencies,
+  type RunOutcome,
+} from './attempt/run-handler.ts'
+import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
+import { isExpiring, type Retention } from './retention.ts'
+
+type Dependencies = RunDependencies & Retention & { readonly queue: ConsumerQueue }
 
 /**
  * Stores the letter, copies it to the dead-letter queue, and marks the row as dead. Then the message can be deleted.
@@ -19,7 +26,7 @@ import type { DeliveryDependencies } from './run-job.ts'
  *     after the row is dead: the message is only acknowledged
  */
 export async function deadLetter(
-  dependencies: DeliveryDependencies,
+  dependencies: Dependencies,
   letter: Letter,
   run: HandlerRun,
   exhausted: Exhausted,
@@ -72,7 +79,7 @@ const ALARMING_AGE_MS = 30 * 60_000
  * raises it through the ledger. If that fails too, the message waits until its age has raised another alarm.
  */
 async function leaveOutCopy(
-  dependencies: DeliveryDependencies,
+  dependencies: Dependencies,
   exhausted: Exhausted,
   letter: Letter,
   givenUpAt: number,

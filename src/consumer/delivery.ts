@@ -1,5 +1,5 @@
 import { waitSeconds } from '../backoff.ts'
-import { unavailable } from '../ledger/ledger.ts'
+import { unavailable } from '../ledger/unavailable.ts'
 import { isFifo } from '../options.ts'
 import { thrownFields } from '../thrown.ts'
 import { type Job, waitForLedger } from './attempt/run-handler.ts'

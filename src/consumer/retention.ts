@@ -1,12 +1,15 @@
+import type { RunDependencies } from './attempt/run.ts'
 import { type HandlerRun, type RunOutcome, runHandler } from './attempt/run-handler.ts'
 import type { Registry } from './handler.ts'
 import { refusing } from './jobs.ts'
 import type { Message } from './message.ts'
-import type { DeliveryDependencies } from './run-job.ts'
 
 /* SQS deletes an old message without a trace. So an event that would still have to wait then is given up before. */
 
-type Retention = Pick<DeliveryDependencies, 'clock' | 'retentionSeconds'>
+export type Retention = Pick<RunDependencies, 'clock'> & {
+  /** How long the queue keeps a message. */
+  readonly retentionSeconds: number
+}
 type Sent = Pick<Message, 'sentAt'>
 
 /** The part of its retention for which a message may wait. The rest is for the messages behind it: 17 hours of 14 days. */
@@ -50,7 +53,7 @@ const skipping = new WeakMap<Registry, Map<string, number>>()
  * after such a run, the next expiring events are given up without one.
  */
 export async function runBeforeRetention(
-  dependencies: DeliveryDependencies,
+  dependencies: RunDependencies & Retention & { readonly registry: Registry },
   run: HandlerRun,
   message: Sent,
 ): Promise<RunOutcome> {

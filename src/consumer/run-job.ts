@@ -8,14 +8,13 @@ import type { Invocation } from './invocation.ts'
 import { HANDLER_MISSING_MS } from './jobs.ts'
 import type { Message, ReadingOptions } from './message.ts'
 import type { ConsumerQueue } from './queue.ts'
-import { isExpiring, runBeforeRetention } from './retention.ts'
+import { isExpiring, type Retention, runBeforeRetention } from './retention.ts'
 
-export type DeliveryDependencies = RunDependencies & {
-  readonly queue: ConsumerQueue
-  readonly registry: Registry & ReadingOptions
-  /** How long the queue keeps a message. */
-  readonly retentionSeconds: number
-}
+export type DeliveryDependencies = RunDependencies &
+  Retention & {
+    readonly queue: ConsumerQueue
+    readonly registry: Registry & ReadingOptions
+  }
 
 export type Delivery = {
   readonly message: Message

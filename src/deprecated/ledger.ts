@@ -1,6 +1,6 @@
 import type { Handler } from '../consumer/handler.ts'
-import type { ClaimRequest } from '../ledger/decide-claim.ts'
-import type { Claim, ClaimOutcome, Ledger, LedgerWriteOutcome } from '../ledger/ledger.ts'
+import type { Claim, ClaimRequest } from '../ledger/decide-claim.ts'
+import type { ClaimOutcome, Ledger, LedgerWriteOutcome } from '../ledger/ledger.ts'
 
 /* In commit cf28da9, a ledger has `bury`, no `look`, and other words. These adapters lead both ways. */
 

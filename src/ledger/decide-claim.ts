@@ -1,5 +1,6 @@
 import { type Backoff, retryBackoff } from '../backoff.ts'
 import { sourcedId } from '../event/event.ts'
+import type { Thrown } from '../thrown.ts'
 import { isExpired, type LedgerKey, type LedgerRow, NEVER } from './ledger-row.ts'
 import type { Ordered } from './open-index.ts'
 
@@ -35,6 +36,25 @@ export type ClaimRequest = LedgerKey & {
 
 /** What a claim writes, apart from its token, lease and times. */
 export type ClaimedState = Pick<LedgerRow, 'attempts' | 'round' | 'runs'> & { readonly status: 'running' | 'alone' }
+
+/** The right to run one handler for one event until `lease`, in ms since 1970. */
+export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
+  ClaimedState & {
+    readonly about?: Ordered
+    /** The row after this claim. Only if there was a row before. */
+    readonly row?: LedgerRow
+  }
+
+export type Failure = {
+  /** The attempts so far, including this one. */
+  readonly attempts: number
+  /** When the event may be claimed again, in ms since 1970. `NEVER`: this was the last attempt. */
+  readonly due: number
+  /** 1–512 bytes without control characters. */
+  readonly reason: string
+  /** What the handler threw. The row keeps it for the last attempts. */
+  readonly thrown?: Thrown
+}
 
 /**
  * A row whose attempts are used up. Its handler does not run again. The event is copied to the dead-letter queue, and

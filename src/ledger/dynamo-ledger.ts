@@ -12,11 +12,12 @@ import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice, InternalWrite } from '../outbox/item-forms.ts'
 import { markConsumer, optionalNumber, VARIABLES } from '../settings.ts'
 import { coalesce } from './coalesce.ts'
+import type { Claim } from './decide-claim.ts'
 import { createManifests } from './dynamo-manifests.ts'
 import { createPauses } from './dynamo-pauses.ts'
 import { readItems, readRows } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, rowKey } from './items.ts'
-import { type Claim, createClaims, type Ledger } from './ledger.ts'
+import { createClaims, type Ledger } from './ledger.ts'
 import {
   type LedgerKey,
   type LedgerRow,

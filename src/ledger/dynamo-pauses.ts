@@ -4,8 +4,8 @@ import { isText } from '../options.ts'
 import { readItems, readPartition } from './dynamo-reads.ts'
 import { toUpdate } from './dynamo-transactions.ts'
 import { type Item, type LedgerTable, pauseKey } from './items.ts'
-import { type Unavailable, unavailable, wasDenied } from './ledger.ts'
 import { NEVER } from './ledger-row.ts'
+import { type Unavailable, unavailable, wasDenied } from './unavailable.ts'
 
 /** The pauses that are in force for a handler or a consumer. Times are in ms since 1970. */
 export type Pause = {

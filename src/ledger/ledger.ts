@@ -1,17 +1,16 @@
 import { jitter } from '../backoff.ts'
 import type { Clock } from '../clock.ts'
-import { errorName } from '../errors.ts'
 import { given } from '../options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { InternalWrite } from '../outbox/item-forms.ts'
-import type { Thrown } from '../thrown.ts'
 import {
+  type Claim,
   type ClaimDecision,
-  type ClaimedState,
   type ClaimRequest,
   CONTENDED_MS,
   decideClaim,
   type Exhausted,
+  type Failure,
   idBeside,
   type Refusal,
   type TakenOver,
@@ -30,6 +29,7 @@ import {
 import type { Letters } from './letters.ts'
 import type { Ordered } from './open-index.ts'
 import { byOwner, expiry, toClaimed, toDead, toFailed, toHandled, toWaiting } from './transitions.ts'
+import { type Unavailable, unavailable } from './unavailable.ts'
 
 /**
  * Decides who may run which handler for which event, and stores the results. Its functions never throw: in an outage,
@@ -72,25 +72,6 @@ export type Ledger = {
   readonly noteManifest?: NoteManifest
 }
 
-/** The right to run one handler for one event until `lease`, in ms since 1970. */
-export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
-  ClaimedState & {
-    readonly about?: Ordered
-    /** The row after this claim. Only if there was a row before. */
-    readonly row?: LedgerRow
-  }
-
-export type Failure = {
-  /** The attempts so far, including this one. */
-  readonly attempts: number
-  /** When the event may be claimed again, in ms since 1970. `NEVER`: this was the last attempt. */
-  readonly due: number
-  /** 1–512 bytes without control characters. */
-  readonly reason: string
-  /** What the handler threw. The row keeps it for the last attempts. */
-  readonly thrown?: Thrown
-}
-
 /** A failed attempt. Without `retryAt`, it was the last one. */
 export function failureOf({
   retryAt,
@@ -113,27 +94,6 @@ export type LedgerWriteOutcome =
   /** Another process has taken over the event. Nothing was changed. `entry` is the current row. */
   | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
   | Unavailable
-
-/**
- * The ledger did not answer, or its answer was unclear. The write may have been applied. The next read of the row shows
- * it.
- */
-export type Unavailable = {
-  readonly status: 'unavailable'
-  /** Name of the AWS error. */
-  readonly reason: string
-  /** Why DynamoDB refused the statement, in its own words. Values are hidden, so it can be logged. */
-  readonly detail?: string
-}
-
-export function unavailable(error: unknown): Unavailable {
-  return { status: 'unavailable', reason: errorName(error) }
-}
-
-/** Whether the role lacks a permission. Then waiting does not help. */
-export function wasDenied({ reason }: Unavailable): boolean {
-  return reason.startsWith('AccessDenied')
-}
 
 /** How often a claim is tried while other processes keep changing the row. */
 const MAX_CLAIM_TRIES = 5

@@ -2,11 +2,10 @@ import { sha256 } from '../event/event.ts'
 import { hashedId } from '../event/hashed-id.ts'
 import { given } from '../options.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
-import type { ClaimedState, ClaimRequest, Exhausted } from './decide-claim.ts'
+import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './decide-claim.ts'
 import { type ItemChange, seconds } from './dynamo-transactions.ts'
 import type { HandlerState, Handling } from './handlings.ts'
 import { type Item, partKey, rowKey } from './items.ts'
-import type { Claim, Failure } from './ledger.ts'
 import {
   type Change,
   type FailedAttempt,

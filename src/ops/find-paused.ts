@@ -1,6 +1,7 @@
 import { handlerNames } from '../declaration.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { HANDLER } from '../options.ts'
+import type { MaybeWarned } from './handler-names.ts'
 import {
   answersTo,
   areDeclared,
@@ -11,9 +12,15 @@ import {
   undeclaredError,
 } from './handler-names.ts'
 import { openEntries, scanLedger } from './ledger/open-lists.ts'
-import type { PauseReport } from './pause.ts'
 import { type CheckedSystem, covers, ledgers } from './system.ts'
 import { type Deployed, readDeployed } from './wiring.ts'
+
+export type KnownNames = MaybeWarned & {
+  /** Whether a handler of this name is known. If not, the name may be wrong, and then nothing stops. */
+  readonly confirmed: boolean
+  /** The handlers that are known: those that are declared, or else those that last ran. */
+  readonly handlers: readonly string[]
+}
 
 /**
  * Finds the ledgers that need the pause of a handler or consumer: all of them if its consumer is unknown. Throws
@@ -22,7 +29,7 @@ import { type Deployed, readDeployed } from './wiring.ts'
 export async function findPaused(
   system: CheckedSystem,
   name: string,
-): Promise<Omit<PauseReport, 'pauses'> & { readonly fitting: readonly LedgerTable[] }> {
+): Promise<KnownNames & { readonly fitting: readonly LedgerTable[] }> {
   const deployed = await readDeployed(system, new Set())
   const consumer = consumerPart(name)
   const all = await Promise.all(

@@ -47,7 +47,7 @@ export type {
 export { type ForgetOptions, type ForgetReport, forget, type GroupRef } from './forget/forget.ts'
 export type { Remnant } from './forget/remains.ts'
 export type { Chain, ChainEvent } from './inspect/chain.ts'
-export type { Concern } from './inspect/concerns.ts'
+export type { Concern } from './inspect/concern.ts'
 export type { HandlerStatus } from './inspect/failures.ts'
 export type { EventRef } from './inspect/find-event.ts'
 export { listRetries, type Retry, type RetryList } from './inspect/list-retries.ts'

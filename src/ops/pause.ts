@@ -1,8 +1,7 @@
 import { endPause, listPauses, type Pause, setPause } from '../ledger/dynamo-pauses.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { checkOptions, given, HANDLER, invalidSetting } from '../options.ts'
-import { findPaused } from './find-paused.ts'
-import type { MaybeWarned } from './handler-names.ts'
+import { findPaused, type KnownNames } from './find-paused.ts'
 import { warnBeforePause } from './inspect/in-flight.ts'
 import { signature } from './inspect/row-summary.ts'
 import { openEntries } from './ledger/open-lists.ts'
@@ -39,13 +38,9 @@ export type PauseOptions = ResumeOptions & {
 const RESUME = { name: true, dryRun: true } satisfies Record<keyof ResumeOptions, true>
 const PAUSE = { ...RESUME, by: true, reason: true, until: true } satisfies Record<keyof PauseOptions, true>
 
-export type PauseReport = MaybeWarned & {
+export type PauseReport = KnownNames & {
   /** One for each ledger that got the pause. */
   readonly pauses: readonly PauseState[]
-  /** Whether a handler of this name is known. If not, the name may be wrong, and then nothing stops. */
-  readonly confirmed: boolean
-  /** The handlers that are known: those that are declared, or else those that last ran. */
-  readonly handlers: readonly string[]
 }
 
 /**

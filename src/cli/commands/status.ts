@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { systemClock } from '../../clock.ts'
-import type { Concern } from '../../ops/inspect/concerns.ts'
+import type { Concern } from '../../ops/inspect/concern.ts'
 import { type OutboxStatus, type RowCount, readStatus } from '../../ops/inspect/status.ts'
 import type { Verified } from '../../ops/inspect/verified.ts'
 import type { QueueDepth } from '../../ops/sqs-queues.ts'

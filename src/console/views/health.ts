@@ -1,4 +1,4 @@
-import type { Concern } from '../../ops/inspect/concerns.ts'
+import type { Concern } from '../../ops/inspect/concern.ts'
 import { type OutboxStatus, readStatus } from '../../ops/inspect/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'

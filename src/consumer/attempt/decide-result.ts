@@ -1,13 +1,8 @@
 import { retryBackoff, waitSeconds } from '../../backoff.ts'
 import { type ErrorCode, failureReason, isOutboxError, memberOf, thrownReason } from '../../errors.ts'
-import {
-  type Claim,
-  type Failure,
-  failureOf,
-  type LedgerWriteOutcome,
-  type Unavailable,
-  unavailable,
-} from '../../ledger/ledger.ts'
+import type { Claim, Failure } from '../../ledger/decide-claim.ts'
+import { failureOf, type LedgerWriteOutcome } from '../../ledger/ledger.ts'
+import { type Unavailable, unavailable } from '../../ledger/unavailable.ts'
 import { given } from '../../options.ts'
 import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 import type { MetricKey } from '../../telemetry.ts'

@@ -1,7 +1,8 @@
 import { type Event, uniqueId } from '../../event/event.ts'
 import { MAX_COUNT } from '../../event/hashed-id.ts'
 import type { ClaimRequest } from '../../ledger/decide-claim.ts'
-import type { Ledger, Unavailable } from '../../ledger/ledger.ts'
+import type { Ledger } from '../../ledger/ledger.ts'
+import type { Unavailable } from '../../ledger/unavailable.ts'
 
 /** `begun`: the handler has run under `id`, and other services know the idempotency key that is made of it. */
 type Found = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | Unavailable

@@ -2,18 +2,12 @@ import { jitter, waitSeconds, yieldSeconds } from '../../backoff.ts'
 import { failureReason, permanentError } from '../../errors.ts'
 import { causeOf } from '../../event/cause.ts'
 import { sha256 } from '../../event/event.ts'
-import type { ClaimRequest } from '../../ledger/decide-claim.ts'
+import type { Claim, ClaimRequest } from '../../ledger/decide-claim.ts'
 import { REFRESH_MS } from '../../ledger/dynamo-pauses.ts'
-import {
-  type Claim,
-  type ClaimOutcome,
-  type LedgerWriteOutcome,
-  type Unavailable,
-  unavailable,
-  wasDenied,
-} from '../../ledger/ledger.ts'
+import type { ClaimOutcome, LedgerWriteOutcome } from '../../ledger/ledger.ts'
 import { type LedgerKey, nameEvent } from '../../ledger/ledger-row.ts'
 import { hasLetter, isDead, isDone, nextTry } from '../../ledger/state.ts'
+import { type Unavailable, unavailable, wasDenied } from '../../ledger/unavailable.ts'
 import { given } from '../../options.ts'
 import type { Logger } from '../../telemetry.ts'
 import { refusing } from '../jobs.ts'

@@ -6,32 +6,10 @@ import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../
 import { type CheckedSystem, consumerOf, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
+import type { Concern } from './concern.ts'
 import { aboutFillingQueues } from './in-flight.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { aboutVerified } from './verified.ts'
-
-/** Something that needs attention. */
-export type Concern = {
-  readonly kind:
-    | 'no-sweeper'
-    | 'sweeper'
-    | 'overdue'
-    | 'retrying'
-    | 'late'
-    | 'dead'
-    | 'held'
-    | 'paused'
-    | 'queue'
-    | 'filling'
-    | 'stuck'
-    | 'unaccounted'
-    | 'unread'
-  readonly text: string
-  /** In ms since 1970. */
-  readonly since?: number
-  /** What to run next, without `dynamodb-outbox` in front. */
-  readonly command?: string
-}
 
 export type Verdict = {
   /** Empty if nothing that was checked needs attention. */

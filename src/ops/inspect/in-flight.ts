@@ -1,21 +1,15 @@
 import { IN_FLIGHT } from '../../deployed-settings.ts'
-import { isFifo } from '../../options.ts'
-import { scanItems } from '../dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../sqs-queues.ts'
-import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { openCheck } from '../verify/check.ts'
-import { checkRows } from '../verify/check-rows.ts'
-import { emptyTally } from '../verify/findings.ts'
-import { count, shellWord } from '../words.ts'
-import type { Concern } from './concerns.ts'
-import type { StatusFacts } from './status-facts.ts'
-
-/* What messages in flight mean: a queue that fills up, or a consumer that finishes nothing and cannot say so. */
+import { count } from '../words.ts'
+import type { Concern } from './concern.ts'
 
 const LIMIT = `A message that waits for a retry or a pause counts as in flight, and at ${IN_FLIGHT.limit.toLocaleString('en')} the queue delivers nothing more`
 
-export function* aboutFillingQueues({ consumers }: Pick<StatusFacts, 'consumers'>): Generator<Concern> {
+export function* aboutFillingQueues({
+  consumers,
+}: {
+  readonly consumers: readonly { readonly name: string; readonly queue: QueueDepth }[]
+}): Generator<Concern> {
   for (const { name, queue } of consumers)
     if (queue.inFlight >= IN_FLIGHT.warning)
       yield { kind: 'filling', text: `${name} has ${count(queue.inFlight, 'message')} in flight. ${LIMIT}` }
@@ -25,39 +19,4 @@ export function* aboutFillingQueues({ consumers }: Pick<StatusFacts, 'consumers'
 export function warnBeforePause(name: string, { visible, inFlight }: QueueDepth): string | undefined {
   if (visible + inFlight < IN_FLIGHT.warning) return undefined
   return `The queue of ${name} has ${count(visible + inFlight, 'message')}. ${LIMIT}, also for other handlers.`
-}
-
-/** All retries of an event take about half as long. */
-const STUCK_SECONDS = 1200
-const SAMPLE_ROWS = 500
-
-/**
- * A consumer that cannot use its ledger stores no failure, and the age of a standard queue leaves out its messages. So for
- * these consumers, this looks up a sample of the outbox table: one page, as `verify` does it.
- */
-export async function findStuck(
-  system: CheckedSystem,
-  unexplained: readonly (QueueDepth & { readonly name: string })[],
-  unchecked: Unchecked,
-): Promise<readonly Concern[]> {
-  const suspects = unexplained.filter(({ queueUrl }) => !isFifo(queueUrl))
-  if (suspects.length === 0 || system.outboxTable === undefined) return []
-  const look = async (): Promise<readonly Concern[]> => {
-    const { value: page = [] } = await scanItems(system, { index: 0, total: 1, after: undefined }).next()
-    const concerns: Concern[] = []
-    for (const { name, queueUrl, inFlight } of suspects) {
-      const consumers = system.consumers.filter((one) => one.queueUrl === queueUrl)
-      const check = await openCheck({ ...system, consumers }, { afterSeconds: STUCK_SECONDS })
-      const tally = emptyTally()
-      const [lost] = (await checkRows(check, page.slice(0, SAMPLE_ROWS)))(tally, { pk: '', blocked: [], owing: [] })
-      // A released consumer stores no manifest, and no row for a type that it ignores. Any handled event speaks for it.
-      const mayIgnore = lost?.recipient.current === undefined && tally.checked > tally.unaccounted + tally.waiting
-      if (lost === undefined || mayIgnore) continue
-      const text = `${name} has ${count(inFlight, 'message')} in flight, and has not finished ${shellWord(lost.found.id)} within 20 minutes. If it cannot use its ledger, its log says "ledger unavailable"`
-      concerns.push({ kind: 'stuck', text, command: 'doctor' })
-    }
-    return concerns
-  }
-  const what = `whether ${suspects.map(({ name }) => name).join(', ')} can use the ledger: that needs dynamodb:Scan`
-  return (await ifAllowed(look(), what, unchecked)) ?? []
 }

@@ -9,9 +9,9 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts
 import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
-import { findStuck } from './in-flight.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
+import { findStuck } from './stuck.ts'
 import { readVerified } from './verified.ts'
 import { readWiringNotes } from './wiring-notes.ts'
 

@@ -6,7 +6,7 @@ import type { UnaccountedEvent } from '../verify/findings.ts'
 import { eventOf, totalOf } from '../verify/kept-losses.ts'
 import { isLate } from '../verify/verifier.ts'
 import { count, shellWord, time } from '../words.ts'
-import type { Concern } from './concerns.ts'
+import type { Concern } from './concern.ts'
 
 /** What the verifier has stored. Times are in ms since 1970. */
 export type Verified = {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../src/backoff.ts'
-import { type Claim, createClaims } from '../../../src/ledger/ledger.ts'
+import type { Claim } from '../../../src/ledger/decide-claim.ts'
+import { createClaims } from '../../../src/ledger/ledger.ts'
 import type { LedgerStore } from '../../../src/ledger/ledger-row.ts'
 import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'

@@ -1,5 +1,5 @@
 import { useContext } from 'preact/hooks'
-import type { Concern } from '../../../ops/inspect/concerns.ts'
+import type { Concern } from '../../../ops/inspect/concern.ts'
 import { count, duration } from '../../../ops/words.ts'
 import type { Answers } from '../../api.ts'
 import { Command, eventAddress, Failure, Time, Unchecked, useAbout } from '../parts.tsx'
