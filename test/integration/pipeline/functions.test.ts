@@ -54,7 +54,7 @@ function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl
 describe('the functions as they are deployed', () => {
   it('are not larger than their budget', () => {
     expect(sizes).toMatch(
-      /^relay\/index\.mjs: [\d.]+ kB, gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nrelay: [\d.]+ kB gzip above/,
+      /^relay\/index\.mjs: [\d.]+ kB, gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nverifier\/.*\nrelay: [\d.]+ kB gzip above/,
     )
   })
 
