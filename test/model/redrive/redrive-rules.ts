@@ -1,6 +1,8 @@
 import { decodeBody, decodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
+import { stateOf } from '../../../src/ledger/state.ts'
 import { DEDUPLICATION_MS } from '../../../src/testing/sqs/queue-state.ts'
 import type { WireEntry } from '../../../src/testing/sqs/sqs-rules.ts'
+import { rowOf } from '../stage/edges.ts'
 import type { Accepted } from '../stage/sqs.ts'
 import type { Stage } from '../stage/stage.ts'
 
@@ -12,8 +14,14 @@ export type RedriveRules = {
 /**
  * What an operator sends back: of a group nothing after one that was not taken; no letter twice within the five minutes in
  * which the queue drops it; and in one pass nothing of an event's handler twice, however often it comes back dead.
+ *
+ * A letter that another command has marked as redriven is sent anew, because the first message may have been purged. Both
+ * have one round, so the ledger lets only one run.
  */
-export function createRedriveRules(stage: Pick<Stage, 'scheduler' | 'breach' | 'story'>, fifo: boolean): RedriveRules {
+export function createRedriveRules(
+  stage: Pick<Stage, 'scheduler' | 'breach' | 'story' | 'ledger'>,
+  fifo: boolean,
+): RedriveRules {
   const { scheduler, breach, story } = stage
   /** By operator and group: the earliest that was not taken. */
   const stuck = new Map<string, number>()
@@ -21,6 +29,14 @@ export function createRedriveRules(stage: Pick<Stage, 'scheduler' | 'breach' | '
   /** By operator and work: when it was first sent in its pass. By letter: when it came into the dead-letter queue. */
   const firstSent = new Map<string, number>()
   const died = new Map<string, number>()
+  /** By letter: the operators who have marked its row. */
+  const marked = new Map<string, readonly (string | undefined)[]>()
+  stage.ledger.onChange(({ after, by }) => {
+    const row = rowOf(after)
+    if (row === undefined || stateOf(row) !== 'redriven') return
+    const letter = `${row.id} ${row.name} ${row.round + 1}`
+    marked.set(letter, [...(marked.get(letter) ?? []), by?.name])
+  })
 
   const notTaken: RedriveRules['notTaken'] = ({ entry, by }) => {
     if (by?.role !== 'operator' || !fifo) return
@@ -41,7 +57,8 @@ export function createRedriveRules(stage: Pick<Stage, 'scheduler' | 'breach' | '
     firstSent.set(work, begun)
     if ((died.get(letter) ?? 0) > begun) breach(`${by.name} sent ${short}, which had come back dead in its pass`)
     if (!isNew || !fifo) return
-    if (now - (lastSent.get(letter) ?? Number.NEGATIVE_INFINITY) < DEDUPLICATION_MS)
+    const isSentAnew = marked.get(letter)?.some((name) => name !== by.name) === true
+    if (!isSentAnew && now - (lastSent.get(letter) ?? Number.NEGATIVE_INFINITY) < DEDUPLICATION_MS)
       breach(`${by.name} sent ${short} twice, and its queue could not tell`)
     lastSent.set(letter, now)
   }
