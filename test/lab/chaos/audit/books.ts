@@ -30,6 +30,8 @@ export type JournalLine =
     }
   /** An operator is about to discard or forget this event. */
   | { readonly kind: 'giving up'; readonly act: 'discard' | 'forget'; readonly id: string; readonly body: string }
+  /** A writer is about to store an event that waits. If it is canceled, its row loses the body. */
+  | { readonly kind: 'timer'; readonly id: string; readonly body: string }
   /** What an operator was told. */
   | { readonly kind: 'discarded'; readonly id: string; readonly handler: string }
   | { readonly kind: 'forgotten'; readonly id: string }
@@ -111,11 +113,11 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
     return items
   }
   const lines = await readJournal(journal)
-  const bodies = new Map(lines.flatMap((line) => (line.kind === 'giving up' ? [[line.id, line.body] as const] : [])))
+  const bodies = new Map(lines.flatMap((line) => ('body' in line ? [[line.id, line.body] as const] : [])))
   const items = await scan(aws.outboxTable)
   const current = new Set(items.map(({ eventId }) => eventId))
   const rows = items.flatMap((item): StoredRow[] => {
-    const { body = item['forgotten'] && bodies.get(String(item['id'])) } = item
+    const { body = (item['forgotten'] ?? item['canceled']) && bodies.get(String(item['id'])) } = item
     const decoded = decodeBody(body instanceof Uint8Array ? (unpackBody(body) ?? '') : String(body))
     // The row of the heartbeat has no event, and neither has the row of a key.
     if (!decoded.ok) return []

@@ -1,8 +1,10 @@
 import { appendFileSync, existsSync } from 'node:fs'
-import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DynamoDBClient, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
+import { plainItem } from '../../../../src/aws/marshal.ts'
 import { createOutbox } from '../../../../src/index.ts'
+import { rowState } from '../../../../src/table/row.ts'
 import { scaledClock, type TimeScale } from '../../../../src/testing/clocks.ts'
 import type { HintUrls } from '../../../../src/testing/local-hints.ts'
 import type { JournalLine } from '../audit/books.ts'
@@ -45,6 +47,10 @@ export function openStation(assignment: Assignment) {
   const documentClient = DynamoDBDocumentClient.from(dynamo, { marshallOptions: { removeUndefinedValues: true } })
   const trueClock = { ...scaledClock(scale), random: randomFor(seed, name) }
   const clock = { ...trueClock, now: () => trueClock.now() + skewMs }
+  /** Appends the line in one write. So it is complete, even if the process is killed right after that. */
+  const note = (line: JournalLine): void =>
+    appendFileSync(journal, `${JSON.stringify({ ...line, process: name, at: trueClock.now() })}\n`)
+  noteTimers(dynamo, note)
   return {
     ...assignment,
     dynamo,
@@ -55,9 +61,21 @@ export function openStation(assignment: Assignment) {
     clock,
     outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
     workerOutbox: createOutbox({ documentClient, tableName: outboxTable, clock, delivery: 'worker' }),
-    /** Appends the line in one write. So it is complete, even if the process is killed right after that. */
-    note: (line: JournalLine): void =>
-      appendFileSync(journal, `${JSON.stringify({ ...line, process: name, at: trueClock.now() })}\n`),
+    note,
     isFixed: () => existsSync(fixed),
   }
+}
+
+/** Notes each waiting event before its transaction is sent. The audit needs it after a cancel has deleted its body. */
+function noteTimers(dynamo: DynamoDBClient, note: (line: JournalLine) => void): void {
+  dynamo.middlewareStack.add(
+    (next) => (request) => {
+      for (const { Put } of (request.input as TransactWriteItemsInput).TransactItems ?? []) {
+        const { id, body, shard } = plainItem(Put?.Item ?? {}) as Partial<Record<string, string>>
+        if (id !== undefined && body !== undefined && rowState(shard) === 'waiting') note({ kind: 'timer', id, body })
+      }
+      return next(request)
+    },
+    { step: 'initialize' },
+  )
 }
