@@ -77,7 +77,9 @@ it('where is order 17?', async () => {
 it('forget this customer', async () => {
   const drill = await openChain()
   const next = await drill.read('operate.md#delete-personal-data')
-  expect((await next('forget')).words).toMatch(/Add --related .* order\.paid .* parcel\.packed .* mail\.requested/)
+  expect((await next('forget')).words).toMatch(
+    /Add --related .* parcel\.packed pack \(dead letter\) .* order\.paid .* mail\.requested/,
+  )
   expect((await next('forget')).words).toContain('The data of 8 events would be deleted')
   expect((await next('forget')).words).toContain('Deleted the data of 8 events')
   expect(await drill.json('status', 1)).toMatchObject({
