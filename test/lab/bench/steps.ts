@@ -1,5 +1,6 @@
 import { type DynamoDBClient, paginateScan } from '@aws-sdk/client-dynamodb'
 import { createConsumer, createLedger, createSqsQueue, type HandleFunction, on } from '../../../src/consumer/index.ts'
+import { describeRunning } from '../../../src/consumer/manifest.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { createRelay, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { bodyOf } from '../../../src/table/read-row.ts'
@@ -61,18 +62,22 @@ export function openSteps({ engine, stub }: Services, tables: { readonly outbox:
       if (relayed !== (expected ?? relayed)) throw new Error(`${relayed} of ${expected} rows were swept`)
       return { ...step, relayed }
     },
-    consume: (rows: readonly Item[], name: string, handle: HandleFunction) =>
-      measured(async () => {
-        const consumer = createConsumer({
-          name,
-          ledger: createLedger({ client: dynamo, tableName: tables.ledger ?? '' }),
-          queue: createSqsQueue({ client: sqs, queueUrl, deadLetterQueueUrl: `${endpoint}/000000000000/dead.fifo` }),
-          handlers: [on(TYPE, 'handle', handle)],
-          logger: silent,
-        })
+    /** In a process that has stored its manifest. That write comes once an hour, and not with an event. */
+    consume: async (rows: readonly Item[], name: string, handle: HandleFunction) => {
+      const options = {
+        name,
+        ledger: createLedger({ client: dynamo, tableName: tables.ledger ?? '' }),
+        queue: createSqsQueue({ client: sqs, queueUrl, deadLetterQueueUrl: `${endpoint}/000000000000/dead.fifo` }),
+        handlers: [on(TYPE, 'handle', handle)],
+        logger: silent,
+      }
+      await options.ledger.noteManifest?.({ ...describeRunning(options), queueUrl })
+      const consumer = createConsumer(options)
+      return measured(async () => {
         for (const batch of chunks(rows, CONSUMER_BATCH))
           refuseFailures(await consumer({ Records: batch.map(messageOf) }, context))
-      }),
+      })
+    },
   }
 }
 
