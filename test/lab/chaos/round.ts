@@ -1,9 +1,10 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
 import { listOpen } from '../../../src/ledger/list-open.ts'
 import { verify } from '../../../src/ops/index.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, workerShards } from '../../../src/table/row.ts'
 import { audit, type Breach } from './audit/audit.ts'
-import { type Books, readBooks } from './audit/books.ts'
+import { type Books, readBooks, readJournal } from './audit/books.ts'
 import { STORMY } from './faults/decide-fault.ts'
 import { ACTS, FAR_MS, WORKER_SOURCE } from './plan.ts'
 import { openRig, type Rig, type RigOptions } from './rig.ts'
@@ -20,6 +21,9 @@ const REPLAY_MS = 2500
  */
 const PATIENCE_MS = 20 * 60_000
 const TRIES = 10
+/** The faults begin when so many events are parked, or after this time (ms of real time). */
+const PARKED_AT_FIRST = 3
+const HOLDING_MS = 20_000
 /** How many breaches are traced. */
 const TRACED = 5
 
@@ -36,6 +40,7 @@ export type RoundResult = {
 export async function runRound(options: RigOptions, seconds: number): Promise<RoundResult> {
   const rig = await openRig(options)
   try {
+    await holdGroups(rig)
     await rage(rig, seconds)
     await rig.layer.quiet()
     await rig.crew.thawed()
@@ -77,6 +82,23 @@ async function insist(command: () => Promise<unknown>): Promise<void> {
     if (outcome === 'ended') return
     if (tries === TRIES) throw new Error(`A command fails without faults: ${outcome ?? 'its process has ended'}`)
   }
+}
+
+/**
+ * Writes without faults until events are parked, so that the faults meet holds. Under faults, the holding handler may
+ * never run: an operator who is killed leaves it paused.
+ */
+async function holdGroups({ write, journal }: Rig): Promise<void> {
+  const held = new AbortController()
+  const over = AbortSignal.any([held.signal, AbortSignal.timeout(HOLDING_MS)])
+  const watch = async (): Promise<void> => {
+    while (!over.aborted) {
+      await delay(200)
+      const parked = (await readJournal(journal)).filter(({ kind }) => kind === 'parked')
+      if (parked.length >= PARKED_AT_FIRST) held.abort()
+    }
+  }
+  await Promise.all([write(over), watch()])
 }
 
 async function rage(

@@ -17,7 +17,7 @@ import { type RoundResult, runRound } from './round.ts'
  * stored data is checked. The seed gives the random numbers, but not the order of the processes: no run repeats.
  *
  * The exit code is 1 if an event was lost, doubled, reordered, stuck, or dead before its last attempt, or if forgotten
- * data has reappeared. It is also 1 if nothing happened.
+ * data has reappeared. It is also 1 if no event was written or parked, or no process was killed.
  */
 
 /** Each round has its own engines, because the local DynamoDB gets slower the more records its streams have. */
@@ -97,7 +97,7 @@ async function main(): Promise<void> {
   process.stdout.write(values.json ? `${JSON.stringify(figures)}\n` : renderTables(figures, counts))
   if (breaches.length > 0) process.stderr.write(renderBreaches(breaches, seed))
   // A run in which nothing happened proves nothing.
-  process.exitCode = breaches.length === 0 && figures.events > 0 && figures.kills > 0 ? 0 : 1
+  process.exitCode = breaches.length === 0 && figures.events > 0 && figures.kills > 0 && figures.parked > 0 ? 0 : 1
 }
 
 /** How often there was each fault, at which requests processes died, and the figures. */
