@@ -30,7 +30,7 @@ function sentencesOf(page: string): readonly (readonly Word[])[] {
 
 /** `npm run docs [-- 50]` prints the longest sentences of the documentation, by default ten. */
 const count = Number(process.argv[2] ?? 10)
-const found = globSync(['README.md', 'docs/*.md'], { cwd: ROOT }).flatMap((file) =>
+const found = globSync(['README.md', 'docs/**/*.md'], { cwd: ROOT }).flatMap((file) =>
   sentencesOf(readFileSync(join(ROOT, file), 'utf8')).map((words) => ({ file, words })),
 )
 for (const { file, words } of found.sort((a, b) => b.words.length - a.words.length).slice(0, count)) {

@@ -6,7 +6,7 @@ body:
     attributes:
       value: |
         Is it a security problem? Do not report it here: use **Report a vulnerability** in the Security tab.
-        Did an alarm go off? The runbook may help you faster: `docs/runbook.md`.
+        Did an alarm go off? The runbook may help you faster: `docs/operate/runbook.md`.
   - type: textarea
     id: what
     attributes:

@@ -68,7 +68,7 @@ export type Event<Data = unknown, Type extends string = string> = {
   readonly data: Data
   /** All CloudEvents extension attributes except those of this package. `traceparent` is one of them. */
   readonly headers: Readonly<Record<string, string>>
-  /** Only if the event has a hashed id (see docs/upgrading.md): when it was written, in ms since 1970. */
+  /** Only if the event has a hashed id (see docs/operate/upgrading.md): when it was written, in ms since 1970. */
   readonly life?: number
 }
 

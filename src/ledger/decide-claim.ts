@@ -102,7 +102,7 @@ export const CONTENDED_MS = 1000
 
 /**
  * Decides from a ledger row whether the handler may run. The decision is then written under the condition that the row
- * still has the same token and status. docs/ledger.md draws the states.
+ * still has the same token and status. docs/internals/ledger.md draws the states.
  *
  * A later round starts a done or dead row again. An expired row counts as missing.
  */

@@ -3,7 +3,7 @@ import { type LedgerRow, NEVER } from './ledger-row.ts'
 
 /*
  * Older versions run beside this one, and only know five statuses. So the state of a row is not stored. This file derives
- * it, and `transitions.ts` changes it. docs/ledger.md draws both.
+ * it, and `transitions.ts` changes it. docs/internals/ledger.md draws both.
  */
 
 export type State =

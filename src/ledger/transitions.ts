@@ -21,7 +21,7 @@ import { openKeys, placeOf } from './open-index.ts'
 import { isClaimed, isDead, isDone, nextTry, stateOf, wasHandled } from './state.ts'
 
 /*
- * Every change of a row's state, as data. `state.ts` names the states, and docs/ledger.md draws the edges.
+ * Every change of a row's state, as data. `state.ts` names the states, and docs/internals/ledger.md draws the edges.
  *
  * Each has the condition that the row still has the token and status that were read. A process that was frozen for too
  * long, or an operator who saw an older state, changes nothing.

@@ -4,11 +4,14 @@ import build from '../../tsdown.config.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 
-/** The pages of the documentation and their text, by path in the repository, such as `docs/deploy.md`. */
+/** These pages only say where their text is. Messages of released versions, and people's own alerts, name them. */
+export const FORWARDING = ['docs/deploy.md', 'docs/own-resources.md', 'docs/runbook.md', 'docs/upgrading.md']
+
+/** The pages of the documentation and their text, by path in the repository, such as `docs/guides/deploy.md`. */
 export async function readPages(): Promise<ReadonlyMap<string, string>> {
   const pages = new Map<string, string>()
   // The deployment test leaves its report beside the pages.
-  for await (const path of glob(['*.md', 'docs/*.md'], { cwd: ROOT, exclude: ['deploy-report.md'] }))
+  for await (const path of glob(['*.md', 'docs/**/*.md'], { cwd: ROOT, exclude: ['deploy-report.md'] }))
     pages.set(path, await readFile(join(ROOT, path), 'utf8'))
   return pages
 }
@@ -28,7 +31,7 @@ export type Block =
 type Time = 'before' | 'after'
 
 /**
- * The code and the commands of a page or of one section, such as `docs/operate.md#delete-personal-data`, in order. A block of
+ * The code and the commands of a page or of one section, such as `docs/operate/commands.md#delete-personal-data`, in order. A block of
  * code begins with the name of its file. Each command is one line, without its comment.
  */
 export async function readBlocks(page: string, time: Time = 'after'): Promise<readonly Block[]> {

@@ -134,5 +134,5 @@ function strongReplicas({ title }: Named): Finding {
 export function upgradeAdvice(outboxTable: TableFacts | undefined): string | undefined {
   const includes = outboxTable?.indexes.find(({ name }) => name === OUTBOX_TABLE.index?.name)?.includes
   if (includes === undefined || includes.includes('id') || includes.includes('*')) return undefined
-  return `The index of the outbox table has no \`id\`. It works, but \`cdk deploy\` needs "${INDEX_WITHOUT_ID}": true in the context of cdk.json. See docs/upgrading.md.`
+  return `The index of the outbox table has no \`id\`. It works, but \`cdk deploy\` needs "${INDEX_WITHOUT_ID}": true in the context of cdk.json. See docs/operate/upgrading.md.`
 }

@@ -3,7 +3,7 @@ import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { isActive, isDone, nextTry, stateOf } from '../../ledger/state.ts'
 import { covers } from '../system.ts'
 
-/* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/verify.md has the reasons. */
+/* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/internals/verify.md has the reasons. */
 
 /** What a ledger has about one event and handler. Times are in ms since 1970. */
 export type Trace = {

@@ -37,7 +37,7 @@ export async function findNothing(isEmulator: boolean): Promise<void> {
 }
 
 /**
- * Changes settings that doctor can fix, as docs/runbook.md says. The other settings must stay as they are. The time to live stays on: DynamoDB
+ * Changes settings that doctor can fix, as docs/operate/runbook.md says. The other settings must stay as they are. The time to live stays on: DynamoDB
  * allows one change an hour.
  */
 export async function fixDrifts(folder: string): Promise<string> {
@@ -67,7 +67,7 @@ export async function fixDrifts(folder: string): Promise<string> {
   const { code, findings } = await doctor()
   assert.deepEqual([code, findings.length], [1, 9], findings.join('\n'))
   assert.deepEqual(await settings(), drifted, 'without --fix, doctor changes nothing')
-  await follow('docs/runbook.md#relaymappingstopped', folder)
+  await follow('docs/operate/runbook.md#relaymappingstopped', folder)
   assert.deepEqual(await settings(), before)
   assert.deepEqual(await doctor(), { code: 0, findings: [] })
   return findings.map((text) => `\n    ${text}`).join('')

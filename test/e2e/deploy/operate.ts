@@ -38,7 +38,7 @@ export async function dieAHundredTimes(): Promise<void> {
   await deleteShopItem('BLOCKED#bulk')
 }
 
-/** The consumer stands still, and somebody purges its queue. Then docs/operate.md helps. */
+/** The consumer stands still, and somebody purges its queue. Then docs/operate/commands.md helps. */
 export async function repairPurgedQueue(shop: string): Promise<void> {
   const [UUID, QueueUrl] = [await resourceId('OrdersMapping'), await output('OrdersQueue')]
   await enableMapping(UUID, false)
@@ -50,7 +50,7 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
   await new SQSClient().send(new PurgeQueueCommand({ QueueUrl }))
   await untilQueueHasChanged()
   await enableMapping(UUID, true)
-  await follow('docs/operate.md#after-a-queue-was-purged', shop)
+  await follow('docs/operate/commands.md#after-a-queue-was-purged', shop)
   await expectEffects({ ...mailsAsked(2), purged: 'MAIL 1, MAIL 1, MAIL 1' })
 }
 

@@ -22,22 +22,24 @@ export async function followPagesForOperators(shop: string): Promise<void> {
   const [table, ledger, relay] = [await output('OutboxTable'), await output('OrdersLedger'), await output('Relay')]
   const names = { '<relay>': relay, '<outbox table>': table, '<ledger table>': ledger, '<table>': 'outbox' }
   // These create the tables `outbox` and `ledger`. The runbook deletes the first one.
-  await follow('docs/own-resources.md', `${shop}/own-resources`)
-  await follow('docs/workers.md', `${shop}/workers`)
-  await follow('docs/several-stacks.md', `${shop}/several-stacks`, { 'eu-central-1': process.env['AWS_REGION'] ?? '' })
-  await follow('docs/restore.md', shop, names)
+  await follow('docs/guides/own-resources.md', `${shop}/own-resources`)
+  await follow('docs/guides/workers.md', `${shop}/workers`)
+  await follow('docs/guides/several-stacks.md', `${shop}/several-stacks`, {
+    'eu-central-1': process.env['AWS_REGION'] ?? '',
+  })
+  await follow('docs/operate/restore.md', shop, names)
   await tableNamed('restored').remove()
-  await follow('docs/runbook.md', shop, names)
+  await follow('docs/operate/runbook.md', shop, names)
   await tableNamed('ledger').remove()
 
   const queues = [await output('OrdersQueue'), await output('OrdersDeadLetterQueue')]
-  await follow('docs/operate.md', shop, {
+  await follow('docs/operate/commands.md', shop, {
     'shop-ledger,shop.fifo,shop-dead.fifo': [ledger, ...queues.map((url) => url.split('/').at(-1))].join(),
     'shop-handlers': await output('ShopHandlers'),
     '--outbox-table outbox --relay outbox-relay': `--outbox-table ${table} --relay ${relay}`,
     'outbox-sweeper': await output('Sweeper'),
   })
-  await follow('docs/changes.md', shop)
+  await follow('docs/guides/changes.md', shop)
   // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
   await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
 }
@@ -54,16 +56,16 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
   await requestMails('order/18', ['order/18'])
   await expectDead(2)
   await deleteShopItem('BLOCKED#order/18')
-  await follow('docs/operate.md#retry-failed-events', shop)
+  await follow('docs/operate/commands.md#retry-failed-events', shop)
   await expectEffects({ 'order/18': 'MAIL 1' })
   await expectDead(1)
-  await follow('docs/runbook.md#newdeadletters-deadletters', shop)
+  await follow('docs/operate/runbook.md#newdeadletters-deadletters', shop)
   await expectDead(0)
   await eventually('empty queues, so that no data can remain in them', async () => {
     const { consumers } = (await outbox<OutboxStatus>('status')).json
     return consumers.every(({ queue }) => queue.visible + queue.inFlight === 0)
   })
-  await follow('docs/operate.md#delete-personal-data', shop)
+  await follow('docs/operate/commands.md#delete-personal-data', shop)
 }
 
 /** The queue refuses a long event, until it takes messages of any length again. */
@@ -77,6 +79,6 @@ async function followAboutDeadRows(shop: string): Promise<void> {
   await requestMails(LONG, ['order/19'])
   await expectDead(1)
   await limit('1048576')
-  await follow('docs/runbook.md#newdeadrows-deadrows', shop)
+  await follow('docs/operate/runbook.md#newdeadrows-deadrows', shop)
   await expectEffects({ [LONG]: 'MAIL 1' })
 }

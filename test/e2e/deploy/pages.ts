@@ -64,7 +64,7 @@ async function typeLine(line: string, folder: string): Promise<void> {
 }
 
 /** What else CI runs. `npm run test:recipes` types the commands of CONTRIBUTING.md, and `test:install` those of its page. */
-const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/install.md']
+const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/start/install.md']
 
 /** Every command of README and docs must have been typed. `npm run test:examples` types those of the examples. */
 export async function findNoOthers(): Promise<string> {

@@ -12,7 +12,7 @@ export const PARTS = {
     about: 'every shape of PartiQL that the product sends. It needs two tables, and no CDK',
     creates: Object.values(CHECK_TABLES).map(table),
   },
-  'first-pages': { about: 'README and docs/get-started.md', creates: SHOP },
+  'first-pages': { about: 'README and docs/start/get-started.md', creates: SHOP },
   upgrade: {
     about: 'an upgrade of a released stack',
     creates: [stacks('Upgraded'), logGroups('Upgraded', { generated: true })],
@@ -21,7 +21,7 @@ export const PARTS = {
     about: 'consumers in other stacks, and the role of an operator',
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],
   },
-  deployments: { about: 'docs/deploy.md and docs/without-cdk.md. Only on the emulator', creates: [] },
+  deployments: { about: 'docs/guides/deploy.md and docs/guides/without-cdk.md. Only on the emulator', creates: [] },
   alarms: { about: 'an alarm of the sample reaches its topic', creates: [SAMPLE, queue(PAGER)] },
   doctor: { about: 'doctor on the sample, after `alarms`', creates: [SAMPLE, queue(PAGER)] },
   sweeper: { about: 'the sample without its stream', creates: [SAMPLE] },

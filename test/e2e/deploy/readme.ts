@@ -9,12 +9,12 @@ import { eventually, type } from './shell.ts'
 const START = `import { handler } from './place-order'
 handler({ orderId: 'dev', customerId: 'dev', item: 'tea' })`
 
-/** Only writes the files of docs/get-started.md and installs its packages, for parts that run without the first pages. */
+/** Only writes the files of docs/start/get-started.md and installs its packages, for parts that run without the first pages. */
 export async function installShop(shop: string): Promise<void> {
   if (existsSync(join(shop, 'package.json'))) return
   process.env['OUTBOX_PACKAGE'] = await packTarball(join(shop, '..'))
   await mkdir(shop, { recursive: true })
-  for (const block of await readBlocks('docs/get-started.md')) {
+  for (const block of await readBlocks('docs/start/get-started.md')) {
     if (block.kind === 'file') await writeFile(join(shop, block.name), block.text)
     else for (const line of block.lines.filter((one) => one.startsWith('npm '))) await type(line, shop)
   }
@@ -24,13 +24,13 @@ export async function installShop(shop: string): Promise<void> {
 export async function followFirstPages(shop: string): Promise<void> {
   process.env['OUTBOX_PACKAGE'] = await packTarball(join(shop, '..'))
   try {
-    await follow('docs/get-started.md', shop)
+    await follow('docs/start/get-started.md', shop)
     const scan = 'aws dynamodb scan --table-name shop'
     await eventually('the shipment', async () => (await type(scan, shop)).includes('shipment/order-1'))
     await writeFile(join(shop, 'start.ts'), START)
     await type('npm pkg set scripts.start="tsx start.ts"', shop)
-    await follow('docs/console.md', shop)
-    await follow('docs/testing.md', join(shop, 'testing'))
+    await follow('docs/guides/console.md', shop)
+    await follow('docs/guides/testing.md', join(shop, 'testing'))
     // Inside, so that it finds the CDK that the shop has installed.
     await follow('README.md', join(shop, 'readme'))
     await type('../node_modules/.bin/cdk synth --quiet --app "npx tsx app.ts"', join(shop, 'readme'))
@@ -43,13 +43,13 @@ const APP = `import { App } from 'aws-cdk-lib'
 import { ShopStack } from './shop-stack'
 new ShopStack(new App(), 'Shop')`
 
-/** Follows docs/deploy.md in a folder of the shop. The reader has an app with functions already, and another outbox. */
+/** Follows docs/guides/deploy.md in a folder of the shop. The reader has an app with functions already, and another outbox. */
 export async function followDeployPage(folder: string): Promise<void> {
   await mkdir(folder)
   await writeFile(join(folder, 'app.ts'), APP)
   await writeFile(join(folder, 'cdk.json'), '{ "app": "npx tsx app.ts", "requireApproval": "never" }')
   await type('cp ../events.ts ../place-order.ts .', folder)
-  await follow('docs/deploy.md#deploy-with-aws-cdk', folder, {
+  await follow('docs/guides/deploy.md#deploy-with-aws-cdk', folder, {
     'outbox doctor': 'outbox doctor --system Shop',
   })
   await type('npx cdk destroy --force', folder)

@@ -28,7 +28,7 @@ import { deployTwoStacksTwice } from './two-stacks.ts'
 import { upgradeStack } from './upgrade.ts'
 
 /**
- * `npm run test:deploy`: deploys the app of docs/get-started.md and the sample, and uses them. With `--target aws` in the
+ * `npm run test:deploy`: deploys the app of docs/start/get-started.md and the sample, and uses them. With `--target aws` in the
  * AWS account of the environment, else on an emulator on this machine, which `--install` installs first. `--only` runs some
  * of the parts that `--list` names. A part ends at its first failed step, unless `--keep-going`, and the others go on. At the
  * end, and after Ctrl-C, it deletes what it has created, and writes `--report`. `--clean-up` only deletes.
@@ -80,7 +80,7 @@ const names = things.map(({ name }) => `  ${name}`).join('\n')
 
 const started = performance.now()
 const folder = await mkdtemp(join(tmpdir(), 'outbox-deploy-'))
-/** The app of docs/get-started.md. Whoever reads other pages works here too. */
+/** The app of docs/start/get-started.md. Whoever reads other pages works here too. */
 const shop = join(folder, 'shop')
 const usesSample = wanted.some((part) => SAMPLE.includes(part))
 const leftBehind = usesSample ? ['outputs.json', 'order.json', 'answer.json'].map((file) => join(ROOT, file)) : []
@@ -156,8 +156,10 @@ async function checkPermissions(log: string): Promise<string> {
 /** These have their own stacks, so they run while the sample waits for its sweeper. */
 async function deployOthers(): Promise<void> {
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
-  await step(['deployments'], 'docs/deploy.md, word by word', () => followDeployPage(join(shop, 'deploy')))
-  await step(['deployments'], 'docs/without-cdk.md, word by word', () => deployTemplate(join(shop, 'without-cdk')))
+  await step(['deployments'], 'docs/guides/deploy.md, word by word', () => followDeployPage(join(shop, 'deploy')))
+  await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
+    deployTemplate(join(shop, 'without-cdk')),
+  )
 }
 
 async function runSteps(): Promise<void> {
@@ -165,15 +167,19 @@ async function runSteps(): Promise<void> {
   if (emulator !== undefined)
     await step(['rehearsal'], 'this test reports a refused statement, and cleans up', () => rehearse(folder, emulator))
   await step(['assumptions'], 'DynamoDB does what the code assumes', checkAssumptions)
-  await step(['first-pages'], 'README and docs/get-started.md, word by word', () => followFirstPages(shop))
+  await step(['first-pages'], 'README and docs/start/get-started.md, word by word', () => followFirstPages(shop))
   await step(['deployments', 'doctor', 'operators'], 'the package is installed', () => installShop(shop))
   await step(
     [...SAMPLE, 'stacks'],
-    'cdk bootstrap, as in docs/deploy.md',
+    'cdk bootstrap, as in docs/guides/deploy.md',
     async () => void (await typeForSample('npx cdk bootstrap')),
   )
-  await step(SAMPLE, 'cdk deploy, as in docs/deploy.md', async () => void (await typeForSample('npx cdk deploy')))
-  await step(['operators'], 'the order of docs/deploy.md is handled', placeDocumentedOrder)
+  await step(
+    SAMPLE,
+    'cdk deploy, as in docs/guides/deploy.md',
+    async () => void (await typeForSample('npx cdk deploy')),
+  )
+  await step(['operators'], 'the order of docs/guides/deploy.md is handled', placeDocumentedOrder)
   await step(['doctor'], 'a changed setting is deployed in place', updateInPlace)
   await step(SAMPLE, 'orders are handled once, those of a customer in order', placeOrders)
   await step(['alarms', 'doctor', 'operators'], 'an alarm reaches a subscriber', hearAlarm, ['alarms', 'doctor'])
@@ -198,7 +204,7 @@ async function runSteps(): Promise<void> {
   if (emulator !== undefined)
     await step(withRoles, 'no role lacks a permission', () => checkPermissions(emulator.log), [])
   await step(['doctor'], 'doctor finds what only a deployment can fix', findWhatNeedsDeployment)
-  await step(SAMPLE, 'cdk destroy, as in docs/deploy.md', destroy)
+  await step(SAMPLE, 'cdk destroy, as in docs/guides/deploy.md', destroy)
   const isWhole = wanted.length === ALL.length && results.every(({ status }) => status === 'passed')
   if (isWhole) await step(ALL, 'no command of the documentation is left', findNoOthers)
 }

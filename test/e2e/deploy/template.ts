@@ -11,12 +11,12 @@ const CREATE = 'aws cloudformation create-stack --capabilities CAPABILITY_IAM CA
 const ID = '--logical-resource-id PlaceOrder --query "*.PhysicalResourceId" --output text'
 
 /**
- * Follows docs/without-cdk.md in a folder of the shop. Its functions write events: the one for the Serverless Framework, and the
+ * Follows docs/guides/without-cdk.md in a folder of the shop. Its functions write events: the one for the Serverless Framework, and the
  * one for SAM, whose own command is not needed for that.
  */
 export async function deployTemplate(folder: string): Promise<void> {
   await type('aws s3 mb s3://my-code')
-  await follow('docs/without-cdk.md', folder)
+  await follow('docs/guides/without-cdk.md', folder)
   await type(`cfn-lint --regions ${REGIONS} -- infra/template.json && cfn-lint template.yaml`, folder)
   await checkTerraform(folder)
 

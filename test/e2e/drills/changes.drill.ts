@@ -5,7 +5,7 @@ import { defineEvent } from '../../../src/index.ts'
 import { MINUTE } from '../../support/on-call.ts'
 import { openDrill } from './drill.ts'
 
-/* One drill for each section of docs/changes.md. `runs` has `<handler> <key>` for each run that succeeded. */
+/* One drill for each section of docs/guides/changes.md. `runs` has `<handler> <key>` for each run that succeeded. */
 
 const PAST_AN_HOUR = 70 * MINUTE
 const LONG_RETRY = { backoff: { firstSeconds: 600 } }
@@ -34,7 +34,7 @@ async function open(section: string, handlers: readonly Handler[], names: Record
   }
   const expectCalm = async (): Promise<void> =>
     expect((await drill.type('status')).words).toContain('Nothing needs attention.')
-  return { ...drill, release, expectCalm, next: await drill.read(`changes.md#${section}`, names) }
+  return { ...drill, release, expectCalm, next: await drill.read(`guides/changes.md#${section}`, names) }
 }
 
 it('a type is added', async () => {

@@ -10,7 +10,7 @@ import { row, unorderedRow } from '../../support/outbox-rows.ts'
 import { openDrill, UUID } from './drill.ts'
 import { createProvider } from './provider.ts'
 
-const DEAD_LETTERS = 'runbook.md#newdeadletters-deadletters'
+const DEAD_LETTERS = 'operate/runbook.md#newdeadletters-deadletters'
 const PAY = { 'shop/send-confirmation': 'shop/pay' }
 
 it('the payment provider answers 503 for five minutes', async () => {
@@ -19,7 +19,7 @@ it('the payment provider answers 503 for five minutes', async () => {
   const ids = []
   for (const n of upTo(33)) ids.push(await drill.write({ key: `order/${n}`, group: `customer-${Math.min(n, 31)}` }))
   await drill.run(5 * MINUTE)
-  const next = await drill.read('runbook.md#a-service-is-down')
+  const next = await drill.read('operate/runbook.md#a-service-is-down')
   expect((await next('status', 1)).words).toMatch(
     /shop\/pay 31 0 0 0 .* answered 503 .* retrying 31 events, the oldest for \d+ min/,
   )
@@ -42,7 +42,7 @@ it('events are pending for three days', async () => {
   expect((await drill.type('status', 1)).words).toMatch(
     /pending event is overdue by 2 d.*for later is overdue.*workers of jobs is overdue/,
   )
-  const next = await drill.read('runbook.md#oldestpending')
+  const next = await drill.read('operate/runbook.md#oldestpending')
   expect((await next('list')).words).toContain(second)
   expect((await drill.type(`show ${second}`)).words).toContain(`waits behind ${first}`)
 })

@@ -17,7 +17,7 @@ it('the payment provider is down for three hours', async () => {
   for (const n of upTo(202, 200)) await drill.write({ key: `${n}`, group: 'customer-9' })
   await drill.run(2 * MINUTE)
   expect((await drill.type('pause shop/pya', 1)).words).toMatch(/No sign that shop\/pya .* shop\/pay/)
-  const next = await drill.read('runbook.md#a-service-is-down', { 'shop/send-confirmation': 'shop/pay' })
+  const next = await drill.read('operate/runbook.md#a-service-is-down', { 'shop/send-confirmation': 'shop/pay' })
   await next('pause')
   drill.deploy()
   const { calls } = provider
@@ -50,7 +50,9 @@ async function openPrices(onDeadLetter: 'hold' | 'continue') {
   for (const data of [1, 2, 3]) ids.push(await drill.write({ group: GROUP, data }))
   await drill.run()
   refused = 0
-  const next = await drill.read('runbook.md#a-dead-letter-belongs-to-a-group', { 'customer-9': shellWord(GROUP) })
+  const next = await drill.read('operate/runbook.md#a-dead-letter-belongs-to-a-group', {
+    'customer-9': shellWord(GROUP),
+  })
   return { drill, prices, ids, next }
 }
 
@@ -102,7 +104,7 @@ it('a deployment throws at import, and is rolled back', async () => {
   onTestFinished(() => void cloudWatch.close())
   await once(cloudWatch, 'listening')
   drill.env['AWS_ENDPOINT_URL_CLOUDWATCH'] = `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`
-  const { words } = await (await drill.read('runbook.md#a-deployment-was-rolled-back'))('status', 1)
+  const { words } = await (await drill.read('operate/runbook.md#a-deployment-was-rolled-back'))('status', 1)
   expect(words).toMatch(/! a message of shop has waited for 1\d min/)
   expect(words).toMatch(explanation)
   await drill.run(21 * MINUTE)

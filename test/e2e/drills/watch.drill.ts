@@ -28,7 +28,7 @@ it('on a standard queue, the consumer may not use its ledger', async () => {
     return goesOff(alarm, periods)
   }
   for (const isOn of [false, false, false, false, true]) expect(await watch()).toBe(isOn)
-  const { words } = await (await drill.read('runbook.md#messagesstuck'))('status', 1)
+  const { words } = await (await drill.read('operate/runbook.md#messagesstuck'))('status', 1)
   expect(words).toMatch(new RegExp(`! shop has 1 message in flight, and has not finished ${id}.*ledger unavailable`))
   expect(drill.logs).toContainEqual(expect.objectContaining({ message: 'ledger unavailable' }))
 
@@ -50,6 +50,6 @@ it('the verifier finds a purged queue, and the loss stays in `status` until it i
     await runVerifier(drill.system, { until: drill.clock.now() + MINUTE, queueUrls: [drill.queue.url] })
     expect((await drill.type('status', 1)).words).toContain(`1 unaccounted event, such as ${id} in shop`)
   }
-  await (await drill.read('runbook.md#unverified'))('verify --accept')
+  await (await drill.read('operate/runbook.md#unverified'))('verify --accept')
   expect((await drill.type('status')).words).toContain('0 unaccounted')
 })

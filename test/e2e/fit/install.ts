@@ -9,11 +9,11 @@ import { follow } from '../deploy/pages.ts'
 import { ROOT, type } from '../deploy/shell.ts'
 
 /**
- * `npm run test:install [-- --only <part of a title>]` types the commands of README and docs/install.md in empty folders,
+ * `npm run test:install [-- --only <part of a title>]` types the commands of README and docs/start/install.md in empty folders,
  * on a system whose Node.js is 20. Then README's first event must be handled.
  */
 
-const PAGE = 'docs/install.md'
+const PAGE = 'docs/start/install.md'
 /** The slowest ones come first. */
 const TRIALS = [
   { manager: 'npm', from: 'git URL', steps: `${PAGE}#with-npm` },

@@ -55,7 +55,7 @@ export async function tryThreeServices(folder: string): Promise<void> {
   assert.deepEqual(deployedRoutes(Resources), [{ type: ['order.paid'], to: ['Shipping'] }])
 }
 
-/** As in docs/without-cdk.md. Returns the name of the outbox table. */
+/** As in docs/guides/without-cdk.md. Returns the name of the outbox table. */
 async function deployTemplate(folder: string): Promise<string> {
   const pk = { AttributeName: 'pk' }
   const keys = {

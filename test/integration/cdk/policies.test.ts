@@ -68,7 +68,7 @@ it.each<[string, readonly string[]]>([
     'Operator',
     [
       ...followingAlarms(),
-      // docs/runbook.md asks for the account's concurrency.
+      // docs/operate/runbook.md asks for the account's concurrency.
       'lambda:GetAccountSettings on *',
       ...['HandOvers', 'WakeUps'].map((id) => `lambda:GetEventSourceMapping on OutboxRelay${id}Mapping`),
     ],

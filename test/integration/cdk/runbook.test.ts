@@ -4,11 +4,11 @@ import { createApp, resourcesOf, someFunction, synthesise } from '../../support/
 import { readPages } from '../../support/pages.ts'
 import { grantedTo, synthesizeRoles } from '../../support/policies.ts'
 
-const runbook = (await readPages()).get('docs/runbook.md') ?? ''
+const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
 const [, ...parts] = runbook.split(/^### /m)
 const entries = parts.map((entry) => [entry.split('\n', 1)[0] ?? '', entry] as const)
 
-it('docs/runbook.md has one entry for each alarm of the constructs', { timeout: 30_000 }, () => {
+it('docs/operate/runbook.md has one entry for each alarm of the constructs', { timeout: 30_000 }, () => {
   const template = synthesise((stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox', {
       globalTable: true,
@@ -23,11 +23,11 @@ it('docs/runbook.md has one entry for each alarm of the constructs', { timeout: 
   expect(titles.toSorted()).toEqual(alarms.toSorted())
 })
 
-it.each(entries)('docs/runbook.md says which commands to run: %s', (_, entry) => {
+it.each(entries)('docs/operate/runbook.md says which commands to run: %s', (_, entry) => {
   expect(entry).toMatch(/```sh\n(.|\n)*(dynamodb-outbox|aws) [a-z]/)
 })
 
-it('grantOperate allows every command of the AWS CLI in docs/runbook.md, except deleting a table', () => {
+it('grantOperate allows every command of the AWS CLI in docs/operate/runbook.md, except deleting a table', () => {
   const allowed = grantedTo(synthesizeRoles(createApp()), 'Operator').map((permission) => permission.split(' ')[0])
   const actions = Array.from(runbook.matchAll(/\baws ([a-z]+) ([a-z-]+)/g), ([, service, command = '']) =>
     command === 'tail'

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { openPage, writePage } from './open-page.ts'
 
-const PAGE = 'docs/adopting.md'
+const PAGE = 'docs/start/adopting.md'
 
 it('orders are placed and published with an event, and reserved once', async () => {
   const { aws, open, read } = await openPage(PAGE, { orders: ['orderId'], reservations: ['orderId'] })

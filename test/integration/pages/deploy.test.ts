@@ -20,7 +20,7 @@ import { environmentOf, relayMay } from '../cdk/kit.ts'
 import { openPage, writePage } from './open-page.ts'
 import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
-const PAGE = 'docs/deploy.md'
+const PAGE = 'docs/guides/deploy.md'
 
 const APP = `
 import { App } from 'aws-cdk-lib'

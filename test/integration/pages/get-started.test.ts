@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { openPage } from './open-page.ts'
 import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
-const PAGE = 'docs/get-started.md'
+const PAGE = 'docs/start/get-started.md'
 
 it('an order that is placed twice is shipped once', async () => {
   const { aws, open, read } = await openPage(PAGE, { shop: ['pk'] })

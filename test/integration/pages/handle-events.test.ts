@@ -12,7 +12,7 @@ import { atEachRequest, followedBy, refused, type Trouble, unanswered } from '..
 import { HOUR, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 import { openPage, writePage } from './open-page.ts'
 
-const PAGE = 'docs/handle-events.md'
+const PAGE = 'docs/guides/handle-events.md'
 
 it('both handlers run, and one of them writes a new event', async () => {
   const { aws, open, read } = await openPage(PAGE, { shipments: ['orderId'] })

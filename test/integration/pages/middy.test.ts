@@ -4,7 +4,7 @@ import { listenToOutput } from '../../support/output.ts'
 import { openPage } from './open-page.ts'
 
 it('a consumer on middy logs with the request id, and counts what it has handled', async () => {
-  const { aws, open } = await openPage('docs/middy.md')
+  const { aws, open } = await openPage('docs/guides/middy.md')
   await aws.deliverTo((await open('ship-order.ts')).handler)
   const lines = listenToOutput()
   await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })

@@ -10,7 +10,7 @@ import { writePage } from './open-page.ts'
 const ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
 
 it('relay and sweeper get the permission, and code that starts with their settings', async () => {
-  const { addBus } = await import(join(await writePage('docs/ordered-bus.md'), 'bus.ts'))
+  const { addBus } = await import(join(await writePage('docs/guides/ordered-bus.md'), 'bus.ts'))
   const template = synthesise((stack) => {
     stack.node.setContext('aws:cdk:enable-asset-metadata', true)
     addBus(stack, new TransactionalOutbox(stack, 'Outbox'), someFunction(stack))

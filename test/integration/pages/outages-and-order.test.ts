@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { createConsumerKit, START } from '../../support/consumer-kit.ts'
 import { writePage } from './open-page.ts'
 
-const open = async (file: string) => import(join(await writePage('docs/outages-and-order.md'), file))
+const open = async (file: string) => import(join(await writePage('docs/guides/outages-and-order.md'), file))
 
 it('a charge waits as long as the provider asks, and uses up no attempt', async () => {
   const provider = vi

@@ -18,7 +18,7 @@ import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
 import { writePage } from './open-page.ts'
 import { synthesizeApp } from './synthesize-app.ts'
 
-const PAGE = 'docs/several-stacks.md'
+const PAGE = 'docs/guides/several-stacks.md'
 const SHOP = '111111111111'
 const SHIPPING = '222222222222'
 const region = 'eu-central-1'

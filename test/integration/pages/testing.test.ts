@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe } from 'vitest'
 import { writePage } from './open-page.ts'
 
-const folder = await writePage('docs/testing.md')
+const folder = await writePage('docs/guides/testing.md')
 
 /** Each file sets the environment when it is imported. Here, all three run in one process. */
 describe.each(['shop.test.ts', 'retries.test.ts', 'reminder.test.ts'])('%s', async (file) => {

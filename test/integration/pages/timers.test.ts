@@ -3,7 +3,7 @@ import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { openPage } from './open-page.ts'
 
 it('timers are extended, canceled, debounced and repeated', async () => {
-  const { aws, open } = await openPage('docs/timers.md', {
+  const { aws, open } = await openPage('docs/guides/timers.md', {
     orders: ['orderId'],
     payments: ['orderId'],
     drafts: ['draftId'],

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { openPage } from './open-page.ts'
 
-const PAGE = 'docs/workers.md'
+const PAGE = 'docs/guides/workers.md'
 
 it('a worker handles events until SIGTERM, and a replay copies them', async () => {
   const { open, read } = await openPage(PAGE, { orders: ['orderId'], 'order-copies': ['id'] })

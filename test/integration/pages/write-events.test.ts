@@ -4,7 +4,7 @@ import { openPage } from './open-page.ts'
 
 /** With a consumer that notes what it gets. */
 async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
-  const page = await openPage('docs/write-events.md', tables)
+  const page = await openPage('docs/guides/write-events.md', tables)
   const delivered: string[] = []
   const types = ['order.placed', 'order.canceled', 'invoice.paid']
   const note = on(types, 'note', ({ type, data }) => delivered.push(`${type} ${(data as { orderId: string }).orderId}`))

@@ -8,7 +8,7 @@ import { startLocalAws } from '../../../src/testing/local-aws.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { silent } from '../../support/pipeline.ts'
 
-it('rows of other programs are relayed as docs/adopting.md says, or swept if their stream records are lost', async () => {
+it('rows of other programs are relayed as docs/start/adopting.md says, or swept if their stream records are lost', async () => {
   await using aws = await startLocalAws({ speed: 5 })
   const queue = await aws.createQueue('orders', { deadLetter: true })
   const handled: unknown[] = []

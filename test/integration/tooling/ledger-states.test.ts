@@ -54,9 +54,9 @@ it('only src/ledger reads and writes the stored fields of a ledger row', async (
   expect(faults).toEqual([])
 })
 
-it('docs/ledger.md draws each state that stateOf names, and says what the commands do in it', async () => {
+it('docs/internals/ledger.md draws each state that stateOf names, and says what the commands do in it', async () => {
   const source = await readFile(join(ROOT, 'src/ledger/state.ts'), 'utf8')
-  const page = await readFile(join(ROOT, 'docs/ledger.md'), 'utf8')
+  const page = await readFile(join(ROOT, 'docs/internals/ledger.md'), 'utf8')
   const named = [...source.matchAll(/^ {2}\| '(\w+)'$/gm)].map(([, state]) => state)
   expect(new Set([...drawnEdges()].flatMap((edge) => edge.split(' -> ')))).toEqual(new Set(named))
   const table = page.slice(page.indexOf('| state | `redrive`')).split('\n\n', 1)[0] ?? ''

@@ -2,7 +2,7 @@ import { glob, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
 import build from '../../../tsdown.config.ts'
-import { anchorsOf, readPages } from '../../support/pages.ts'
+import { anchorsOf, FORWARDING, readPages } from '../../support/pages.ts'
 
 /** House rules that the linter does not know. */
 
@@ -43,7 +43,16 @@ it('every link of the documentation leads somewhere, and those of README to file
 
 it('README lists every page', async () => {
   const [, table = ''] = (await read('README.md')).split('## Documentation')
-  expect([...(await readPages()).keys()].filter((page) => !table.includes(`(${page})`))).toEqual(['README.md'])
+  const unlisted = [...(await readPages()).keys()].filter((page) => !table.includes(`(${page})`))
+  expect(unlisted.toSorted()).toEqual(['README.md', ...FORWARDING])
+})
+
+it('every page that a message or a comment names exists', async () => {
+  const pages = await readPages()
+  const named = /docs\/[\w/-]+\.md/g
+  const lines = await linesLike('{src,functions,cdk}/**/*.{ts,tsx}', new RegExp(named.source))
+  expect(lines).not.toEqual([])
+  expect(lines.filter((line) => line.match(named)?.some((page) => !pages.has(page)))).toEqual([])
 })
 
 it('docs/architecture.md lists the folders that exist, and no others', async () => {
@@ -77,7 +86,7 @@ it('the lock file names no host to download from', async () => {
 
 it('no page, example or message installs the package by its name, which is not published', async () => {
   const byName = /\b(?:npm|pnpm) (?:install|i|add)(?: [@\w/.-]+)* dynamodb-outbox\b|"dynamodb-outbox": "(?!file:)/
-  expect(await linesLike('{*.md,docs/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
+  expect(await linesLike('{*.md,docs/**/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
 })
 
 it('the examples import only their own files and packages', async () => {

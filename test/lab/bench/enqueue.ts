@@ -13,7 +13,7 @@ const CONCURRENCY = 10
 /** Compares the CPU of `transact` with the same transaction written by hand. */
 export const measureEnqueue: Part = async (say) => {
   const stub = await startStub()
-  // As in docs/write-events.md: the client has no settings.
+  // As in docs/guides/write-events.md: the client has no settings.
   const { dynamo } = createClients('peer', { dynamo: stub.endpoint, sqs: stub.endpoint })
   const outbox = createOutbox({ client: dynamo, tableName: 'outbox' })
   const side = (enqueue: (orderId: string) => Promise<unknown>): Side => ({

@@ -28,7 +28,7 @@ type FromPart = { readonly say: string } | { readonly figures: readonly Figure[]
 /**
  * `npm run bench [-- --json] [--plots] [--only <part>]…` compares the package with other solutions.
  *
- * It prints a table, or one line of JSON. `--plots` creates the plots of docs/performance.md again. The exit code is 1
+ * It prints a table, or one line of JSON. `--plots` creates the plots of docs/reference/performance.md again. The exit code is 1
  * if a figure is out of its bounds.
  */
 async function main(): Promise<void> {

@@ -24,6 +24,7 @@ const TRIES = 10
 /** The faults begin when so many events are parked, or after this time (ms of real time). */
 const PARKED_AT_FIRST = 3
 const HOLDING_MS = 20_000
+const POLL_MS = 200
 /** How many breaches are traced. */
 const TRACED = 5
 
@@ -93,7 +94,7 @@ async function holdGroups({ write, journal }: Rig): Promise<void> {
   const over = AbortSignal.any([held.signal, AbortSignal.timeout(HOLDING_MS)])
   const watch = async (): Promise<void> => {
     while (!over.aborted) {
-      await delay(200)
+      await delay(POLL_MS)
       const parked = (await readJournal(journal)).filter(({ kind }) => kind === 'parked')
       if (parked.length >= PARKED_AT_FIRST) held.abort()
     }

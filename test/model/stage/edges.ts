@@ -11,7 +11,7 @@ export function rowOf(item: Item | undefined): LedgerRow | undefined {
   return item && parseLedgerRow(plainItem(item))
 }
 
-/** Each change of a ledger row must be an edge of the diagram in docs/ledger.md. */
+/** Each change of a ledger row must be an edge of the diagram in docs/internals/ledger.md. */
 export function watchEdges(ledger: Table, breach: (text: string) => void): void {
   ledger.onChange(({ before, after, at, by }) => {
     const [row, next] = [rowOf(before), rowOf(after)]
@@ -20,6 +20,6 @@ export function watchEdges(ledger: Table, breach: (text: string) => void): void 
     const [from, to] = [stateOf(row), stateOf(next)]
     const isDrawn = (start: string): boolean => start === to || DRAWN.has(`${start} -> ${to}`)
     if (isDrawn(from) || (row !== undefined && isExpired(row, at) && isDrawn('none'))) return
-    breach(`undrawn: docs/ledger.md has no edge ${from} -> ${to}, which ${next.name} has taken`)
+    breach(`undrawn: docs/internals/ledger.md has no edge ${from} -> ${to}, which ${next.name} has taken`)
   })
 }

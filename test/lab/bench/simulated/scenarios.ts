@@ -4,7 +4,7 @@ import { perMillion, perMonth } from './dollars.ts'
 import { busyGroup, groupLimits, timerLateness, writers } from './speed.ts'
 import { readWiring } from './wiring.ts'
 
-/** What a user on AWS waits for and pays, in virtual time. docs/performance.md says what is assumed. */
+/** What a user on AWS waits for and pays, in virtual time. docs/reference/performance.md says what is assumed. */
 export const measureScenarios: Part = async (say) => {
   const ours = { wiring: readWiring() }
   const peer = { ...ours, peer: true }
