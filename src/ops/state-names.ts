@@ -1,0 +1,63 @@
+import type { State } from '../ledger/state.ts'
+import type { RowState } from '../table/row.ts'
+import type { RowSummary } from './inspect/row-summary.ts'
+
+/*
+ * The one name of each state, for everything that a person reads. docs/concepts.md explains them. Results and stored
+ * rows keep the values that releases had, so text never shows these directly. This file also runs in the browser.
+ */
+
+const IN_OUTBOX = {
+  waiting: 'scheduled',
+  pending: 'pending',
+  worker: 'pending',
+  relayed: 'relayed',
+  canceled: 'canceled',
+  dead: 'dead',
+} as const satisfies Record<RowState, string>
+
+const IN_HANDLER = {
+  none: 'not started',
+  running: 'running',
+  alone: 'running',
+  retrying: 'retrying',
+  waiting: 'waiting',
+  parked: 'parked',
+  exhausted: 'dead',
+  dead: 'dead',
+  redriven: 'redriven',
+  handled: 'handled',
+  discarded: 'discarded',
+  forgotten: 'forgotten',
+  moved: 'moved',
+} as const satisfies Record<State, string>
+
+export type NameInOutbox = (typeof IN_OUTBOX)[RowState] | 'discarded' | 'forgotten'
+export type NameInHandler = (typeof IN_HANDLER)[State]
+
+type Row = Pick<RowSummary, 'state'> & Partial<Pick<RowSummary, 'history' | 'forgotten'>>
+
+/** What an event's state in the outbox table is called. Without `history` and `forgotten`, it only knows the row's state. */
+export function nameInOutbox({ state, history, forgotten }: Row): NameInOutbox {
+  if (forgotten !== undefined) return 'forgotten'
+  return state === 'relayed' && history?.at(-1)?.action === 'discard' ? 'discarded' : IN_OUTBOX[state]
+}
+
+/** What an event's state in one handler is called. Pass `stateOf(row)`. */
+export function nameInHandler(state: State): NameInHandler {
+  return IN_HANDLER[state]
+}
+
+/** Counts that are not states, and so must not have the name of one. */
+export const COUNT_NAMES = {
+  /** The messages that a queue offers to its consumer. */
+  visible: 'queued',
+  /** The `waiting` of `verify`: deliveries that are not finished, for a known reason. */
+  excused: 'on the way',
+} as const
+
+/** Every name that the two functions can return. */
+export const STATE_NAMES = {
+  outbox: [...new Set<NameInOutbox>([...Object.values(IN_OUTBOX), 'discarded', 'forgotten'])],
+  handler: [...new Set<NameInHandler>(Object.values(IN_HANDLER))],
+} as const
