@@ -1,14 +1,16 @@
 import { pathToFileURL } from 'node:url'
 import type { Committed } from '../consumer/local-report.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
-import { isClosed, openState, stateOf } from '../ledger/state.ts'
+import { stateOf } from '../ledger/state.ts'
+import { type NameInHandler, nameInHandler } from '../ops/state-names.ts'
+import { count } from '../ops/words.ts'
 import { given } from '../options.ts'
 import type { Thrown } from '../thrown.ts'
 
 /** What happened to an event in a handler, and what follows. The terminal and the page use the same words. */
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
-  /** One word, for lists and colors. `closed`: an operator has ended it. */
-  readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'parked' | 'crashed' | 'running' | 'closed'
+  readonly state: NameInHandler
+  /** Begins with the state. */
   readonly text: string
   /** Why it failed or waits. Absent after a success, although the row keeps the reason of an earlier attempt. */
   readonly failure?: string
@@ -22,44 +24,49 @@ export type Ending = { readonly timedOut: boolean; readonly output: string }
 
 export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
   const { name, token, attempts, failure, errors } = row
+  const state = nameInHandler(stateOf(row))
   const thrown = errors?.findLast(({ attempt }) => attempt === attempts)
-  const failed = { name, token, ...given({ failure, thrown }) }
-  switch (openState(row)) {
-    case 'done': {
-      if (isClosed(row)) return { name, token, state: 'closed', text: `${stateOf(row)}, not handled here` }
-      const text = threwAfterCommit(name, ending) ? 'done, but it threw after ctx.commit: this is not retried' : 'done'
-      return { name, token, state: 'done', text }
-    }
+  const result = (detail: string, as = state): HandlerResult => ({ name, token, state: as, text: as + detail })
+  const why = given({ failure, thrown })
+  switch (state) {
+    case 'handled':
+      return result(threwAfterCommit(name, ending) ? ', but it threw after ctx.commit: this is not retried' : '')
+    case 'discarded':
+    case 'forgotten':
+    case 'moved':
+      return result(', not handled here')
+    case 'redriven':
+      return { ...result(', not run again yet'), ...why }
     case 'dead':
-      if (stateOf(row) === 'redriven') return { ...failed, state: 'dead', text: 'redriven, not run again yet' }
-      return { ...failed, state: 'dead', text: `gave up after ${attempts} attempt${attempts === 1 ? '' : 's'}` }
+      return { ...result(`, gave up after ${count(attempts, 'attempt')}`), ...why }
     case 'parked':
-      return { name, token, state: 'parked', text: 'parked behind a dead letter of its group' }
-    case 'waiting': {
-      const reason = given({ failure: failure?.replace(/^waits because of /, '') })
-      return { name, token, state: 'waits', text: 'waits, will be retried', ...reason }
-    }
+      return result(' behind a dead letter of its group')
+    case 'waiting':
+      return { ...result(', no attempt used up'), ...given({ failure: failure?.replace(/^waits because of /, '') }) }
     case 'retrying':
-      return { ...failed, state: 'failed', text: 'failed, will be retried' }
+      return { ...result(', the last attempt failed'), ...why }
     case 'running':
-      if (ending === undefined) return { name, token, state: 'running', text: 'running' }
-      if (ending.timedOut) return { name, token, state: 'failed', text: 'timed out, will be retried' }
-      return { name, token, state: 'crashed', text: 'its process crashed, will be retried after a minute' }
+    case 'not started':
+      if (ending === undefined) return result('')
+      return result(ending.timedOut ? ', the last run timed out' : ' after a minute, its process crashed', 'retrying')
   }
 }
 
-const WORST_FIRST: readonly HandlerResult['state'][] = [
+const WORST_FIRST: readonly NameInHandler[] = [
   'dead',
-  'crashed',
-  'failed',
+  'retrying',
   'parked',
-  'waits',
+  'waiting',
+  'redriven',
   'running',
-  'closed',
-  'done',
+  'not started',
+  'moved',
+  'discarded',
+  'forgotten',
+  'handled',
 ]
 
-/** One word for all handlers of an event. It is `done` only if each of them is. */
+/** One word for all handlers of an event. It is `handled` only if each of them is. */
 export function worstState(results: readonly Pick<HandlerResult, 'state'>[]): HandlerResult['state'] | undefined {
   return WORST_FIRST.find((worst) => results.some(({ state }) => state === worst))
 }
@@ -81,7 +88,7 @@ export function stackOf(thrown: Thrown | undefined): readonly string[] {
   return [...own.map(at), ...causes]
 }
 
-/** Only the log of the consumer says so. In the ledger, the event is done. */
+/** Only the log of the consumer says so. In the ledger, the event is handled. */
 function threwAfterCommit(name: string, { output = '' }: Partial<Ending> = {}): boolean {
   const isAbout = (line: string): boolean => line.includes('handler threw after') && line.includes(JSON.stringify(name))
   return output.split('\n').some(isAbout)

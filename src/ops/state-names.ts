@@ -1,4 +1,4 @@
-import type { State } from '../ledger/state.ts'
+import type { OpenState, State } from '../ledger/state.ts'
 import type { RowState } from '../table/row.ts'
 import type { RowSummary } from './inspect/row-summary.ts'
 
@@ -48,6 +48,14 @@ export function nameInHandler(state: State): NameInHandler {
   return IN_HANDLER[state]
 }
 
+type Listed = { readonly state?: OpenState | 'unknown' | undefined; readonly redriven?: unknown }
+
+/** The same for an item of `listRetries` or `listDeadLetters`. A letter or a copy without a ledger row is dead. */
+export function nameInListing({ state = 'unknown', redriven }: Listed): NameInHandler {
+  if (state === 'dead' || state === 'unknown') return redriven ? 'redriven' : 'dead'
+  return state === 'done' ? 'handled' : state
+}
+
 /** Counts that are not states, and so must not have the name of one. */
 export const COUNT_NAMES = {
   /** The messages that a queue offers to its consumer. */
@@ -56,7 +64,7 @@ export const COUNT_NAMES = {
   excused: 'on the way',
 } as const
 
-/** Every name that the two functions can return. */
+/** Every name that these functions can return. */
 export const STATE_NAMES = {
   outbox: [...new Set<NameInOutbox>([...Object.values(IN_OUTBOX), 'discarded', 'forgotten'])],
   handler: [...new Set<NameInHandler>(Object.values(IN_HANDLER))],

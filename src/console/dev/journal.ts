@@ -94,7 +94,9 @@ export function createJournal(ledger: LedgerTable, print: (text: string) => void
       })
       change(requestId, { ms, handlers })
       for (const { name, text, failure, thrown } of handlers) {
-        print(`${eventId.slice(0, 8)} ${name} (${ms} ms): ${text}${failure === undefined ? '' : `: ${failure}`}\n`)
+        // Scripts wait for `: done`, which earlier releases print here.
+        const end = text.replace(/^handled/, 'done')
+        print(`${eventId.slice(0, 8)} ${name} (${ms} ms): ${end}${failure === undefined ? '' : `: ${failure}`}\n`)
         // The stored reason does not name a class that only extends `Error`.
         const { name: kind = 'Error' } = thrown ?? {}
         if (!/^(Outbox)?Error$/.test(kind) && !failure?.startsWith(kind)) print(`  thrown as ${kind}\n`)

@@ -54,7 +54,7 @@ function Handling({ id, handler }: { readonly id: string; readonly handler: Hand
         {isDev && nextAt !== undefined && <Act run={() => act('retry', { id })}>Try now</Act>}
       </div>
       <Steps steps={steps} />
-      {state === 'dead' && <Resolve select={{ ids: [id], handler: name }} />}
+      {(state === 'dead' || state === 'redriven') && <Resolve select={{ ids: [id], handler: name }} />}
     </div>
   )
 }

@@ -8,6 +8,7 @@ import { oneId, resolveIds } from '../../ops/inspect/resolve-ids.ts'
 import type { HistoryEntry } from '../../ops/inspect/row-summary.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/inspect/search.ts'
 import { type EventView, showEvent } from '../../ops/inspect/show-event.ts'
+import { nameInOutbox } from '../../ops/state-names.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { given } from '../../options.ts'
 import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from '../api.ts'
@@ -66,7 +67,7 @@ function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefi
   const awaited = event.state === 'relayed' ? awaitedHandlers(dev?.files() ?? [], event.type, event.handlers) : []
   const handlers = [
     ...event.handlers.map((row) => handlerStory(row, runs)),
-    ...awaited.map((name): HandlerStory => ({ name, state: 'waits', text: 'has not started', steps: [] })),
+    ...awaited.map((name): HandlerStory => ({ name, state: 'not started', text: 'not started', steps: [] })),
   ]
   const crashes = runs
     .filter((run) => run.handlers.length === 0)
@@ -85,7 +86,7 @@ function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefi
       : worstState(handlers)
   return {
     ...event,
-    state: event.state ?? 'unknown',
+    state: event.state === undefined ? 'unknown' : nameInOutbox({ state: event.state }),
     ...given({ handled }),
     handlers,
     steps: inOrder([...own, ...crashes]),
@@ -102,7 +103,7 @@ function ownSteps({ row, deadLetters, handlers }: EventView): readonly Step[] {
   if (row === undefined) return steps
   const { state, created = 0, due = 0, failure, history } = row
   if (state === 'dead') steps.push({ at: created, state, text: 'dead in the outbox table', ...given({ failure }) })
-  if (state === 'waiting') steps.push({ at: due, state, text: 'will be sent' })
+  if (state === 'waiting') steps.push({ at: due, state: nameInOutbox(row), text: 'will be sent' })
   return [...steps, ...history.map(actStep)]
 }
 
@@ -119,7 +120,7 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
     (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
-  const nextAt = stored.state === 'failed' || stored.state === 'waits' ? nextTry(row) : undefined
+  const nextAt = stored.state === 'retrying' || stored.state === 'waiting' ? nextTry(row) : undefined
   return { name, state, text, ...given({ nextAt }), steps: inOrder([...attempts, ...row.history.map(actStep)]) }
 }
 

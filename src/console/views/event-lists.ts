@@ -9,6 +9,7 @@ import { listRetries } from '../../ops/inspect/list-retries.ts'
 import { listRows, type RowList, scanFor } from '../../ops/inspect/list-rows.ts'
 import { spellingsOf } from '../../ops/inspect/pasted-id.ts'
 import type { RowSummary } from '../../ops/inspect/row-summary.ts'
+import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { given } from '../../options.ts'
 import type { Answers, DevTools, EventLine, EventList } from '../api.ts'
@@ -40,7 +41,7 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   return { ...searched, events: found.slice(0, MAX_LINES), more: searched.more || found.length > MAX_LINES }
 }
 
-/** Events that wait for their time, the next one first. */
+/** Scheduled events, the next one first. */
 export async function listTimers(system: CheckedSystem): Promise<EventList> {
   const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_TIMERS })
   const named = async (row: RowSummary): Promise<EventLine> => ({
@@ -67,8 +68,10 @@ function newestFirst(a: Pick<EventLine, 'created'>, b: Pick<EventLine, 'created'
   return (b.created ?? 0) - (a.created ?? 0)
 }
 
-function lineOf({ id, state, type, source, key, group, created, due }: RowSummary): EventLine {
-  return { id, state, ...given({ type, source, key, group, created, due: state === 'waiting' ? due : undefined }) }
+function lineOf(row: RowSummary): EventLine {
+  const { id, type, source, key, group, created, due } = row
+  const state = nameInOutbox(row)
+  return { id, state, ...given({ type, source, key, group, created, due: state === 'scheduled' ? due : undefined }) }
 }
 
 /** A scan costs nothing on this machine. */
@@ -83,9 +86,9 @@ async function listLocalEvents(system: CheckedSystem, dev: DevTools): Promise<Ev
   const events = rows.map((row) => {
     const own = handlings.get(row.id) ?? []
     const results = own.map((one) => describeState(one))
-    const isAwaited = awaitedHandlers(dev.files(), row.type, own).length > 0
-    const worst = worstState(results)
-    const handled = unhandled.has(row.id) ? 'unhandled' : worst === 'done' && isAwaited ? 'running' : worst
+    const isAwaited = own.length > 0 && awaitedHandlers(dev.files(), row.type, own).length > 0
+    const worst = worstState(isAwaited ? [...results, { state: 'not started' }] : results)
+    const handled = unhandled.has(row.id) ? 'unhandled' : worst
     return { ...lineOf(row), ...given({ handled, key: own[0]?.event?.key }) }
   })
   return { events, more }
@@ -103,7 +106,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       ...namesOf(item),
       id: item.id,
       state: 'relayed',
-      handled: item.state ?? 'dead',
+      handled: nameInListing(item),
       created: item.since,
     }),
   )
@@ -128,7 +131,7 @@ async function findByName(system: CheckedSystem, text: string, known: readonly N
   ]
   const byId = await readKnown(system, text)
   if (byId.handlings.length > 0)
-    return [{ ...namesOf(byId.names), id: text, state: byId.row?.summary.state ?? 'relayed' }]
+    return [{ ...namesOf(byId.names), id: text, state: nameInOutbox(byId.row?.summary ?? { state: 'relayed' }) }]
   const rows = await Promise.all(refs.map((ref) => findRow(system, ref, {}).catch(ignoreWrongName)))
   return rows.flatMap((row) => (row === undefined ? [] : [lineOf(row.summary)]))
 }

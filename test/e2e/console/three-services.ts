@@ -32,7 +32,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     await dev.says('the code has changed')
     // The next attempt may have come by itself.
     await page.evaluate(`document.querySelector('.handling button')?.click()`)
-    await shows(page, '3 events done')
+    await shows(page, '3 events handled')
 
     await open(page, 'Overview')
     await shows(page, 'Nothing needs attention')

@@ -36,8 +36,8 @@ it.each([
   ['a misspelled type', consumer(FAIL).replace('placed', 'palced'), 'No handler takes the type order.placed'],
   ['a missing table', consumer(SAVE), '(table shipments)\nA table is missing. Start this command with --table'],
   ['a missing await', consumer(FAIL_LATER), 'Is an await missing in your handler?'],
-  ['a crash', consumer('() => process.exit(3)'), 'its process crashed, will be retried'],
-  ['a last attempt', consumer(FAIL), 'gave up after 2 attempts: Error: full'],
+  ['a crash', consumer('() => process.exit(3)'), 'ms): retrying after a minute, its process crashed'],
+  ['a last attempt', consumer(FAIL), 'ms): dead, gave up after 2 attempts: Error: full'],
   [
     'the class of an error',
     consumer(FAIL_AS_CLASS),

@@ -54,7 +54,7 @@ it.each([
 it('the timeline of a handled event shows its dead effect, with file and line', async () => {
   const stack = [expect.stringMatching(/views\.test\.ts\S*:10:/)]
   expect((await readEventDetails(system, { id }, undefined))?.timeline).toMatchObject([
-    { id, handled: 'done' },
+    { id, handled: 'handled' },
     {
       handled: 'dead',
       writtenBy: 'payment/charge',

@@ -23,8 +23,8 @@ export function Events() {
       {find.value !== undefined && <Found find={find.value} />}
       {!isDev && (
         <p class="note">
-          Finds events that wait, fail or are dead. For any other, enter its whole id, or its source, a space and its
-          key.
+          Finds events that are scheduled, pending, retrying, waiting, parked or dead. For any other, enter its whole
+          id, or its source, a space and its key.
         </p>
       )}
     </section>

@@ -1,5 +1,6 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
+import { nameInListing } from '../../../ops/state-names.ts'
 import {
   Act,
   Command,
@@ -36,7 +37,7 @@ export function RetriesScreen() {
       <section>
         <Table
           rows={data.value?.items}
-          empty="No retries found."
+          empty="No event is retrying or waiting."
           columns={{
             Event: (retry) => (
               <>
@@ -44,13 +45,12 @@ export function RetriesScreen() {
               </>
             ),
             Handler: ({ handler }) => handler,
+            State: (retry) => <State name={nameInListing(retry)} />,
             Why: ({ reason }) => <span class="failure">{reason}</span>,
             Attempts: ({ attempts }) => attempts,
             Since: ({ since }) => <Time at={since} />,
             Next: ({ id, state, nextAt }) =>
-              state === 'running' ? (
-                <State name={state} />
-              ) : (
+              state !== 'running' && (
                 <>
                   <Time at={nextAt} /> {isDev && <Act run={() => act('retry', { id })}>Try now</Act>}
                 </>

@@ -7,12 +7,12 @@ export function TimersScreen() {
   const { data, error } = useAnswer('timers', { every: isDev ? 1500 : 30_000 })
   return (
     <>
-      <h1>Timers</h1>
+      <h1>Scheduled</h1>
       <Failure text={error.value} />
       <section>
         <Table
           rows={data.value?.events}
-          empty="No event waits for a later time."
+          empty="No event is scheduled."
           columns={{
             Type: EventLink,
             Source: ({ source }) => source,
@@ -24,7 +24,7 @@ export function TimersScreen() {
             ),
           }}
         />
-        {data.value?.more && <p class="note">These are the next ones. More events wait behind them.</p>}
+        {data.value?.more && <p class="note">These are the next ones. More events are scheduled after them.</p>}
       </section>
     </>
   )
