@@ -28,6 +28,12 @@ export type Publisher = {
   readonly publish: (messages: readonly OutgoingMessage[], signal?: AbortSignal) => Promise<readonly PublishOutcome[]>
 }
 
+/** A destination that passes each message on to other destinations. `dev` and the test kit have one. */
+export type Forwarder = Publisher & {
+  /** Where a message has gone that it has accepted. */
+  readonly forwardedTo: (message: OutgoingMessage) => readonly Publisher[]
+}
+
 export type OutgoingMessage = {
   /** The id of the event. A rerun adds an ending, such as `-r1`. */
   readonly deduplicationId: string

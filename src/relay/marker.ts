@@ -6,7 +6,7 @@ import { keyText, type RowKey } from '../table/row.ts'
 import type { Explain, MarkAnswer, RowStore } from '../table/row-store.ts'
 import { destinationHash } from '../table/sent.ts'
 import type { Logger, Telemetry } from '../telemetry.ts'
-import type { Routing } from './destinations.ts'
+import { type Forwarder, outgoingMessage, type Routing } from './destinations.ts'
 import type { TimeBudget } from './time-budget.ts'
 import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
@@ -57,7 +57,11 @@ export function createSentTo({ publishers, destinationsOf }: Routing): (row: Pen
     const names = row.forgotten ? [] : (destinationsOf(row) ?? [])
     const all = hashes.get(row.region) ?? publishers.map((publisher) => destinationHash(publisher, row.region))
     hashes.set(row.region, all)
-    return all.filter((_, n) => [...names, ...row.accepted].includes(publishers[n]?.name ?? ''))
+    return all.flatMap((hash, n) => {
+      const { name = '', forwardedTo }: Partial<Forwarder> = publishers[n] ?? {}
+      if (!names.includes(name) && !row.accepted.has(name)) return []
+      return forwardedTo?.(outgoingMessage(row)).map((next) => destinationHash(next, row.region)) ?? hash
+    })
   }
 }
 

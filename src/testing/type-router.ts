@@ -2,6 +2,7 @@ import { type ConsumerOutline, deriveRoutes, handledTypes } from '../declaration
 import { createPool } from '../pool.ts'
 import {
   compileRoutes,
+  type Forwarder,
   type OutgoingMessage,
   type Publisher,
   type PublishOutcome,
@@ -33,6 +34,9 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
   const known = new Map<Publisher, { readonly takes: Takes; readonly routing: Routing }>()
   /** By deduplication id, with the queues that may still get it. */
   const kept = new Map<string, { readonly message: OutgoingMessage; readonly open: Set<Publisher> }>()
+  const wasKept = new Set<string>()
+  /** By deduplication id, the queues that got a message at once. */
+  const sent = new Map<string, Set<Publisher>>()
   /** Undefined if the consumer has no route for the message. Empty if it ignores the type. */
   const destinationsOf = (queue: Publisher, message: OutgoingMessage): readonly string[] | undefined => {
     const routing = known.get(queue)?.routing
@@ -46,6 +50,7 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
     const open = new Set(isTaken ? queues.filter((queue) => !known.has(queue)) : queues)
     if (open.size === 0 || kept.has(message.deduplicationId)) return
     kept.set(message.deduplicationId, { message, open })
+    wasKept.add(message.deduplicationId)
   }
 
   /** Only known once all consumers have said what they take. */
@@ -73,7 +78,9 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
       const answers = own.length === 0 ? [] : await queue.publish(own, signal)
       for (const [n, message] of own.entries()) {
         const answer = answers[n] ?? { status: 'failed', reason: 'NoAnswer' }
-        if (answer.status !== 'accepted') outcomes.set(message, answer)
+        const id = message.deduplicationId
+        if (answer.status === 'accepted') sent.set(id, (sent.get(id) ?? new Set<Publisher>()).add(queue))
+        else outcomes.set(message, answer)
       }
     }
     messages.forEach(keep)
@@ -95,18 +102,22 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
 
   // One step at a time, so that a new event cannot overtake a kept one of its group.
   const steps = createPool(1)
+  /** One destination, with the limits of a queue. For `verify`, it is itself a destination of each event that it keeps. */
+  const forwarderLike = ({ queueUrl: _, ...limits }: Publisher): Forwarder => {
+    const forwarder: Forwarder = {
+      ...limits,
+      name: 'consumers',
+      publish: (...request) => steps.run(() => publish(...request)),
+      forwardedTo: ({ deduplicationId: id }) => [...(sent.get(id) ?? []), ...(wasKept.has(id) ? [forwarder] : [])],
+    }
+    return forwarder
+  }
   return {
     add: (queue) => {
       queues.push(queue)
       return (takes) => steps.run(() => update(queue, takes))
     },
-    // One destination, with the limits of a queue.
-    routes: () =>
-      queues.slice(0, 1).map(
-        (limits): Route => ({
-          to: { ...limits, name: 'consumers', publish: (...request) => steps.run(() => publish(...request)) },
-        }),
-      ),
+    routes: () => queues.slice(0, 1).map((first) => ({ to: forwarderLike(first) })),
     unhandled,
   }
 }
