@@ -47,7 +47,7 @@ export const RETRYABLE = {
   ENGINE_MISSING: false,
 } as const satisfies Record<string, boolean>
 
-/** What went wrong. The codes never change, so you can branch and alarm on them. docs/reference.md explains them. */
+/** What went wrong: see docs/reference/errors.md. The codes never change, so you can branch and alarm on them. */
 export type ErrorCode = keyof typeof RETRYABLE
 
 /** Details of an error. Except for `item`, they never contain data, a source, a key or a group. */

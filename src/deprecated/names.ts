@@ -14,7 +14,7 @@ export type HandledType<Output, Type extends string> =
   | { readonly type: Type; readonly schema: StandardSchema<unknown, Output> }
 
 type Help = {
-  /** @deprecated docs/reference.md explains each metric. */
+  /** @deprecated docs/reference/metrics.md explains each metric. */
   readonly help: string
 }
 type Metrics = { readonly [Key in MetricKey]: (typeof DECLARED)[Key] & Help }

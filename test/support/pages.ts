@@ -5,7 +5,13 @@ import build from '../../tsdown.config.ts'
 const ROOT = join(import.meta.dirname, '../..')
 
 /** These pages only say where their text is. Messages of released versions, and people's own alerts, name them. */
-export const FORWARDING = ['docs/deploy.md', 'docs/own-resources.md', 'docs/runbook.md', 'docs/upgrading.md']
+export const FORWARDING = [
+  'docs/deploy.md',
+  'docs/own-resources.md',
+  'docs/reference.md',
+  'docs/runbook.md',
+  'docs/upgrading.md',
+]
 
 /** The pages of the documentation and their text, by path in the repository, such as `docs/guides/deploy.md`. */
 export async function readPages(): Promise<ReadonlyMap<string, string>> {

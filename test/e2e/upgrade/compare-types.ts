@@ -29,7 +29,7 @@ const MADE_BY_USERS = ['NewEvent']
 export function compareTypes(before: Sources, after: Sources): string[] {
   const config = join(mkdtempSync(join(inject('testFiles'), 'types-')), 'tsconfig.json')
   const include = [before, after].flatMap(({ folder }) => ['src', 'cdk', 'functions'].map((part) => join(folder, part)))
-  writeFileSync(config, JSON.stringify({ extends: join(ROOT, 'docs/tsconfig.json'), include }))
+  writeFileSync(config, JSON.stringify({ extends: join(ROOT, '.ci/docs/tsconfig.json'), include }))
   const api = new API({ cwd: ROOT })
   try {
     const project = api.updateSnapshot({ openProjects: [config] }).getProject(config)

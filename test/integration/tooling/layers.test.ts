@@ -19,7 +19,7 @@ const LAYERS = [
   'src/testing',
   'src/console',
   'src/cli',
-  'docs',
+  '.ci',
   'test',
 ]
 

@@ -1,5 +1,5 @@
 import { glob, readFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { expect, it } from 'vitest'
 import build from '../../../tsdown.config.ts'
 import { anchorsOf, FORWARDING, readPages } from '../../support/pages.ts'
@@ -41,10 +41,25 @@ it('every link of the documentation leads somewhere, and those of README to file
   expect(broken).toEqual([])
 })
 
-it('README lists every page', async () => {
+it('README lists every page, itself or through the index of the reference', async () => {
   const [, table = ''] = (await read('README.md')).split('## Documentation')
-  const unlisted = [...(await readPages()).keys()].filter((page) => !table.includes(`(${page})`))
-  expect(unlisted.toSorted()).toEqual(['README.md', ...FORWARDING])
+  const index = await read('docs/reference/README.md')
+  const isListed = (page: string): boolean =>
+    table.includes(`(${page})`) || index.includes(`(${relative('docs/reference', page)})`)
+  const unlisted = [...(await readPages()).keys()].filter((page) => !isListed(page) && !FORWARDING.includes(page))
+  expect(unlisted).toEqual(['README.md'])
+})
+
+it('no page has more than 10,000 words', async () => {
+  const lengths = Array.from(await readPages(), ([page, text]) => ({ page, words: text.trim().split(/\s+/).length }))
+  expect(lengths.filter(({ words }) => words > 10_000)).toEqual([])
+})
+
+it('no page links to a page that only forwards', async () => {
+  const links = [...(await readPages())].flatMap(([page, text]) =>
+    Array.from(text.matchAll(/\]\(([^)#\s]+)/g), ([, file = '']) => ({ page, target: join(dirname(page), file) })),
+  )
+  expect(links.filter(({ target }) => FORWARDING.includes(target))).toEqual([])
 })
 
 it('every page that a message or a comment names exists', async () => {

@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process'
 import { parseArgs } from 'node:util'
-import { drawPlots } from '../../../docs/draw-plots.ts'
+import { drawPlots } from '../../../.ci/docs/draw-plots.ts'
 import { type Figure, holds, type Part, renderLine, renderTable, type Say } from './figure.ts'
 
 /** In the order in which they run. */

@@ -15,7 +15,7 @@ export type Import = {
 /** Every import of the project's own code. */
 export async function readImports(): Promise<readonly Import[]> {
   const imports: Import[] = []
-  for await (const file of glob('{src,functions,cdk,docs,test}/**/*.ts', { cwd: ROOT })) {
+  for await (const file of glob('{src,functions,cdk,.ci/docs,test}/**/*.ts', { cwd: ROOT })) {
     const text = await readFile(join(ROOT, file), 'utf8')
     const from = file.replaceAll(sep, '/')
     for (const [, type, path = ''] of text.matchAll(IMPORT)) {

@@ -45,7 +45,7 @@ export function drawPlots(figures: readonly Figure[]): readonly string[] {
   return Object.entries({ cost, latency })
     .filter(([, { groups }]) => groups.some(({ bars }) => bars.length > 0))
     .map(([name, plot]) => {
-      writeFileSync(join(import.meta.dirname, `images/${name}.svg`), draw(plot))
+      writeFileSync(join(import.meta.dirname, `../../docs/images/${name}.svg`), draw(plot))
       return `docs/images/${name}.svg`
     })
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 /** A word and the line on which it stands. */
 type Word = { readonly text: string; readonly line: number }
 
-const ROOT = join(import.meta.dirname, '..')
+const ROOT = join(import.meta.dirname, '../..')
 /** A line that begins something new: an empty line, a heading, a list item, a table row, a quote, HTML. */
 const BREAK = /^\s*(?:$|#|[-*] |\d+\. |\||>|<)/
 const END = /[.!?][)"'*_`]*$/

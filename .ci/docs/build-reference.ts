@@ -1,0 +1,178 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { RETRYABLE } from '../../src/errors.ts'
+import { encodeBody, RERUN_ATTRIBUTE } from '../../src/event/codec.ts'
+import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, OUTBOX_SERVICE } from '../../src/telemetry.ts'
+import build from '../../tsdown.config.ts'
+import { ENTRY_PAGES, type EntryPage, importName } from './entry-pages.ts'
+import { fence, link, quote, writeParts, writeRows } from './markdown.ts'
+import { openProject } from './open-project.ts'
+import { placeSubjects, type Section, urlOf } from './place-subjects.ts'
+import { type Deprecated, readDeprecated } from './read-deprecated.ts'
+import { type Member, readTypes } from './read-types.ts'
+import { createWriter } from './write-sections.ts'
+
+const ROOT = join(import.meta.dirname, '../..')
+const FOLDER = 'docs/reference'
+const MARK = '<!-- From the comments in the code, by `npm run docs` -->'
+
+type Parts = readonly string[]
+
+/** Returns the text of each page that is made from the code, by its path in the repository. */
+export function buildReference(): ReadonlyMap<string, string> {
+  const { errors, metrics, layout, deprecated } = readSources()
+  const { sections } = layout
+  const { writeSection, writeShared } = createWriter(layout)
+  const sectionsOf = (file: string): Parts =>
+    sections.filter((one) => one.file === file).flatMap((one) => writeSection(one, ''))
+  const pages: (readonly [string, Parts])[] = [
+    ['errors.md', ['# Errors', ...writeErrors(errors)]],
+    ['metrics.md', ['# Metrics', ...writeMetrics(metrics)]],
+    ['message.md', ['# A message', ...writeMessage(), '## Types', ...sectionsOf('message.md')]],
+    ['deprecated.md', ['# Deprecated names', ...writeDeprecated(deprecated, sections)]],
+    ...ENTRY_PAGES.flatMap((page) => writeEntryPage(page, sections, writeSection)),
+  ]
+  // The index is written by hand, up to the mark.
+  const [index] = readFileSync(join(ROOT, FOLDER, 'README.md'), 'utf8').split(MARK)
+  return new Map([
+    [`${FOLDER}/README.md`, `${index}${writeParts([MARK, writeShared()])}\n`],
+    ...pages.map(
+      ([file, [title = '', ...parts]]) => [`${FOLDER}/${file}`, `${writeParts([title, MARK, ...parts])}\n`] as const,
+    ),
+  ])
+}
+
+function readSources() {
+  const [{ entry: files }] = build as unknown as readonly [{ readonly entry: Readonly<Record<string, string>> }]
+  const project = openProject()
+  try {
+    const types = readTypes(project)
+    return {
+      errors: types.readConstant('src/errors.ts', 'RETRYABLE'),
+      metrics: types.readConstant('src/telemetry.ts', 'METRICS'),
+      layout: placeSubjects(types, files, { Rerun: 'message.md' }),
+      deprecated: new Map(Object.entries(files).map(([entry, file]) => [entry, readDeprecated(project, file)])),
+    }
+  } finally {
+    project.close()
+  }
+}
+
+/** The names that most users need, then the other functions and constants, then the other types. */
+function writeEntryPage(
+  page: EntryPage,
+  sections: readonly Section[],
+  writeSection: (section: Section, note: string) => Parts,
+): readonly (readonly [string, Parts])[] {
+  const { file, title, entries, types } = page
+  const [main = ''] = entries
+  const noteOf = ({ entry, kind }: Section): string => {
+    if (entry === undefined) return 'Not exported.'
+    return entry === main || kind === 'type' ? '' : `Import it from ${quote(importName(entry))}.`
+  }
+  const writeAll = (some: readonly Section[]): Parts => some.flatMap((one) => writeSection(one, noteOf(one)))
+  const chapter = (heading: string, some: readonly Section[]): Parts =>
+    some.length === 0 ? [] : [`## ${heading}`, ...writeAll(some)]
+  const here = sections.filter((one) => one.file === file)
+  const rest = here.filter(({ isFirst }) => !isFirst)
+  const values = rest.filter(({ kind }) => kind !== 'type')
+  const linkTo = (one: Section): string => link(one.name, urlOf(one), file)
+  const rows = page.first.map(([name, purpose, guide]) => {
+    const section = here.find((one) => one.isFirst && one.name === name)
+    if (section === undefined) throw new Error(`${file} begins with ${name}, which its entries do not export`)
+    return [linkTo(section), purpose, guide]
+  })
+  const parts = [
+    `# ${title}: ${quote(importName(main))}`,
+    writeRows(['you most likely need', 'what it is for', 'guide'], rows),
+    values.length === 0 ? '' : `Also on this page: ${values.map(linkTo).join(', ')}.`,
+    types === undefined ? '' : `The results are in [${types.title}](${types.file}).`,
+    ...chapter(
+      'Main names',
+      here.filter(({ isFirst }) => isFirst),
+    ),
+    ...chapter('Other exports', values),
+    ...chapter(
+      'Other types',
+      rest.filter(({ kind }) => kind === 'type'),
+    ),
+  ]
+  if (types === undefined) return [[file, parts]]
+  const intro = `The functions of [${quote(importName(main))}](${file}) take and return these types.`
+  const ofTypes = chapter(
+    'Types',
+    sections.filter((one) => one.file === types.file),
+  )
+  return [
+    [file, parts],
+    [types.file, [`# ${types.title}`, intro, ...ofTypes]],
+  ]
+}
+
+function writeDeprecated(byEntry: ReadonlyMap<string, readonly Deprecated[]>, sections: readonly Section[]): Parts {
+  const withLinks = (text: string): string =>
+    text.replace(/`(\w+)`/g, (code, name) => {
+      const section = sections.find((one) => one.name === name)
+      return section === undefined ? code : `[${code}](${urlOf(section)})`
+    })
+  const tables = [...byEntry].flatMap(([entry, all]) => {
+    // Several types can have the same member.
+    const rows = [...Map.groupBy(all, ({ name, advice }) => `${name} ${advice}`).values()].map((same) => {
+      const owners = [...new Set(same.flatMap(({ of }) => of ?? []))].join(', ')
+      const { name = '', advice = '' } = same[0] ?? {}
+      return [owners === '' ? quote(name) : `${quote(name)} in ${owners}`, withLinks(advice)]
+    })
+    return rows.length === 0 ? [] : [`## ${importName(entry)}`, writeRows(['deprecated', 'what to do instead'], rows)]
+  })
+  return [
+    'These names still work, and will not be removed. [Upgrading](../operate/upgrading.md) also has the old values and flags.',
+    ...tables,
+  ]
+}
+
+function writeErrors(codes: readonly Member[]): Parts {
+  const rows = codes.map(({ name, about }) => {
+    return [quote(name), RETRYABLE[name as keyof typeof RETRYABLE] ? 'yes' : 'no', about]
+  })
+  return [
+    `Every error of this package is an [OutboxError](outbox.md#outboxerror) with a \`code\`.
+[isOutboxError](outbox.md#isoutboxerror) recognizes it.`,
+    writeRows(['code', '`retryable`', 'what it means, and what to do'], rows),
+  ]
+}
+
+function writeMetrics(metrics: readonly Member[]): Parts {
+  const rows = metrics.map(({ name, about }) => {
+    const key = name as MetricKey
+    return [quote(METRICS[key].name), quote(key), `${METRICS[key].unit}${isGauge(key) ? ', gauge' : ''}`, about]
+  })
+  return [
+    `The metrics are in the CloudWatch namespace \`${METRICS_NAMESPACE}\`, with the dimensions \`service\` and \`Table\`. Relay and
+sweeper use \`${OUTBOX_SERVICE}\` and the outbox table. A consumer uses its name and its ledger table, and needs
+[the middleware](../guides/middy.md#logs-and-metrics). A count of 0 is not written, but a gauge of 0 is.`,
+    writeRows(['metric', 'name for your `telemetry`', 'unit', 'what it counts'], rows),
+  ]
+}
+
+/** The same code encodes this sample and real events. */
+function writeMessage(): Parts {
+  const body = encodeBody({
+    id: '6f1c2a9e-4b7d-4c1e-9a53-0d8e7b2f4c61',
+    source: 'shop',
+    type: 'order.placed',
+    key: 'placed/17',
+    group: 'customer-4',
+    sequence: 3,
+    time: '2027-01-15T08:00:00.000Z',
+    headers: { tenant: 'blue' },
+    dataText: '{"orderId":"17","item":"tea"}',
+  })
+  return [
+    'The body of a message is the event as CloudEvents 1.0 JSON. This event has a key, a group and the header `tenant`:',
+    fence('json', JSON.stringify(JSON.parse(body), null, 2)),
+    `\`subject\` is the key, and \`partitionkey\` is the group. [decodeBody](outbox.md#decodebody) reads such a text. Dead letters, redrives and
+replays also have the message attribute \`${RERUN_ATTRIBUTE}\`, a [Rerun](#rerun) as JSON.`,
+  ]
+}
+
+if (import.meta.main) for (const [path, text] of buildReference()) writeFileSync(join(ROOT, path), text)
