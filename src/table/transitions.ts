@@ -127,13 +127,18 @@ export function toDiscard({ at, history }: Act): Change {
  * Deletes the data in a row, and every text about it. A row that was not relayed yet is never sent. The key stays taken
  * until the row expires: writing the same key again is a conflict, and no `auto` sequence is used twice.
  */
-export function toForget({ shard }: ExpectedRow, { at, history }: Act): Change {
+export function toForget(
+  { shard, accepted }: ExpectedRow & { readonly accepted: readonly string[] },
+  { at, history }: Act,
+): Change {
   const set = { forgotten: number(at), history }
   const remove = ['body', 'hash', 'failure', 'accepted']
   const state = rowState(shard)
   // The relay skips the row in its turn. If it left the index now, later events of its group could overtake earlier ones.
   if (state === 'pending' || state === 'worker') return { set, remove }
-  return { set, defaults: { expires: expiry(at) }, remove: [...remove, 'shard', 'due'] }
+  // `due` tells a later `forget` whether the message is too young for SQS to count it.
+  const wasSent = state === 'relayed' || accepted.length > 0
+  return { set, defaults: { expires: expiry(at) }, remove: [...remove, 'shard', ...(wasSent ? [] : ['due'])] }
 }
 
 /** Deletes the hash of an ordered event's data from the row that keeps its key. The key stays taken. */

@@ -145,7 +145,15 @@ describe('while SQS still counts 0 messages', () => {
     const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
     shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
     if (expected) shop.send('the message')
-    expect(await places(shop)).toEqual(expected)
+    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
+  })
+
+  it('an event that was forgotten in the second of its sending is reported again', async () => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(['queue'])
   })
 
   it('a timer that never fired is not in the queue', async () => {
