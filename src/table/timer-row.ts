@@ -14,7 +14,7 @@ export type TimerRow = RowKey & {
   readonly eventId?: string
   /** What the call that cleared the timer was told. If that call is repeated, it gets the same answer. */
   readonly cleared?: 'canceled' | 'too-late' | 'unknown'
-  /** An event that had fired was replaced or cleared, so the pointer stays until then. In seconds since 1970. */
+  /** An event that may have fired was replaced or cleared, so the pointer stays until then. In seconds since 1970. */
   readonly keepUntil?: number
   /**
    * Until when replaced events of this timer may have their data, in seconds since 1970. Missing if an older version

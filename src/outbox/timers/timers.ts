@@ -86,7 +86,9 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const { event, pointer, state } = timer
   const draft = event === undefined ? undefined : drafts[event]
   const now = Math.ceil(created / 1000)
-  const keepUntil = state === 'too-late' ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
+  // A dead letter outlives its pointer. So a timer that is cleared without one may have fired too.
+  const mayHaveFired = state === 'too-late' || (pointer === undefined && draft === undefined)
+  const keepUntil = mayHaveFired ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
   const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)
   const expires = Math.max(Math.ceil((draft?.deliverAt ?? created) / 1000) + KEEP_TIMER_SECONDS, keepUntil ?? 0)
   const row = { ...timerRowKey(timer), call: id, expires, dataUntil, ...given({ keepUntil }) }

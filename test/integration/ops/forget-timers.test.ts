@@ -287,6 +287,13 @@ describe('a timer that sets itself has died', () => {
     expect(await redriveAfter(300 * DAY)).toEqual(['superseded'])
   })
 
+  it('and stays cleared after a redrive on day 300, if it was cleared after its pointer had expired', async () => {
+    const { shop, redriveAfter } = await died()
+    await pass(shop, 31 * DAY)
+    expect(await shop.outbox.transact({ cancels: [timer] })).toMatchObject({ cancels: [{ status: 'unknown' }] })
+    expect(await redriveAfter(269 * DAY)).toEqual(['superseded'])
+  })
+
   it('and stays cleared if it was set again before that', async () => {
     const { shop, redriveAfter } = await died()
     await shop.write({ ...timer, deliverAt: shop.clock.now() + HOUR })
