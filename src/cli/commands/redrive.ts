@@ -71,6 +71,9 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const perSecond = perSecondOf(options.perSecond)
       const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
       if (yes) announce(io, target)
+      // The beginning of an id may no longer find a closed row, and the hold behind it may still have to be woken.
+      if (yes && name === 'discard' && ids?.some((id) => args.some((typed) => id !== typed && id.startsWith(typed))))
+        io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
       const outcomes: RedriveOutcome[] = []
       const progress = showProgress(io, 'dead letters read')
       const summary = await act(system, {

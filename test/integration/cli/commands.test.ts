@@ -177,9 +177,10 @@ describe('commands that change something', () => {
     expect(done).toMatchObject({ code: EXIT.ok, out: expect.stringContaining('2 dead letters redriven; 2 not') })
     expect(world.depths().queue.visible).toBe(2)
     expect(await world.entry({ n: 1 }, MAIL)).toMatchObject({ history: [{ by: 'ann' }] })
-    const id = eventId({ source: 'test', key: 'k4' }).slice(0, 10)
-    const discarded = await json('discard', id, '--reason', 'a test', '--yes')
-    expect(discarded).toMatchObject({ done: 1, outcomes: [{ outcome: 'done', handler: 'relay' }] })
+    const id = eventId({ source: 'test', key: 'k4' })
+    const { out, err } = await run('discard', id.slice(0, 10), '--reason', 'a test', '--yes', '--json')
+    expect(JSON.parse(out)).toMatchObject({ done: 1, outcomes: [{ outcome: 'done', handler: 'relay' }] })
+    expect(err).toContain(`If it is interrupted, run it again with: ${id}\n`)
   })
 
   it('replay estimates its cost, counts with --scan, and replays with --yes, once', async () => {
