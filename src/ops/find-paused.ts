@@ -32,15 +32,20 @@ export async function findPaused(
 ): Promise<KnownNames & { readonly fitting: readonly LedgerTable[] }> {
   const deployed = await readDeployed(system, new Set())
   const consumer = consumerPart(name)
-  const all = await Promise.all(
-    ledgers(system).map(async (ledger) => ({ ledger, handlers: await handlersIn(deployed, ledger, name) })),
-  )
-  const handlers = [...new Set(all.flatMap((one) => one.handlers))].sort()
   const owners = deployed.consumers.filter((one) => one.name === consumer || answersTo(one, name))
-  const isDeployed = handlers.some((handler) => covers(name, handler))
   // During a deployment, a handler that is no longer declared may still run.
   const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
   const hasRun = versions.some((one) => hasHandler(one, name))
+  // After a rollback to a version without manifests, the newest one may lack a handler that runs.
+  const isRecorded = hasRun || areDeclared(owners)
+  const all = await Promise.all(
+    ledgers(system).map(async (ledger) => {
+      const { listed, isWhole } = listedIn(deployed, ledger)
+      return { ledger, handlers: isWhole && isRecorded ? listed : [...listed, ...(await handlersOnRows(ledger, name))] }
+    }),
+  )
+  const handlers = [...new Set(all.flatMap((one) => one.handlers))].sort()
+  const isDeployed = handlers.some((handler) => covers(name, handler))
   const confirmed = isDeployed || hasRun
   if (!confirmed && areDeclared(owners)) throw undeclaredError(name, handlers, 'Nothing was paused.')
   const fitting = all.filter(
@@ -57,18 +62,16 @@ export async function findPaused(
   }
 }
 
-async function handlersIn(
+/** The handlers that are declared, or last ran. `isWhole`: no consumer of this ledger lacks such a list. */
+function listedIn(
   { consumers, others }: Deployed,
   ledger: LedgerTable,
-  name: string,
-): Promise<readonly string[]> {
+): { readonly listed: readonly string[]; readonly isWhole: boolean } {
   const own = consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
   const workers = others.filter((one) => one.ledger.tableName === ledger.tableName)
   const lastRun = [...Map.groupBy(workers, (one) => one.name).values()].flatMap(([newest]) => newest ?? [])
-  const known = [...own.flatMap(handlersOf), ...lastRun.flatMap(handlerNames)]
-  const isRecorded = consumers.some((one) => answersTo(one, name)) || others.some((one) => covers(one.name, name))
-  const isWhole = own.every((one) => handlersOf(one).length > 0)
-  return known.length > 0 && isWhole && isRecorded ? known : [...known, ...(await handlersOnRows(ledger, name))]
+  const listed = [...own.flatMap(handlersOf), ...lastRun.flatMap(handlerNames)]
+  return { listed, isWhole: listed.length > 0 && own.every((one) => handlersOf(one).length > 0) }
 }
 
 /** Older versions store no manifest, so only a sample of their rows has their names. It has `name` if that has an open failure. */

@@ -3,6 +3,7 @@ import { systemClock } from '../../clock.ts'
 import type { Concern } from '../../ops/inspect/concern.ts'
 import { type OutboxStatus, type RowCount, readStatus } from '../../ops/inspect/status.ts'
 import type { Verified } from '../../ops/inspect/verified.ts'
+import { splitNote } from '../../ops/replay/unfinished.ts'
 import type { QueueDepth } from '../../ops/sqs-queues.ts'
 import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
@@ -29,6 +30,7 @@ export function statusCommand(io: Io): Command {
           concerns: read.concerns
             .filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE])
             .map((one) => ({ ...one, ...(one.command && { command: one.command + sameSystem(options) }) })),
+          notes: read.notes.map((note) => (splitNote(note).command ? note + sameSystem(options) : note)),
         }
         if (options.json) printJson(io, status)
         else io.out(renderStatus(status, system.outboxTable, io.columns))
@@ -108,7 +110,12 @@ function renderVerdict(status: OutboxStatus, width: number): string {
         ? 'Nothing that was checked needs attention.'
         : 'Nothing needs attention.'
   const verdict = concerns.map((concern) => renderConcern(concern, width)).join('') || `${calm}\n`
-  return verdict + renderLines(notes, width) + renderUnchecked(status, width)
+  return verdict + notes.map((note) => renderNote(note, width)).join('') + renderUnchecked(status, width)
+}
+
+function renderNote(note: string, width: number): string {
+  const { text, command } = splitNote(note)
+  return renderLines([text], width) + (command === undefined ? '' : `  dynamodb-outbox ${command}\n`)
 }
 
 /** A command is never wrapped, so that you can copy it. */

@@ -147,7 +147,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
         command,
       }
     if (late === 0 || pauses.some((pause) => covers(pause.name, name))) continue
-    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, the messages are gone, or the handler was renamed or removed (then use \`discard --retrying\`)`
+    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, or the messages are gone, as after a purge or a rollback (then use \`verify --repair\`). If you have renamed or removed the handler for good, use \`discard --retrying\``
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
   const failed = handlers.filter(({ dead }) => dead > 0)

@@ -1,3 +1,4 @@
+import { PER_SECOND } from '../pace.ts'
 import { valuesOf } from '../several.ts'
 import type { CheckedSystem } from '../system.ts'
 import { duration, shellWord, time } from '../words.ts'
@@ -11,7 +12,8 @@ const MOST_CHARACTERS = 2000
 export function commandOf(options: ReplayOptions): string {
   const { source, type, group, handlers, consumer, from, to, missing, withEvents, withDiscarded } = options
   const [start, end] = [from, to].map((at) => (at === undefined ? undefined : (new Date(at).toJSON() ?? undefined)))
-  const values = { source, type, group, handler: handlers, into: consumer, from: start, to: end }
+  const pace = options.perSecond === PER_SECOND.default ? undefined : options.perSecond?.toString()
+  const values = { source, type, group, handler: handlers, into: consumer, from: start, to: end, 'per-second': pace }
   const flags = [
     ...Object.entries(values).flatMap(([flag, value]) =>
       valuesOf(value).map((one) => `--${flag}${one.startsWith('-') ? '=' : ' '}${shellWord(one)}`),
@@ -39,8 +41,17 @@ export async function readUnfinished(system: CheckedSystem): Promise<readonly Un
   })
 }
 
+const BEFORE_COMMAND = ' Continue it with: dynamodb-outbox '
+
+/** Takes the command off a note of `status`, if it ends with one. */
+export function splitNote(note: string): { readonly text: string; readonly command?: string } {
+  const at = note.indexOf(BEFORE_COMMAND)
+  if (at < 0) return { text: note }
+  return { text: `${note.slice(0, at)} Continue it with:`, command: note.slice(at + BEFORE_COMMAND.length) }
+}
+
 export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay, now: number): string {
   const progress = changed === undefined ? '' : ` It last stored its position ${duration(now - changed)} ago.`
-  const how = command === undefined ? 'with the same options.' : `with: dynamodb-outbox ${command}`
-  return `The replay that ${shellWord(by)} began at ${time(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state. Continue it ${how}`
+  const how = command === undefined ? ' Continue it with the same options.' : BEFORE_COMMAND + command
+  return `The replay that ${shellWord(by)} began at ${time(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state.${how}`
 }

@@ -4,7 +4,10 @@ import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
 import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { queueName } from '../../../src/ops/sqs-queues.ts'
+import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
+import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { serveParameters } from '../../support/commanded.ts'
 import { type Operated, openOperated } from '../../support/operated.ts'
@@ -124,6 +127,23 @@ it('--fix leaves a consumer alone that may belong to another outbox', async () =
   expect(lambda.disabled.size).toBe(1)
   await doctor('--system', 'Blue', '--fix', '--yes', '--with-consumer', 'Shop/c0')
   expect(lambda.disabled.size).toBe(0)
+})
+
+it('prints a forgotten route as a note, which changes no exit code', async () => {
+  const { dynamo: client, sqs, outboxTable, ledgerTable, clock } = world.aws
+  const { url: queueUrl } = world.queue
+  const outbox = { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [queueUrl] }
+  await deploy(1, { 'Shop/Outbox': outbox })
+  const before = await doctor()
+  expect(before.err).toMatch(/Routes were not compared with handlers/)
+
+  const outline = { name: 'c0', handlers: [{ name: 'pay', types: ['order.placed', 'order.paid'] }], ignore: [] }
+  await createLedger({ client, tableName: ledgerTable }).noteManifest?.({ outline, version: 'one', queueUrl })
+  const routes = [{ type: 'order.placed', to: createSqsPublisher({ client: sqs, queueUrl }) }]
+  await createSweeper({ client, tableName: outboxTable, routes, clock })()
+  const note = expect.stringContaining('c0 handles order.paid, but no route')
+  expect(await doctor()).toEqual({ code: before.code, out: note, err: expect.not.stringContaining('Routes were') })
+  expect(JSON.parse((await doctor('--json')).out).notes).toEqual([note])
 })
 
 it('checks 25 consumers under the rate of Lambda', async () => {

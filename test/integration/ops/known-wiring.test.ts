@@ -144,6 +144,21 @@ it('finds a consumer by its name in the code, and only reads rows where no manif
   expect(await pause(named, { ...ANN, name: 'shop/pay' })).toMatchObject({ confirmed: true, handlers: ['shop/pay'] })
 })
 
+it('pause confirms a handler that only a version without manifests has run, as after a rollback', async () => {
+  const { order, deploy, handler, dropManifests, where } = await open()
+  deploy({ handlers: [handler('pay'), handler('mail')] })
+  await order('1')
+  await dropManifests()
+  const codes = () =>
+    Promise.all(
+      ['shop/mail', 'shop/mial'].map(async (name) => (await runCommand(['pause', name, '--by', 'ann', ...where])).code),
+    )
+  expect(await codes()).toEqual([0, 1])
+  deploy()
+  await order('2')
+  expect(await codes()).toEqual([0, 1])
+})
+
 describe('a replay of missing events', () => {
   it('takes the retention from the manifests of the time, even if no row is left', async () => {
     const { order, scan, ledger, skip, system, write, relayPending, queue } = await open()
@@ -224,13 +239,16 @@ it('a redrive knows from the manifest which later events are on their way, and s
 })
 
 it('status notes a forgotten route, and a replay until it is finished', async () => {
-  const { order, system, queue, clock, skip } = await open()
+  const { order, system, queue, clock, skip, where } = await open()
+  const region = await engine.client.config.region()
   for (const key of ['1', '2']) await order(key, 'g')
   expect((await checkRoutes(system)).skipped).toContain('no routes')
   const routes = [{ type: 'other', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) }]
   await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
   const forgotten = expect.stringContaining('shop handles order.placed, but no route')
   expect(await checkRoutes(system)).toEqual({ notes: [forgotten] })
+  const verified = await runCommand(['verify', '--after-seconds', '0', ...where])
+  expect([verified.code, verified.out]).toEqual([0, forgotten])
   for (const options of [REPLAY, MISSING]) {
     const stop = new AbortController()
     const onProgress = () => stop.abort()
@@ -238,10 +256,13 @@ it('status notes a forgotten route, and a replay until it is finished', async ()
       whole: false,
     })
     const flag = options === MISSING ? ' --missing' : ''
+    const command = `replay --source shop --group g --handler shop/pay --per-second 1000${flag} --yes`
     expect(await readStatus(system)).toMatchObject({
       concerns: [],
-      notes: [forgotten, expect.stringContaining(`replay --source shop --group g --handler shop/pay${flag} --yes`)],
+      notes: [forgotten, expect.stringContaining(command)],
     })
+    const { code, out } = await runCommand(['status', '--region', region, ...where])
+    expect([code, out]).toEqual([0, expect.stringContaining(`\n  dynamodb-outbox ${command} --region ${region}\n`)])
     skip(1000)
     await replay(system, { ...options, group: 'g' })
     expect((await readStatus(system)).notes).toEqual([forgotten])
