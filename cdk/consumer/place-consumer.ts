@@ -41,7 +41,7 @@ export function placeConsumer(
     const atTop = nameAt(topId + stack.node.path.slice(root.node.path.length))
     Annotations.of(scope).addWarningV2(
       'dynamodb-outbox:queue-name',
-      `The stack ${root.stackName} keeps its name if you move or rename it in the app, but the queue of ${id} does not. Waiting events would stay in a queue that nothing reads. Set queueName in addConsumer to the name of the deployed queue. It is '${name}' if the stack was deployed as ${root.node.path}, and '${atTop}' if it was deployed as ${topId}.`,
+      `The stack ${root.stackName} keeps its name if you move or rename it in the app, but the queue of ${id} does not. Queued events would stay in a queue that nothing reads. Set queueName in addConsumer to the name of the deployed queue. It is '${name}' if the stack was deployed as ${root.node.path}, and '${atTop}' if it was deployed as ${topId}.`,
     )
   }
   return { scope, queueName: name }

@@ -39,7 +39,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
         uncopiedLettersOf(watched.ledgerTable.tableName),
       ]),
       there: deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum', period: QUARTER }),
-      meaning: 'A handler has given up events. Fix the cause, then redrive them within 14 days.',
+      meaning: 'Events are dead: a handler has given them up. Fix the cause, then redrive them within 14 days.',
       next: 'dynamodb-outbox dead-letters',
     }),
     {
@@ -47,7 +47,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       metric: queue.metricApproximateAgeOfOldestMessage({ statistic: 'Maximum', period: Duration.minutes(5) }),
       threshold: oldest.toSeconds(),
       missing: TreatMissingData.NOT_BREACHING,
-      meaning: `An event has waited in the queue for ${oldest.toMinutes()} minutes. That is longer than all its retries take. The consumer is down or too slow, or its ledger table does not answer.`,
+      meaning: `An event has been in the queue for ${oldest.toMinutes()} minutes. That is longer than all its retries take. The consumer is down or too slow, or its ledger table does not answer.`,
       next: `dynamodb-outbox status; ${tailLogs(handler)}`,
     },
     ...(queue.fifo ? [] : [stuckAlarm(watched, oldest)]),
@@ -56,7 +56,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       metric: queue.metricApproximateNumberOfMessagesNotVisible({ statistic: 'Maximum', period: PERIOD }),
       threshold: IN_FLIGHT.warning,
       missing: TreatMissingData.NOT_BREACHING,
-      meaning: `The queue has ${IN_FLIGHT.warning.toLocaleString('en')} messages in flight, including those that wait for a retry or a pause. At ${IN_FLIGHT.limit.toLocaleString('en')}, it delivers nothing more to any handler.`,
+      meaning: `The queue has ${IN_FLIGHT.warning.toLocaleString('en')} messages in flight, including events that are retrying or waiting, and those of paused handlers. At ${IN_FLIGHT.limit.toLocaleString('en')}, it delivers nothing more to any handler.`,
       next: 'dynamodb-outbox status',
     },
   ]
@@ -85,13 +85,13 @@ function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): Alar
     // One more, because the first and the last period may have only a moment of the wait.
     datapoints: [periods + 1, periods + 1],
     missing: TreatMissingData.NOT_BREACHING,
-    meaning: `Messages have been in flight for about ${periods * STUCK.periodMinutes} minutes, and the consumer finishes few or none. It cannot use its ledger table, does not start, or a handler waits.`,
+    meaning: `Messages have been in flight for about ${periods * STUCK.periodMinutes} minutes, and the consumer finishes few or none. It cannot use its ledger table, does not start, or its events are waiting or paused.`,
     next: `dynamodb-outbox status; ${tailLogs(handler)}`,
   }
 }
 
 function consumerCauses({ handler, mapping, ledgerTable }: WatchedConsumer): readonly AlarmSpec[] {
-  const effect = 'Messages wait in the queue, and no attempt is used up.'
+  const effect = 'Messages stay queued, and no attempt is used up.'
   const watched = { id: 'Handler', name: 'consumer', effect }
   return [
     errorsAlarm(handler, watched),

@@ -45,7 +45,7 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
       datapoints: [3, 3],
       // Only the sweeper measures the age. If it stops, SweeperNotRun goes off, and this alarm must not change.
       missing: TreatMissingData.IGNORE,
-      meaning: `An event has waited in the table for ${oldest.toMinutes()} minutes. It is not lost. Perhaps a destination is down, the table is throttled, the relay has stopped, or a permission or route is missing.`,
+      meaning: `An event has been pending for ${oldest.toMinutes()} minutes, or a scheduled one is that late. It is not lost. Perhaps a destination is down, the table is throttled, the relay has stopped, or a permission or route is missing.`,
       next: `dynamodb-outbox doctor; ${tailLogs(relay)}`,
     },
     ...(watched.globalTable ? [replacedAlarm(watched)] : []),
@@ -53,7 +53,7 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
       added: outbox.metric('deadRows'),
       there: outbox.metricDead({ period: QUARTER }),
       meaning:
-        'A destination has refused events because of their content, or no route has matched them for an hour. They are in the outbox table, with the reason. Fix the cause, then redrive them.',
+        'A destination has refused events because of their content, or no route has matched them for an hour. They are dead in the outbox table, with the reason. Fix the cause, then redrive them.',
       next: 'dynamodb-outbox dead-letters --handler relay',
     }),
     {

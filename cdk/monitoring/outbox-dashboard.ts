@@ -137,8 +137,10 @@ function queueWidget(consumer: ShownConsumer, name: string) {
     title: `3 ${name}: queue`,
     width: WIDTH,
     left: [
-      consumer.queue.metricApproximateNumberOfMessagesVisible({ label: 'waiting' }),
-      consumer.queue.metricApproximateNumberOfMessagesNotVisible({ label: 'in flight or waiting for a retry' }),
+      consumer.queue.metricApproximateNumberOfMessagesVisible({ label: 'queued' }),
+      consumer.queue.metricApproximateNumberOfMessagesNotVisible({
+        label: 'in flight: running, retrying, waiting or paused',
+      }),
     ],
     right: [consumer.metricOldestMessage({ label: 'age of the oldest, s' })],
   })

@@ -1,3 +1,4 @@
+import { COUNT_NAMES } from '../ops/state-names.ts'
 import type { UnknownReason } from '../ops/verify/deliveries.ts'
 import { MOST_EVENTS, MOST_GROUPS, type OvertakenGroup, type UnaccountedEvent } from '../ops/verify/findings.ts'
 import type { UnrepairedReason } from '../ops/verify/repair.ts'
@@ -61,7 +62,8 @@ function countLines(result: VerifyResult, { afterSeconds }: Asked): readonly (st
   const young = afterSeconds === 0 ? '' : `sent in the last ${duration(afterSeconds * 1000)}, `
   return [
     `Checked ${deliveries(checked)}: ${unaccounted.toLocaleString('en')} unaccounted.`,
-    waiting > 0 && `Waiting: ${waiting.toLocaleString('en')} (${young}paused, retrying, or behind such an event).`,
+    waiting > 0 &&
+      `Still ${COUNT_NAMES.excused}: ${waiting.toLocaleString('en')} (${young}retrying, waiting, paused, or behind such an event).`,
     accepted > 0 && `Accepted: ${accepted.toLocaleString('en')}.`,
     ...Object.entries(unknownBecause).map(
       ([why, amount]) => `Cannot be followed: ${amount.toLocaleString('en')} (they ${UNKNOWN[why as UnknownReason]}).`,

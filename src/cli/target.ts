@@ -1,3 +1,4 @@
+import { nameInCounts } from '../ops/state-names.ts'
 import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
 import { given } from '../options.ts'
 import type { Io } from './io.ts'
@@ -38,7 +39,10 @@ export function announce(io: Io, { system, region }: Target): void {
 }
 
 export function renderTarget(target: Target, tally: Tally, width: number): string {
-  const handlers = Object.entries(tally.counts()).map(([handler, states]) => {
+  const named = createTally()
+  for (const [handler, states] of Object.entries(tally.counts()))
+    for (const [state, events] of Object.entries(states)) named.add(handler, nameInCounts(handler, state), events)
+  const handlers = Object.entries(named.counts()).map(([handler, states]) => {
     const counts = Object.entries(states).map(([state, events]) => `${events.toLocaleString('en')} ${state}`)
     return `${handler}: ${counts.join(', ')}`
   })

@@ -50,10 +50,17 @@ export function nameInHandler(state: State): NameInHandler {
 
 type Listed = { readonly state?: OpenState | 'unknown' | undefined; readonly redriven?: unknown }
 
-/** The same for an item of `listRetries` or `listDeadLetters`. A letter or a copy without a ledger row is dead. */
-export function nameInListing({ state = 'unknown', redriven }: Listed): NameInHandler {
-  if (state === 'dead' || state === 'unknown') return redriven ? 'redriven' : 'dead'
+/** The same for an item of `listRetries` or `listDeadLetters`. `unknown`: its ledger row is gone. */
+export function nameInListing({ state = 'dead', redriven }: Listed): NameInHandler | 'unknown' {
+  if (redriven) return 'redriven'
   return state === 'done' ? 'handled' : state
+}
+
+/** The same for a key of the counts that a command has for each handler, and for `outbox`. Other keys are not states. */
+export function nameInCounts(where: string, key: string): string {
+  const names: Readonly<Record<string, string>> =
+    where === 'outbox' ? IN_OUTBOX : { ...IN_HANDLER, new: IN_HANDLER.none, done: IN_HANDLER.handled }
+  return names[key] ?? key
 }
 
 /** Counts that are not states, and so must not have the name of one. */

@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
 import type { DeadItem } from '../../ops/dead-letters/dead-item.ts'
-import { itemState } from '../../ops/dead-letters/dead-item.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { isSelected, type Selection } from '../../ops/dead-letters/selection.ts'
 import { holdText } from '../../ops/inspect/concerns.ts'
 import { valuesOf } from '../../ops/several.ts'
+import { nameInListing } from '../../ops/state-names.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { systemCommand } from '../command.ts'
@@ -94,7 +94,7 @@ function renderEach({ items }: DeadLetters, width: number): string {
   const entries = items
     .toSorted((a, b) => a.since - b.since)
     .map((item) => ({
-      cells: [shellWord(item.id), time(item.since), itemState(item)],
+      cells: [shellWord(item.id), time(item.since), nameInListing(item)],
       text: `${item.handler}: ${item.reason}`,
     }))
   return renderEntries(['event', 'since', 'state'], entries, width)

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { listRetries, type RetryList } from '../../ops/inspect/list-retries.ts'
-import { listRows, type RowList } from '../../ops/inspect/list-rows.ts'
+import { LISTED_STATES, listRows, type RowList } from '../../ops/inspect/list-rows.ts'
+import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
 import { covers, type OutboxSystem } from '../../ops/system.ts'
 import { ifAny } from '../../ops/unchecked.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
@@ -9,7 +10,7 @@ import { ROW_STATES } from '../../table/row.ts'
 import { systemCommand } from '../command.ts'
 import { collect, wholeNumber } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { consentToScan, renderEntries, renderNext, renderTable, renderUnchecked, widthOf } from '../render.ts'
+import { consentToScan, renderEntries, renderNext, renderTable, renderUnchecked, widthOf, wrap } from '../render.ts'
 import { namesText } from '../render-event.ts'
 import { printHints, unmatchedHints, unmatchedIn } from '../selections.ts'
 
@@ -21,7 +22,23 @@ type Options = {
   readonly after?: string
 }
 
-const STATES = [...ROW_STATES, 'retrying'].join(', ')
+const STATES = [...LISTED_STATES, 'retrying'].join(', ')
+const STORED_AS = new Map([
+  ['scheduled', 'waiting'],
+  ['pull', 'worker'],
+])
+const ABOUT_WAITING =
+  '`--state waiting` lists scheduled events, and its name is now `--state scheduled`. Events that are waiting in a handler, as after retryLater, are listed by `--state retrying`.'
+
+/** Where to find events in the states that this command does not take. */
+const ELSEWHERE = new Map([
+  ['running', '`--state retrying` has running events that failed or waited before. `show` has any event.'],
+  ['parked', '`dead-letters --each` lists parked events.'],
+  ['redriven', '`dead-letters --each` lists redriven events.'],
+  ['handled', '`verify` checks that events were handled, and `show` has one event.'],
+  ['discarded', '`--state relayed --scan` marks rows that were discarded. `show` has the handlers of one event.'],
+  ['forgotten', '`--state relayed --scan` marks rows that were forgotten.'],
+])
 
 export function listCommand(io: Io): Command {
   return systemCommand<Options>(
@@ -40,6 +57,7 @@ export function listCommand(io: Io): Command {
       const states = new Set(
         options.state.filter((name) => name !== 'retrying').map((name) => checkState(system, name, options)),
       )
+      if (options.state.includes('waiting')) io.err(`${wrap(ABOUT_WAITING, io.columns)}\n`)
       const lists: [RowState, RowList][] = []
       // A cursor goes on with the retries. The rows were on the first page.
       for (const state of after === undefined ? states : []) {
@@ -52,7 +70,7 @@ export function listCommand(io: Io): Command {
       const title = (state: string): string => (options.state.length > 1 ? `State ${state}:\n` : '')
       if (json) printJson(io, { ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))), ...retries })
       else {
-        for (const [state, list] of lists) io.out(title(state) + renderRows(list, io.columns))
+        for (const [state, list] of lists) io.out(title(flagValue(state)) + renderRows(list, io.columns))
         if (retries !== undefined) io.out(title('retrying') + renderRetries(retries, io.columns))
         if (states.has('dead')) io.out('For events that a handler has given up: dynamodb-outbox dead-letters\n')
       }
@@ -69,7 +87,11 @@ export function listCommand(io: Io): Command {
       return retries?.unchecked === undefined ? EXIT.ok : EXIT.incomplete
     },
   )
-    .requiredOption('--state <state>', `${STATES}; can be repeated`, collect)
+    .requiredOption(
+      '--state <state>',
+      `${STATES}; can be repeated. retrying includes events that are waiting after retryLater. waiting is the older name of scheduled`,
+      collect,
+    )
     .option('--limit <rows>', 'show at most this many of each state', '100')
     .option('--handler <consumer/handler>', 'only the retries of this handler; can be repeated', collect)
     .option('--after <cursor>', 'the next page of retries')
@@ -78,11 +100,18 @@ export function listCommand(io: Io): Command {
 
 type RowState = (typeof ROW_STATES)[number]
 
+/** Rows for workers are pending too, but they are listed apart. */
+function flagValue(state: RowState): string {
+  return state === 'worker' ? state : nameInOutbox({ state })
+}
+
 /** Throws a usage error if the rows of this state cannot be listed. */
 function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string, { scan }: Options): RowState {
-  const state = ROW_STATES.find((name) => name === (typed === 'pull' ? 'worker' : typed))
-  if (state === undefined)
-    throw usageError(`--state must be one of ${STATES}.${typed.includes(',') ? ' For several, repeat the flag.' : ''}`)
+  const state = ROW_STATES.find((name) => name === (STORED_AS.get(typed) ?? typed))
+  if (state === undefined) {
+    const hint = typed.includes(',') ? 'For several, repeat the flag.' : ELSEWHERE.get(typed)
+    throw usageError(`--state must be one of ${STATES}.${hint === undefined ? '' : ` ${hint}`}`)
+  }
   const indexed =
     state === 'pending' ||
     state === 'waiting' ||
@@ -107,12 +136,15 @@ function joinLists(lists: readonly RowList[]): RowList {
 export function renderRows({ rows, more }: RowList, width: number): string {
   if (rows.length === 0)
     return more ? 'Found no rows in this state, but there may be some.\n' : 'No rows in this state.\n'
-  const isWaiting = rows[0]?.state === 'waiting'
-  const head = ['event', isWaiting ? 'due' : 'created', 'type', 'source', 'key']
-  const lines = rows.map(({ id, source = '', key = '', type = '', created, due }) => [
-    shellWord(id),
-    timeText(isWaiting ? due : created),
-    ...[type, source, key].map((name) => name && shellWord(name)),
+  const isScheduled = rows[0]?.state === 'waiting'
+  // Discarded and forgotten rows are stored like others.
+  const isMixed = rows.some((row) => nameInOutbox(row) !== nameInOutbox({ state: row.state }))
+  const head = ['event', isScheduled ? 'due' : 'created', 'type', 'source', 'key', ...(isMixed ? ['state'] : [])]
+  const lines = rows.map((row) => [
+    shellWord(row.id),
+    timeText(isScheduled ? row.due : row.created),
+    ...[row.type, row.source, row.key].map((name = '') => name && shellWord(name)),
+    ...(isMixed ? [nameInOutbox(row)] : []),
   ])
   return `${renderLines(head, lines, width)}${count(rows.length, 'row')}${more ? ', and there are more' : ''}.\n`
 }
@@ -140,11 +172,14 @@ function renderRetries(list: RetryList, width: number): string {
     .toSorted((a, b) => a.since - b.since)
     .map((retry) => ({
       cells: [shellWord(retry.id), time(retry.since), String(retry.attempts)],
-      text: `${retry.handler}, ${retry.state === 'running' ? 'running' : `next try ${time(retry.nextAt)}`}: ${retry.reason}`,
+      text: `${retry.handler}, ${nameInListing(retry)}${retry.state === 'running' ? '' : `, next try ${time(retry.nextAt)}`}: ${retry.reason}`,
       exact: namesText(retry),
     }))
-  const summary =
-    items.length === 0 && unchecked ? '' : `${count(items.length, 'event is', 'events are')} being retried.\n`
+  const counts = [...Map.groupBy(items, nameInListing)]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([state, { length }]) => `${count(length, 'event is', 'events are')} ${state}`)
+  const none = unchecked ? '' : 'No event is retrying or waiting.\n'
+  const summary = items.length === 0 ? none : `${counts.join(', ')}.\n`
   return (
     renderEntries(['event', 'since', 'attempts'], entries, width) +
     summary +

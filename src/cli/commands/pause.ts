@@ -63,7 +63,7 @@ export function resumeCommand(io: Io): Command {
     const wasPaused = report.ended.length > 0
     const others = report.pauses.filter((one) => !wasPaused || covers(one.name, name) || covers(name, one.name))
     const ended = options.yes
-      ? `The pause of ${name} has ended. Waiting events go on at their next delivery, usually within 5 minutes. One that asked for a longer wait keeps it, and so does its group.`
+      ? `The pause of ${name} has ended. Its events go on at their next delivery, usually within 5 minutes. One that asked for a longer wait keeps it, and so does its group.`
       : `The pause of ${name} would end. Add --yes to do it.`
     const isElsewhere = !wasPaused && (await isPausedElsewhere(system, target, name))
     const none = isElsewhere ? `! ${name} is paused in a consumer that is left alone.` : `There is no pause of ${name}.`

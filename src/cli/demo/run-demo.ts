@@ -63,7 +63,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   say(`Placing ${orders.length} orders, on a clock that runs ${SPEED} times as fast.`)
   say('Stream records are lost, doubled and shuffled. The consumer is killed several times.')
   await placeAll(shop, orders, say)
-  say('All orders are placed. Failed events are retried. One mail fails until it is a dead letter.')
+  say('All orders are placed. After a failed attempt, an event is retried. One mail fails until it is a dead letter.')
   await aws.idle(patience)
   const deadLettered = countDead(await readBooks(aws))
 

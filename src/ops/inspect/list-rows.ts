@@ -17,8 +17,11 @@ import type { RowSummary } from './row-summary.ts'
 
 export type ListOptions = ProgressOptions &
   ScanConsent & {
-    /** Only rows in this state. `pull` is the deprecated name of `worker`. */
-    readonly state: RowState | 'pull'
+    /**
+     * Only rows in this state. `worker`: pending for workers. `waiting` is the older name of `scheduled`, and such rows
+     * have it as their `state`. `pull` is the deprecated name of `worker`.
+     */
+    readonly state: RowState | 'scheduled' | 'pull'
     /** Most rows to return. Default: 1000. */
     readonly limit?: number
   }
@@ -37,11 +40,14 @@ export type RowList = MaybeUnchecked & {
   readonly more: boolean
 }
 
+/** The values of `state` that help and errors offer. */
+export const LISTED_STATES = ROW_STATES.map((state) => (state === 'waiting' ? 'scheduled' : state))
+
 const AT_ONCE = 8
 const DEFAULT_LIMIT = 1000
 
 /**
- * Lists the rows of one state, without their data. Pending, waiting and dead rows come from the index, the longest due
+ * Lists the rows of one state, without their data. Pending, scheduled and dead rows come from the index, the longest due
  * first. That takes one query per shard and one read per 100 rows. Rows of workers come from there too, if
  * `workerSources` names their sources. Any other state needs a scan of the whole table, and `onEstimate` must agree to
  * it.
@@ -53,7 +59,8 @@ export async function listRows(system: OutboxSystem, options: ListOptions): Prom
   checkOptions('listRows', options, OPTIONS)
   const { state, limit = DEFAULT_LIMIT } = options
   if (state === 'pull') return listRows(system, { ...options, state: 'worker' })
-  if (!ROW_STATES.includes(state)) throw invalidSetting('state', `must be one of ${ROW_STATES.join(', ')}`)
+  if (state === 'scheduled') return listRows(system, { ...options, state: 'waiting' })
+  if (!ROW_STATES.includes(state)) throw invalidSetting('state', `must be one of ${LISTED_STATES.join(', ')}`)
   if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
   const checked = checkSystem('listRows', system)
   if (checked.outboxTable === undefined)

@@ -28,7 +28,7 @@ export async function refuseHeld(
       if (!anyOf(source, (name) => name === event.source) || !anyOf(group, (name) => name === event.group)) continue
       throw new OutboxError(
         'INVALID_USE',
-        `${handler} holds ${groupText(event)}, so a replay would run old events after newer ones. Redrive or discard its dead letter, and replay when the parked events are done.`,
+        `${handler} holds ${groupText(event)}, so a replay would run old events after newer ones. Redrive or discard its dead letter, and replay when the parked events are handled.`,
       )
     }
   }

@@ -23,7 +23,7 @@ it('the payment provider answers 503 for five minutes', async () => {
   expect((await next('status', 1)).words).toMatch(
     /shop\/pay 31 0 0 0 .* answered 503 .* retrying 31 events, the oldest for \d+ min/,
   )
-  expect((await next('list')).words).toMatch(/order\/17 .* 31 events are being retried/)
+  expect((await next('list')).words).toMatch(/order\/17 .* 31 events are retrying/)
   expect((await drill.type('show shop order/33')).words).toMatch(
     new RegExp(`key order/33 group customer-31 .* waits behind ${ids[30]}`),
   )

@@ -27,7 +27,7 @@ it('forget marks a refund that is a dead letter, even among many effects, and co
   const forget = (...more: string[]) =>
     runCommand(['forget', 'shop', 'k', '--related', '--undelivered', ...world.where, ...more])
   const counts =
-    /outbox: 32 relayed, 1 waiting\n {2}shop\/cancel: 1 handled\n {2}shop\/mail: 30 handled\n {2}shop\/refund: 1 dead\n/
+    /outbox: 32 relayed, 1 scheduled\n {2}shop\/cancel: 1 handled\n {2}shop\/mail: 30 handled\n {2}shop\/refund: 1 dead\n/
 
   const plan = await forget()
   expect(plan.out).toMatch(counts)

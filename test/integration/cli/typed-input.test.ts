@@ -86,7 +86,7 @@ describe('a repeated selection', () => {
     )
     expect(rows).toMatchObject([{ state: 'pending' }, { state: 'waiting' }])
     expect(items).toHaveLength(8)
-    expect((await type('list --state pending --state waiting')).out).toMatch(/^State pending:\n.*State waiting:\n/s)
+    expect((await type('list --state pending --state waiting')).out).toMatch(/^State pending:\n.*State scheduled:\n/s)
     expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)
   })
 

@@ -29,7 +29,7 @@ async function open() {
 it('names a loss, repairs it only with --yes, and then exits with 0', async () => {
   const { type, id, run, runs, where } = await open()
   const young = await runCommand(['verify', ...where])
-  expect(young).toMatchObject({ code: 0, out: expect.stringContaining('Waiting: 2 (sent in the last 6 h') })
+  expect(young).toMatchObject({ code: 0, out: expect.stringContaining('Still on the way: 2 (sent in the last 6 h') })
   expect(young.out).not.toContain('Every event')
   const found = await type()
   expect(found).toMatchObject({ code: 1, words: expect.stringContaining(`${id} shop shop/pay`) })

@@ -179,7 +179,7 @@ describe('a discarded event', () => {
     const line = 'replay --source shop --group g --handler shop/view shop/mail shop/new'.split(' ')
     const { out } = await runCommand([...line, ...where])
     expect(out).toMatch(/shop\/view does not get 1 discarded event.\n.*--with-discarded/)
-    expect(out).toContain('  shop/mail: 3 handled\n  shop/new: 3 new\n  shop/view: 2 handled\n')
+    expect(out).toContain('  shop/mail: 3 handled\n  shop/new: 3 not started\n  shop/view: 2 handled\n')
     const all = JSON.parse((await runCommand([...line, '--with-discarded', '--yes', '--json', ...where])).out)
     expect(all.target.counts['shop/view']).toEqual({ handled: 2, discarded: 1 })
   })

@@ -1,0 +1,90 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { findEvents } from '../../../src/console/views/event-lists.ts'
+import { on, retryLater } from '../../../src/consumer/index.ts'
+import { permanentError } from '../../../src/errors.ts'
+import { listRows } from '../../../src/ops/index.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+/** One event in each state. Its key has no word of a state, so that no test passes by it. */
+async function openStates() {
+  const handle = ({ key }: { readonly key?: string }): void => {
+    if (key === 'throws') throw new Error('no')
+    if (key === 'defers') throw retryLater({ seconds: 3600 })
+    if (key?.startsWith('refuses')) throw permanentError('no')
+  }
+  const handlers = [on('order.placed', 'pay', handle, { onDeadLetter: 'hold' })]
+  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const type = async (line: string) => {
+    const { code, out, err } = await runCommand([...line.split(' '), ...world.where])
+    return { code, out: out.replace(/[\s─-╿]+/g, ' '), err: err.replace(/\s+/g, ' ') }
+  }
+  const write = (key: string, group = key): Promise<string> => world.write({ key, group })
+  const ids = {
+    handled: await write('returns'),
+    retrying: await write('throws'),
+    waiting: await write('defers'),
+    dead: await write('refuses-1'),
+    parked: await write('follows', 'refuses-1'),
+    redriven: await write('refuses-2'),
+    discarded: await write('refuses-3'),
+    scheduled: await world.write({ key: 'tomorrow', deliverAt: Date.now() + 86_400_000 }),
+  }
+  await world.run()
+  await type(`redrive ${ids.redriven} --yes`)
+  await type(`discard ${ids.discarded} --reason test --yes`)
+  return { system: checkSystem('test', world.system), type, ids: { ...ids, pending: await write('fresh') } }
+}
+
+it('command and console call each state by the same name', { timeout: 30_000 }, async () => {
+  const { system, type, ids } = await openStates()
+  for (const [name, id] of Object.entries(ids)) {
+    const isInOutbox = name === 'scheduled' || name === 'pending'
+    const which = name === 'pending' ? 'shop fresh' : id
+    expect((await type(`forget ${which}`)).out, name).toContain(`${isInOutbox ? 'outbox' : 'shop/pay'}: 1 ${name}`)
+    const [story] = (await readEventDetails(system, { id }, undefined))?.timeline ?? []
+    expect(isInOutbox ? story?.state : story?.handlers[0]?.state, name).toBe(name)
+    if (name === 'handled' || name === 'discarded') continue
+    const [line] = (await findEvents(system, id, undefined)).events
+    expect(line?.handled ?? line?.state, name).toBe(name)
+  }
+  const retries = (await type('list --state retrying')).out
+  for (const name of ['retrying', 'waiting'] as const)
+    expect(retries).toMatch(new RegExp(`${ids[name]} \\S+ \\S+ \\d+ shop/pay, ${name}, next try`))
+  expect(retries).toContain('1 event is retrying, 1 event is waiting.')
+  const letters = (await type('dead-letters --each')).out
+  for (const name of ['dead', 'parked', 'redriven'] as const)
+    expect(letters).toMatch(new RegExp(`${ids[name]} \\S+ \\S+ ${name} `))
+})
+
+it('the older name `waiting` lists the same rows as `scheduled`, and JSON keeps it', async () => {
+  const { system, type, ids } = await openStates()
+  const [scheduled, waiting] = [await type('list --state scheduled'), await type('list --state waiting')]
+  expect(scheduled).toEqual({ code: EXIT.ok, out: expect.stringContaining(ids.scheduled), err: '' })
+  expect(waiting).toEqual({ ...scheduled, err: expect.stringMatching(/--state scheduled.*--state retrying/) })
+  const rows = [{ id: ids.scheduled, state: 'waiting' }]
+  for (const flags of ['scheduled', 'waiting', 'waiting --state scheduled'])
+    expect(JSON.parse((await type(`list --json --state ${flags}`)).out)).toMatchObject({ rows })
+  expect(await listRows(system, { state: 'scheduled' })).toMatchObject({ rows })
+  expect(JSON.parse((await type(`forget ${ids.scheduled} --json`)).out).target.counts.outbox).toEqual({ waiting: 1 })
+})
+
+it('list marks a forgotten row, and says where to find a state that it does not take', async () => {
+  const { type, ids } = await openStates()
+  expect((await type('list --state relayed --scan')).out).not.toContain('state')
+  await type(`forget ${ids.handled} --yes`)
+  expect((await type('list --state relayed --scan')).out).toMatch(/returns \d+',? (state )?forgotten/)
+  expect(await type('list --state parked')).toMatchObject({
+    code: 2,
+    err: expect.stringMatching(/one of pending, scheduled, .*`dead-letters --each` lists parked events/),
+  })
+})
