@@ -3,7 +3,7 @@ import { INSTRUMENTS, type Instrument } from '../src/consumer/middy.ts'
 import { invalidSetting } from '../src/options.ts'
 import { createPowertools, type Powertools } from './runtime/powertools.ts'
 
-/** A middleware for middy 5 or newer. */
+/** A middleware for middy 5 or newer. @opaque */
 export type Middleware = Readonly<
   Record<'before' | 'after' | 'onError', (request: { readonly context: object }) => void>
 >

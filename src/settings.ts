@@ -49,9 +49,9 @@ export function markConsumer(): void {
 }
 
 /**
- * A destination as plain data: its kind, its name, and the options of its publisher. The name is stored in `accepted`
- * of the rows, so it must never change. Only the construct that writes the options and the function that reads them
- * know their meaning.
+ * A destination as an object of texts: its `kind`, its `name`, and the options of its publisher. The name is stored
+ * with events, so never change it.
+ * @opaque
  */
 export type DestinationSetting = Readonly<Record<string, string>> & { readonly kind: string; readonly name: string }
 

@@ -62,7 +62,9 @@ export const METRICS = {
   leftToSweeper: { name: 'LeftToSweeper', unit: 'Count' },
   /** Rows that the sweeper relayed. */
   swept: { name: 'Swept', unit: 'Count' },
-  /** Hand-overs and wake-ups that their queue did not accept. No event is lost, but some may be late. */
+  /**
+   * Messages that the relay's own queues (the option `hints`) did not accept. No event is lost, but some may be late.
+   */
   hintFailed: { name: 'HintFailed', unit: 'Count' },
   /** Events whose row another Region replaced before they were relayed. They are sent without their order. */
   replacedRows: { name: 'ReplacedRows', unit: 'Count' },
@@ -70,7 +72,7 @@ export const METRICS = {
   overdueTimerMs: { name: 'OverdueTimerMs', unit: 'Milliseconds', gauge: true },
   /** Age of the oldest pending row, or `OverdueTimerMs` if that is more. A redrive starts it again. */
   oldestPendingMs: { name: 'OldestPendingMs', unit: 'Milliseconds', gauge: true },
-  /** Pending rows. At most 500 of each shard are counted. */
+  /** Pending rows. At most 500 are counted in each partition of the index. */
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },
   /** All dead rows, up to a limit. They are counted every 15 minutes. */
   deadRowsTotal: { name: 'DeadRows', unit: 'Count', gauge: true },

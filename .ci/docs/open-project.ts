@@ -8,6 +8,7 @@ export type Declaration = Text & {
   readonly name?: Text
   readonly type?: Text
   readonly typeParameters?: readonly Text[]
+  readonly parameters?: unknown
   readonly dotDotDotToken?: unknown
   readonly questionToken?: unknown
   readonly initializer?: unknown

@@ -35,6 +35,8 @@ export type Types = ReturnType<typeof readTypes>
 const MAX_CHOICES = 8
 /** A text in a union cannot have a comment that says so. */
 const DEPRECATED_CHOICE = "'pull'"
+/** `Result & { old: number }`: a function still returns a member that is optional in its type. */
+const PROMISED_MEMBER = /(\w+) & (?:Required<Pick<\w+, '(\w+)'>>|\{ (\w+): \w+ \})/g
 
 /** Reads types and comments. Leaves out what is deprecated or hidden. */
 export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, signaturesOf }: Project) {
@@ -70,8 +72,12 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
         return named === undefined || isShown(named) ? part : ''
       })
       .replace(/\((\w+)\)\[\]/g, '$1[]')
-      // These say that a result still has a deprecated member.
-      .replace(/ & (?:Required<Pick<\w+, '\w+'>>|\{ \})/g, '')
+      .replace(PROMISED_MEMBER, (all, name: string, picked?: string, written?: string) => {
+        const named = resolve(name, place)
+        const whole = named && checker.getDeclaredTypeOfSymbol(named)
+        const member = whole && checker.getPropertiesOfType(whole).find((one) => one.name === (picked ?? written))
+        return member === undefined || isShown(member) ? all : name
+      })
 
   const writeParameter = (symbol: TypeSymbol): string => {
     const [one] = declarationsOf(symbol)
@@ -126,7 +132,7 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
     const comment = aboutOf(symbol)
     const [sentence = '', text = tagOf(symbol, 'default') ?? ''] = /\bDefault: (.+?)(?:\.(?= |$)|$)/.exec(comment) ?? []
     const isOptional = (symbol.flags & SymbolFlags.Optional) !== 0
-    const isMethod = (symbol.flags & SymbolFlags.Method) !== 0
+    const isMethod = declarationsOf(symbol).some(({ parameters }) => parameters !== undefined)
     const [method] = isMethod ? readSignatures(symbol, (takes, returns) => `${takes} => ${returns}`) : []
     return {
       name: symbol.name,

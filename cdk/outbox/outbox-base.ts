@@ -15,7 +15,7 @@ import { grantDiscovery } from '../operator-grants.ts'
 import { withinPolicyLimits } from '../operator-policies.ts'
 import { noteUse } from '../stacks.ts'
 
-/** An outbox in this app, or one that is already deployed. */
+/** A `TransactionalOutbox` in this app, or a deployed one from `fromOutboxAttributes`. @opaque */
 export type ITransactionalOutbox = Construct & {
   readonly table: ITable
   /** The topic that its alarms notify, if that is known. */

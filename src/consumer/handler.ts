@@ -10,7 +10,7 @@ import type { ClientWrite } from '../outbox/item-forms.ts'
 import type { HandlerLogger } from './attempt/handler-logger.ts'
 import type { Envelope } from './formats.ts'
 
-/** One handler of a consumer, made by {@link on}. */
+/** One handler, made by `on`. Pass it in `handlers` of `createConsumer` or `runWorker`. @opaque */
 export type Handler = {
   readonly types: readonly string[]
   /** @deprecated Use `types`. */
@@ -140,6 +140,7 @@ export type HandlerContext = {
   readonly envelope?: Envelope
 }
 
+/** The type of `ctx.commit`. `items` are your own actions, as in `writes` of a transaction. */
 export type Commit = (
   items: readonly ClientWrite[],
   options?: { readonly events?: readonly NewEvent[]; readonly cancels?: readonly Cancel[] },

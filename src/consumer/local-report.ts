@@ -1,5 +1,6 @@
 import { type ConsumerOutline, outlineOf } from '../declaration.ts'
-import type { CommitRequest } from '../outbox/commit.ts'
+import type { Cancel, NewEvent } from '../event/event.ts'
+import type { ClientWrite } from '../outbox/item-forms.ts'
 import type { Registry } from './handler.ts'
 import type { ReadingOptions } from './message.ts'
 
@@ -12,11 +13,11 @@ export const REPORT = 'dynamodb-outbox.report'
 /** What a handler has written with `ctx.commit`. */
 export type Committed = {
   /** Its own actions, as it has passed them. */
-  readonly items: CommitRequest['writes']
+  readonly items: readonly ClientWrite[]
   /** The events that it has passed. */
-  readonly events: CommitRequest['events']
+  readonly events: readonly NewEvent[]
   /** The events and timers that it has asked to cancel. */
-  readonly cancels: NonNullable<CommitRequest['cancels']>
+  readonly cancels: readonly Cancel[]
 }
 
 export type Report =

@@ -16,11 +16,14 @@ export type ProcessOnceOptions = {
   readonly handler: string
   /** Identifies the event: 1–1,024 bytes, the same for each delivery. */
   readonly eventId: string
-  /** Give a later time to run an event again that was handled. In ms since 1970. Default: 0. */
+  /**
+   * To run an event again that was handled or is dead, give a higher value than before: the time, in ms since 1970.
+   * Default: 0.
+   */
   readonly round?: number
   /** @deprecated Use `round`. */
   readonly life?: number | undefined
-  /** In a later round of an event that was handled, `ctx.commit` writes events and cancels again. Default: false. */
+  /** If `round` runs a handled event again, `ctx.commit` also writes its events and cancels again. Default: false. */
   readonly eventsAgain?: boolean
   /** How often the event was delivered. Waits that use up no attempt grow with it. Default: 1. */
   readonly receiveCount?: number

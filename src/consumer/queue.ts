@@ -6,6 +6,7 @@ import type { SqsAttribute } from '../ledger/letter.ts'
  */
 export type SqsEvent = { readonly Records: readonly SqsRecord[] }
 
+/** One message, as Lambda passes it on. */
 export type SqsRecord = {
   readonly messageId: string
   readonly receiptHandle: string
@@ -32,7 +33,7 @@ export type LambdaContext = { readonly getRemainingTimeInMillis: () => number }
  */
 export type BatchResponse = { batchItemFailures: { itemIdentifier: string }[] }
 
-/** What a consumer does with its queue, apart from receiving messages. These functions never throw. */
+/** The queue and dead-letter queue of a consumer, from `createSqsQueue`. Its functions never throw. @opaque */
 export type ConsumerQueue = {
   /**
    * Sets when messages become visible again. Gets at most 10 entries. Returns one outcome for each, in the same order.

@@ -47,7 +47,9 @@ export type DecodedBody =
   | {
       readonly ok: true
       readonly event: Event
-      /** @deprecated Whether the id is unique without its source, as that of every event of this package is. */
+      /**
+       * @deprecated Use `source` and `id` together as the identity of an event. It says whether the id alone is unique.
+       */
       readonly own?: boolean
     }
   /** `reason` is a fixed text that contains nothing of the event, so it is safe to store. */
@@ -161,10 +163,11 @@ export const RERUN_ATTRIBUTE = 'outbox'
 /** The longest partition key that DynamoDB allows. */
 const MAX_ID_BYTES = 2048
 
+/** Says which handlers a dead letter, a redrive or a replay is for. */
 export type Rerun = {
   /**
-   * The time when the round began, in ms. It is always later than that of earlier rounds. A message without this
-   * attribute is in round 0.
+   * When the redrive or replay began, in ms since 1970. Each later one of the event has a higher value, and runs the
+   * handlers again. The first delivery has 0.
    */
   readonly round: number
   /** Names in the form `consumer/handler`. Only these handlers get the message. Never empty. */

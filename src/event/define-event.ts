@@ -79,8 +79,9 @@ function issuePath({ path = [] }: SchemaIssue): string {
 }
 
 /**
- * The interface of Standard Schema 1, which Valibot, Zod, ArkType and others have. It is copied here, as its authors
- * intend, so that you need no package for its types.
+ * A schema of Valibot, Zod, ArkType or another library that has the interface Standard Schema 1. The interface is
+ * copied here, as its authors intend, so you need no package for its types.
+ * @opaque
  */
 export type StandardSchema<Input = unknown, Output = Input> = {
   readonly '~standard': {
@@ -100,8 +101,8 @@ export type SchemaIssue = {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-/** The type that a schema accepts. */
+/** The type that a schema accepts. @opaque */
 type SchemaInput<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>['input']
 
-/** The type that a schema returns. */
+/** The type that a schema returns. @opaque */
 type SchemaOutput<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>['output']

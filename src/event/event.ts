@@ -55,20 +55,30 @@ export type Cancel = EventKey | TimerKey
 export type Event<Data = unknown, Type extends string = string> = {
   /** Unique within the source. A random UUID, unless another program wrote the event. */
   readonly id: string
+  /** The application, tenant or module that it comes from. */
   readonly source: string
+  /** What happened, such as `order.placed`. */
   readonly type: Type
   /** The key that the event was written with, if it has one. */
   readonly key?: string
+  /** The group in which it keeps its order, if it has one. */
   readonly group?: string
+  /** Its number in that group. */
   readonly sequence?: number
   /** The timer that the event was written with, if it has one. */
   readonly timer?: string
-  /** RFC 3339. If another program gave none: when its message was sent. A text that it gave is not checked. */
+  /**
+   * When it happened, as RFC 3339 text. For an event of another program: its text, unchecked, or else when its message
+   * was sent.
+   */
   readonly time: string
+  /** The JSON value that it carries. */
   readonly data: Data
   /** All CloudEvents extension attributes except those of this package. `traceparent` is one of them. */
   readonly headers: Readonly<Record<string, string>>
-  /** Only if the event has a hashed id (see docs/operate/upgrading.md): when it was written, in ms since 1970. */
+  /**
+   * Only on events of the first release, whose id is a hash of source and key: when it was written, in ms since 1970.
+   */
   readonly life?: number
 }
 

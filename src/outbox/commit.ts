@@ -120,13 +120,14 @@ export type CommitOutcome =
   | ({ readonly status: 'unknown'; readonly advice: string; readonly cause: unknown } & Unproven)
 
 /**
- * Commits transactions. Throws only if the request is wrong (`INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING`,
- * `INVALID_USE`). Then nothing was written.
+ * An outbox from `createOutbox`, as other parts of this package use it. Its `commit` throws only if the request is
+ * wrong (`INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING`, `INVALID_USE`). Then nothing was written.
+ * @opaque
  */
 export type Committer = {
-  /** Which of the two clients it uses. */
+  /** Which of the two clients it uses. @hidden */
   readonly kind: ClientKind
-  /** Writes a transaction and returns the outcome. `transact` is easier to use. */
+  /** Writes a transaction and returns the outcome. `transact` is easier to use. @hidden */
   readonly commit: (request: CommitRequest) => Promise<CommitOutcome>
 }
 

@@ -73,7 +73,10 @@ export type Transaction<Write> = {
   readonly cancels?: readonly Cancel[]
 }
 
-/** Writes data and events in one transaction. `createOutbox` returns it. */
+/**
+ * Writes data and events in one transaction. `createOutbox` returns it. `Write` is one action in the form of its
+ * client.
+ */
 export type Outbox<Write = ClientWrite> = Committer & {
   /**
    * Writes your own actions and the events in one DynamoDB transaction: all of them, or nothing. If it fails, the
@@ -178,7 +181,10 @@ const COMMITTER_OPTIONS = {
   clock: true,
 } satisfies Record<keyof CommitterOptions, true>
 
-/** Creates the part of an outbox that writes transactions without events. You need it only for a ledger of your own. */
+/**
+ * Creates the part of an outbox that writes transactions without events. You need it only for a ledger of your own.
+ * @hidden
+ */
 export function createCommitter(options: CommitterOptions): Committer {
   checkOptions('createCommitter', options, COMMITTER_OPTIONS)
   const session = createSession(chooseClient(options))

@@ -2,8 +2,9 @@ import type { DynamoDBClient, TransactWriteItem, TransactWriteItemsInput } from 
 import { isAttributeItem, type MarshallOptions, marshalItem, type UnmarshallOptions } from '../aws/marshal.ts'
 
 /**
- * The parts of a `DynamoDBDocumentClient` that this package uses. The type is written out here, so that you need
- * `@aws-sdk/lib-dynamodb` only if you use such a client. It also sends the commands of the plain client.
+ * A `DynamoDBDocumentClient`. The type has only the parts that this package uses, so you need `@aws-sdk/lib-dynamodb`
+ * only if you use such a client. It also sends the commands of the plain client.
+ * @opaque
  */
 export type DocumentClient = Pick<DynamoDBClient, 'send'> & {
   readonly config: {
@@ -33,7 +34,7 @@ export type ClientKind = 'client' | 'documentClient'
 /** One action as `client` takes it: values are AttributeValues (`{ S: 'text' }`). */
 export type AttributeWrite = TransactWriteItem
 
-/** One action as `documentClient` takes it: values are native (`'text'`). */
+/** One item of `TransactItems`, as `documentClient` takes it: values are native (`'text'`). @opaque */
 export type DocumentWrite = { [Name in keyof TransactWriteItem]: Native<TransactWriteItem[Name]> }
 
 type Native<Action> = {

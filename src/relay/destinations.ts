@@ -34,14 +34,16 @@ export type Forwarder = Publisher & {
   readonly forwardedTo: (message: OutgoingMessage) => readonly Publisher[]
 }
 
+/** One event, as a destination gets it. */
 export type OutgoingMessage = {
-  /** The id of the event. A rerun adds an ending, such as `-r1`. */
+  /** The id of the event. A redrive or replay adds an ending, such as `-r1`. */
   readonly deduplicationId: string
   /**
    * `source/group`, or the id of the event if it has no group. If a queue would refuse this text, it is `h-` and its
    * SHA-256.
    */
   readonly groupId: string
+  /** The event as CloudEvents JSON. */
   readonly body: string
   /** Only for a replay: says which handlers get the event. A destination that cannot carry it leaves it out. */
   readonly rerun?: string

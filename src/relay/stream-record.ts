@@ -12,7 +12,10 @@ import {
 } from '../table/read-row.ts'
 import { GRACE_MS, isOrderedKey, type RowKey, rowState } from '../table/row.ts'
 
-/** A batch of a DynamoDB stream, as Lambda passes it on. The type `DynamoDBStreamEvent` of other packages fits too. */
+/**
+ * A batch of a DynamoDB stream, as Lambda passes it on. The type `DynamoDBStreamEvent` of other packages fits too.
+ * @opaque
+ */
 export type StreamEvent = { readonly Records: readonly StreamRecord[] }
 
 export type StreamRecord = {

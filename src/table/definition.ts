@@ -27,8 +27,8 @@ export type TableDefinition = {
 }
 
 /**
- * The outbox table has one row for each event. Its index has only rows with `shard`. Relayed rows have none, so the
- * cost of reading the index does not grow with the table.
+ * The keys, index, stream and time to live of the outbox table, which has one row for each event. Rows leave the index
+ * when they are sent, so the cost of reading it does not grow with the table.
  */
 export const OUTBOX_TABLE: TableDefinition = {
   partitionKey: { name: 'pk', type: 'S' },
@@ -47,8 +47,8 @@ export const OUTBOX_TABLE: TableDefinition = {
 export const OPEN_INDEX = 'open'
 
 /**
- * The ledger table has one row for each event and handler. It says who has claimed the event, and how that ended. An
- * event that succeeds at once never gets into its index.
+ * The keys, index and time to live of the ledger table, which has one row for each event and handler. An event that
+ * succeeds at once never gets into its index.
  */
 export const LEDGER_TABLE: TableDefinition = {
   partitionKey: { name: 'pk', type: 'S' },

@@ -10,8 +10,7 @@ import { itemKey, type RowKey } from './row.ts'
 export const HEARTBEAT_PK = 'H#sweeper'
 
 /**
- * What the sweeper found when it last looked at the whole index. It is stored in the outbox table, without `shard` and
- * `expires`.
+ * What the sweeper found in its last whole run. It is stored in the outbox table, outside the index, and never expires.
  */
 export type Heartbeat = {
   /** When that run ended, in ms. */
@@ -25,7 +24,7 @@ export type Heartbeat = {
   readonly deadCountedAt?: number
   /** How long its relay keeps a relayed row, in seconds. Older versions do not store it. */
   readonly keepSeconds?: number
-  /** Names the stored routes of that run. Absent if it has not stored them, as in older versions. */
+  /** Names the stored routes of that run. Absent if it has not stored them, as in older versions. @hidden */
   readonly routesHash?: string
 }
 

@@ -72,11 +72,11 @@ export async function waitUntilIdle({ sources, activity, explain }: Watched, opt
 
 /** An event source for which `idle` waits. */
 export type Source = {
-  /** Describes what is left to do, for the error after a timeout. Empty if everything is done. */
+  /** Describes what is left to do, for the error after a timeout. Empty if everything is done. @hidden */
   readonly pending: () => string[]
-  /** Resolves when everything has been read that existed before the call. */
+  /** Resolves when everything has been read that existed before the call. @hidden */
   readonly catchUp: () => Promise<void>
-  /** Like `pending`, but reads a table. Called only if nothing else is left. */
+  /** Like `pending`, but reads a table. Called only if nothing else is left. @hidden */
   readonly remaining?: () => Promise<string[]>
   /** Stops reading, and waits for running invocations. */
   readonly stop: () => Promise<void>

@@ -16,6 +16,7 @@ import {
 /**
  * Compares a deployment with what this version needs. Returns errors first, then warnings. An empty list: everything is
  * fine.
+ * @hidden
  */
 export function checkDeployment(deployment: Deployment): readonly Finding[] {
   const { names, outboxTable, consumers } = deployment

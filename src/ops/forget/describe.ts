@@ -19,6 +19,7 @@ export type NamedEvent = Names & {
   readonly deadLetter?: true
 }
 
+/** The state of an event in one handler, such as `handled`, `retrying` or `dead`. @opaque */
 type HandlerStateName = Exclude<State, 'none' | 'alone' | 'exhausted'> | 'unknown'
 
 function stateName({ row }: Handling): HandlerStateName {

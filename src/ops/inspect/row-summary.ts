@@ -8,7 +8,7 @@ import { isOrderedKey, type RowKey, type RowNames, type RowState, rowNames, rowS
 /** A row of the outbox table without its data. Times are in ms since 1970, unless noted. */
 export type RowSummary = RowKey &
   PulledRow & {
-    /** The event's id. For a foreign row: the id in its message. */
+    /** The event's id. For a row of another program: the id in its message. */
     readonly id: string
     readonly state: RowState
     readonly source?: string
@@ -19,13 +19,14 @@ export type RowSummary = RowKey &
     readonly created?: number
     /** When the sweeper may send it. Absent for relayed and canceled rows. */
     readonly due?: number
+    /** @hidden */
     readonly shard?: string
     readonly region?: string
     /** How often it was redriven. */
     readonly redrives: number
     /** Destinations that have accepted the event while others have not. */
     readonly accepted: readonly string[]
-    /** The shard in which a dead row waited for workers. */
+    /** The shard in which a dead row waited for workers. @hidden */
     readonly origin?: string
     /** Why the row became dead. It stays after a redrive. */
     readonly failure?: string

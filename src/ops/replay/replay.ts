@@ -27,7 +27,7 @@ export type { ReplayedEvent, ReplayOptions }
 
 export type ReplaySummary = MaybeUnchecked &
   MaybeWarned & {
-    /** The round in which the handlers run: when the replay began, in ms. Absent in a dry run. */
+    /** When the replay began, in ms since 1970. Absent in a dry run. */
     readonly round?: number
     /** Events that this call has sent. In a dry run: events that would be sent. */
     readonly replayed: number

@@ -2,8 +2,9 @@ import { checkOptions, invalidSetting, isText } from '../../options.ts'
 import { keyText, type RowKey } from '../../table/row.ts'
 
 /**
- * The relay's own queues. Like the stream, they only say where to look: if a message is lost, the sweeper finds the
- * rows. Each function rejects if its message may not have been accepted.
+ * The relay's own queues, from `createSqsHints`. Their messages only say which rows to read: if one is lost, the
+ * sweeper finds the rows. Each function rejects if its message may not have been accepted.
+ * @opaque
  */
 export type HintQueues = {
   /** Sends to a FIFO queue, which gives the relay one message of a `groupId` at a time. */

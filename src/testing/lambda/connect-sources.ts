@@ -26,7 +26,9 @@ export type ScheduleConnection = FunctionOptions & {
 export type Connections = {
   /** Connects a function to the stream of a table, by default the outbox table. */
   readonly connectStream: (connection: StreamConnection) => Promise<StreamSource>
+  /** Connects a function to a queue. */
   readonly connectQueue: (connection: QueueConnection) => QueueSource
+  /** Invokes a function at a fixed interval. */
   readonly schedule: (connection: ScheduleConnection) => Schedule
 }
 

@@ -8,7 +8,10 @@ import { scaledClock, type TimeScale } from '../clocks.ts'
 import { withoutProfiles } from '../profiles.ts'
 import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda-events.ts'
 
-/** What another process needs to connect to a local AWS. It can be sent as JSON. */
+/**
+ * What another process needs to connect to a local AWS: `address` of `startLocalAws`. It can be sent as JSON.
+ * @opaque
+ */
 export type LocalAwsAddress = {
   readonly dynamoEndpoint: string
   readonly sqsEndpoint: string

@@ -1,6 +1,10 @@
 import { invalidSetting } from '../../options.ts'
 
-/** A filter pattern for Lambda's event filtering: nested objects that end in lists of rules. */
+/**
+ * A pattern of Lambda's event filtering: nested objects that end in lists of rules. A rule is a value, `prefix`,
+ * `suffix`, `exists`, `equals-ignore-case` or `anything-but`.
+ * @opaque
+ */
 export type FilterPattern = { readonly [key: string]: FilterPattern | readonly FilterRule[] }
 
 export type FilterRule =

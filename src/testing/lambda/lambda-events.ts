@@ -20,8 +20,10 @@ export type StreamAttribute =
   | { L: StreamAttribute[] }
   | { M: StreamImage }
 
+/** An item in a stream record: `{ pk: { S: 'text' } }`. Numbers are text, and bytes are Base64 text. @opaque */
 export type StreamImage = { [name: string]: StreamAttribute }
 
+/** A record of a DynamoDB stream, as Lambda passes it on. @opaque */
 export type StreamRecord = {
   eventID: string
   eventName: 'INSERT' | 'MODIFY' | 'REMOVE'
@@ -54,6 +56,7 @@ export type SqsMessageAttribute = {
   binaryListValues: string[]
 }
 
+/** A message from SQS, as Lambda passes it on. @opaque */
 export type SqsRecord = {
   messageId: string
   receiptHandle: string
@@ -92,8 +95,9 @@ export type LambdaContext = {
 }
 
 /**
- * A Lambda handler. It must return a promise, because there is no callback. The type is a method, so that it also
- * accepts handlers with the types of `@types/aws-lambda` or middy.
+ * A Lambda handler, `async (event, context) => …`. It must return a promise, because there is no callback. The type is
+ * a method, so that it also accepts handlers with the types of `@types/aws-lambda` or middy.
+ * @opaque
  */
 export type LambdaHandler<Event> = {
   handle(event: Event, context: LambdaContext, callback?: () => void): Promise<unknown> | unknown

@@ -30,6 +30,7 @@ const OPTIONS = { module: true, export: true, env: true, nodeArgs: true, onOutpu
 
 /** A handler that runs in child processes. Use it wherever you can pass a handler. */
 export type ProcessFunction = {
+  /** @hidden */
   readonly createRunner: <Event>(scale: TimeScale, env: Readonly<Record<string, string>>) => Runner<Event>
   /** Kills all processes that are running an invocation, with SIGKILL. Returns their number. */
   readonly kill: () => number

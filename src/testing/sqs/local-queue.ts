@@ -42,14 +42,22 @@ export type LocalQueue = {
   readonly url: string
   readonly arn: string
   readonly fifo: boolean
+  /** @hidden */
   readonly rules: () => QueueRules
+  /** @hidden */
   readonly visibilityMs: () => number
   readonly attributes: () => Readonly<Record<string, string>>
   readonly setAttributes: (attributes: Readonly<Record<string, string>>) => void
-  /** Adds a message without validation. Ignores it if its deduplication id was used in the last five minutes. */
+  /**
+   * Adds a message without validation. Ignores it if its deduplication id was used in the last five minutes.
+   * @hidden
+   */
   readonly accept: (message: Omit<WireEntry, 'Id'> | PlainMessage, moved?: MovedMessage) => AcceptedMessage
+  /** @hidden */
   readonly receive: (max: number, visibilityMs?: number) => StoredMessage[]
+  /** @hidden */
   readonly delete: (handle: string) => HandleResult
+  /** @hidden */
   readonly changeVisibility: (handle: string, visibilityMs: number) => HandleResult
   readonly depth: () => QueueDepth
   /** The counts that `GetQueueAttributes` reports. The same as `depth`, unless you call `setCountLag`. */
@@ -62,13 +70,14 @@ export type LocalQueue = {
   /**
    * When the next hidden message becomes visible, after `since`. Pass the time before your last `receive`. Otherwise
    * you miss messages that became visible in between.
+   * @hidden
    */
   readonly nextVisibleAt: (since: number) => number | undefined
   /** Deletes all messages, and forgets their deduplication ids. */
   readonly purge: () => void
-  /** While true, `receive` returns no messages. */
+  /** While true, `receive` returns no messages. @hidden */
   readonly setOutage: (down: boolean) => void
-  /** Calls `listener` when there may be a message to receive. Returns a function that removes the listener. */
+  /** Calls `listener` when there may be a message to receive. Returns a function that removes the listener. @hidden */
   readonly onChange: (listener: () => void) => () => void
 }
 

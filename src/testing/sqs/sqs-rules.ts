@@ -2,6 +2,7 @@
 
 export type WireAttribute = { DataType: string; StringValue?: string; BinaryValue?: string }
 
+/** A message as an entry of `SendMessageBatch` has it: `Id`, `MessageBody`, `MessageGroupId` and so on. @opaque */
 export type WireEntry = {
   Id: string
   MessageBody: string
