@@ -1,18 +1,20 @@
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
-import { isClosed, isDone, nextTry, openState, redrivenAt, stateOf } from '../ledger/state.ts'
+import { isDone, nextTry, redrivenAt, stateOf } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/dead-letters/dead-item.ts'
 import type { Chain, ChainEvent } from '../ops/inspect/chain.ts'
 import { pauseText } from '../ops/inspect/concerns.ts'
+import type { HandlerProgress, Owed } from '../ops/inspect/owed.ts'
 import type { HistoryEntry, RowSummary } from '../ops/inspect/row-summary.ts'
 import type { EventView } from '../ops/inspect/show-event.ts'
 import type { Blocker } from '../ops/inspect/waits-behind.ts'
+import { nameInHandler, nameInOutbox } from '../ops/state-names.ts'
 import { count, shellWord, time } from '../ops/words.ts'
 import { rowNames } from '../table/row.ts'
 import { type Field, renderFields, renderLines, renderUnchecked } from './render.ts'
 
 export function renderEvent(view: EventView, width: number): string {
-  const { id, row, event, body, handlers, deadLetters, chain, waitsBehind = [], pauses = [] } = view
+  const { id, row, event, body, handlers, deadLetters, chain, owedBy, waitsBehind = [], pauses = [] } = view
   const { source, key, group, sequence, type }: Names = event ?? { ...(row && rowNames(row)) }
   const head: readonly Field[] = [
     ['event', shellWord(id), 'exact'],
@@ -21,17 +23,22 @@ export function renderEvent(view: EventView, width: number): string {
     ['sequence', sequence?.toString()],
     ['type', type || row?.type],
     ...(row === undefined ? [] : rowFields(row)),
+    ['owed by', owedBy.map(({ name }) => name).join(', ') || undefined],
     ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),
     ...pauses.map((pause): Field => ['pause', pauseText(pause)]),
   ]
-  const isUnseen = handlers.length + deadLetters.length + waitsBehind.length === 0 && row?.state === 'relayed'
+  const isUnseen =
+    handlers.length + owedBy.length + deadLetters.length + waitsBehind.length === 0 && row?.state === 'relayed'
   const unexplained = deadLetters.filter(
     ({ handler }) => !handlers.some(({ name, status }) => name === handler && status !== 'done'),
   )
   const parts = [
-    ...[head, ...handlers.map(handlerFields), ...unexplained.map(letterFields)].map((fields) =>
-      renderFields(fields, width),
-    ),
+    ...[
+      head,
+      ...handlers.map(handlerFields),
+      ...withoutRow(view).map(missingFields),
+      ...unexplained.map(letterFields),
+    ].map((fields) => renderFields(fields, width)),
     isUnseen ? 'No known handler has started it.\n' : '',
     chain === undefined ? '' : renderChain(chain, id, width),
     renderUnchecked(view, width),
@@ -52,7 +59,7 @@ export function namesText({ type, source, key, group, sequence }: Names): string
 function stateText({ row, forgotten }: EventView): string {
   if (row === undefined)
     return `no row found: it has expired, is in another outbox, or needs --scan${forgotten ? '. The event was forgotten' : ''}`
-  const state = row.state === 'relayed' && row.history.at(-1)?.action === 'discard' ? 'discarded' : row.state
+  const state = nameInOutbox(row)
   return row.forgotten === undefined ? state : `${state}, data deleted ${time(row.forgotten)}`
 }
 
@@ -82,9 +89,25 @@ function blockerText(blocker: Blocker): string {
   return `${shellWord(id)} (${namesText(blocker)}), ${state} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
 }
 
-/** A row that an operator has closed is not shown as done, because its handler has not finished. */
 function handlerState(row: HandlerState): string {
-  return isClosed(row) || stateOf(row) === 'redriven' ? stateOf(row) : openState(row)
+  return nameInHandler(stateOf(row))
+}
+
+function withoutRow({ owedBy, skippedBy = [] }: Owed): readonly HandlerProgress[] {
+  return [...owedBy.filter(({ state }) => state === 'not started'), ...skippedBy]
+}
+
+/** For example `retrying: Error: down`. */
+export function progressText({ state, reason }: HandlerProgress): string {
+  if (state === 'skipped') return 'skipped: a version without this handler took the event'
+  return reason === undefined ? state : `${state}: ${reason}`
+}
+
+function missingFields(handler: HandlerProgress): readonly Field[] {
+  return [
+    ['handler', handler.name],
+    ['  status', progressText(handler)],
+  ]
 }
 
 function handlerFields(row: HandlerState): readonly Field[] {
@@ -142,15 +165,18 @@ function renderChain({ events, page, more, earlier }: Chain, own: string, width:
       Boolean,
     )
     const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}\n`
-    const where = state === 'relayed' && handlers.length > 0 ? '' : `  ${state ?? 'no row'}`
+    const missing = withoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
+    const isUnseen = handlers.length + missing.length === 0
+    const where =
+      state === 'relayed' && !isUnseen ? '' : `  ${state === undefined ? 'no row' : nameInOutbox({ state })}`
     const states = handlers.map(
       (row): Field => [
         `${indent}  ${row.name}`,
         isDone(row) || row.failure === undefined ? handlerState(row) : `${handlerState(row)}: ${row.failure}`,
       ],
     )
-    const unseen = handlers.length === 0 && state === 'relayed' ? ', no handler has it' : ''
-    return `${title}${indent}  ${shellWord(id)}${where}${unseen}\n${renderFields(states, width)}`
+    const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''
+    return `${title}${indent}  ${shellWord(id)}${where}${unseen}\n${renderFields([...states, ...missing], width)}`
   }
   const troubled = events.filter(
     ({ state, handlers }) =>

@@ -1,5 +1,6 @@
 import { marshalItem } from '../aws/marshal.ts'
 import { errorName, memberOf } from '../errors.ts'
+import { formatSequence } from '../event/event.ts'
 import { given, invalidSetting } from '../options.ts'
 import { OPEN_INDEX } from '../table/definition.ts'
 import { queryPages, readRows } from './dynamo-reads.ts'
@@ -68,6 +69,53 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
       yield* entries.filter(({ state }) => list === 'dead' || state !== 'dead')
     }
   }
+}
+
+type GroupRange = {
+  readonly list: OpenList
+  readonly group: { readonly source: string; readonly group: string }
+  /** The lowest sequence. */
+  readonly from: number
+  /** How many sequences to read for each handler. */
+  readonly limit: number
+}
+
+/**
+ * Lists the next events of one group for each handler. Without a handler's name, {@link listOpen} reads the entries of
+ * all groups in the shard. This jumps from one handler to the next instead, with two queries for each.
+ */
+export async function listOpenInGroup(
+  table: LedgerTable,
+  { list, group, from, limit }: GroupRange,
+): Promise<readonly OpenEntry[]> {
+  const hash = groupHash(group)
+  const shard = shardOf(hash)
+  const handlerBehind = async (place: string): Promise<string | undefined> => {
+    const pages = queryPages(table, {
+      IndexName: OPEN_INDEX,
+      KeyConditionExpression: 'openShard = :shard AND openKey > :place',
+      ExpressionAttributeValues: marshalItem({ ':shard': shardName(list, shard), ':place': place }),
+      Limit: 1,
+    })
+    for await (const [item] of pages) if (item !== undefined) return String(item['openKey']).split(' ', 1)[0]
+    return undefined
+  }
+  const found: OpenEntry[] = []
+  for (
+    let handler = await handlerBehind(' ');
+    handler !== undefined;
+    handler = await handlerBehind(`${handler} ${END}`)
+  ) {
+    const sequences = new Set<number>()
+    const after = `${shard} ${handler} ${hash} ${formatSequence(from)}`
+    for await (const entry of listOpen(table, { list, handler, group, after, pageSize: 2 * limit + 2 })) {
+      const sequence = entry.event?.sequence
+      if (sequence === undefined) continue
+      if (sequences.add(sequence).size > limit) break
+      found.push(entry)
+    }
+  }
+  return found
 }
 
 /** Gets the items of a shard in order. Keeps open rows, and letters that do not stand behind such a row. */

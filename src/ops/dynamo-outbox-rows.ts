@@ -13,6 +13,7 @@ import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../table/heartbeat.
 import { type GroupRange, groupQuery } from '../table/queries.ts'
 import { bodyOf, identify, keyOf, numberOf } from '../table/read-row.ts'
 import { groupKey, itemKey, type RowKey, rowKey, rowNames, rowState } from '../table/row.ts'
+import { readSent, type Sent } from '../table/sent.ts'
 import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from './inspect/row-summary.ts'
 import type { CheckedSystem } from './system.ts'
 
@@ -24,7 +25,11 @@ export type IndexedRow = RowKey & {
   readonly created?: number
 }
 
-export type FoundRow = { readonly summary: RowSummary; readonly body: string | undefined }
+export type FoundRow = {
+  readonly summary: RowSummary
+  readonly body: string | undefined
+  readonly sent?: Sent | undefined
+}
 
 type Item = Record<string, AttributeValue>
 
@@ -100,7 +105,7 @@ export async function readRow(system: CheckedSystem, key: RowKey): Promise<Found
 
 /** The event in an item, if it is one. */
 export function foundRow(item: Item): FoundRow[] {
-  return summaryOf(item).map((summary) => ({ summary, body: bodyOf(item['body']) }))
+  return summaryOf(item).map((summary) => ({ summary, body: bodyOf(item['body']), sent: readSent(item) }))
 }
 
 /** Reads the rows of a group without their data, in order, and only as far as the caller goes. */
@@ -117,6 +122,24 @@ export async function* groupRows(
     yield* (page.Items ?? []).flatMap(summaryOf)
     from = page.LastEvaluatedKey
   } while (from !== undefined)
+}
+
+/** Reads up to `limit` whole rows of a group, in order, from a sort key on. Their bodies stay packed: see {@link foundRow}. */
+export async function readGroupItems(
+  { dynamo, outboxTable }: CheckedSystem,
+  group: { readonly source: string; readonly group: string },
+  { from, limit }: { readonly from: string; readonly limit: number },
+): Promise<readonly Item[]> {
+  if (outboxTable === undefined) return []
+  const items: Item[] = []
+  let after: Item | undefined
+  do {
+    const query = groupQuery(outboxTable, { pk: groupKey(group), from, limit: limit - items.length })
+    const page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: after }))
+    items.push(...(page.Items ?? []).filter((item) => rowNames(keyOf(item) ?? { pk: '', sk: '' }) !== undefined))
+    after = page.LastEvaluatedKey
+  } while (after !== undefined && items.length < limit)
+  return items
 }
 
 /** Finds the sources whose rows wait for workers, in the first 1 MB of the index. `whole`: that was all of it. */

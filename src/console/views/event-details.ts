@@ -32,6 +32,8 @@ export async function readEventDetails(
     id,
     depth: 0,
     handlers,
+    owedBy: view.owedBy,
+    ...given({ skippedBy: view.skippedBy }),
     ...namesOf(event ?? row),
     ...given({ state: row?.state, created: row?.created }),
   }

@@ -6,22 +6,24 @@ import { type Names, namesOf } from '../dead-letters/dead-item.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { type FoundEvent, readKnown } from './find-event.ts'
+import type { FindProgress, Owed } from './owed.ts'
 
 /** An event in a tree of causes and effects. */
-export type ChainEvent = Names & {
-  readonly id: string
-  /** 0 for the first event of the tree. */
-  readonly depth: number
-  /** The event whose handler wrote this one, and that handler. */
-  readonly cause?: string
-  readonly writtenBy?: string
-  /** Of its row. Absent if the row has expired, or is in another outbox. */
-  readonly state?: RowState
-  /** In ms since 1970. */
-  readonly created?: number
-  readonly forgotten?: true
-  readonly handlers: readonly HandlerState[]
-}
+export type ChainEvent = Names &
+  Owed & {
+    readonly id: string
+    /** 0 for the first event of the tree. */
+    readonly depth: number
+    /** The event whose handler wrote this one, and that handler. */
+    readonly cause?: string
+    readonly writtenBy?: string
+    /** Of its row. Absent if the row has expired, or is in another outbox. */
+    readonly state?: RowState
+    /** In ms since 1970. */
+    readonly created?: number
+    readonly forgotten?: true
+    readonly handlers: readonly HandlerState[]
+  }
 
 export type Chain = {
   /** Depth first: each event is followed by its effects. */
@@ -79,6 +81,7 @@ export async function readChain(
   system: CheckedSystem,
   event: FoundEvent,
   { page, pageSize, signal }: { readonly page: number; readonly pageSize: number; readonly signal?: AbortSignal },
+  findProgress: FindProgress,
 ): Promise<Chain | undefined> {
   if (event.names?.cause === undefined && effectsOf(event).length === 0) return undefined
   const top = (await readCauses(system, event, Math.floor(pageSize / 2))).at(-1) ?? event
@@ -92,9 +95,16 @@ export async function readChain(
     else steps.push(step)
   }
   const describe = async ({ names: known, ...step }: Step): Promise<ChainEvent> => {
-    const { names, row, handlings, forgotten } = step.id === event.id ? event : await readKnown(system, step.id, known)
+    const found = step.id === event.id ? event : await readKnown(system, step.id, known)
+    const { names, row, handlings, forgotten } = found
     const facts = given({ state: row?.summary.state, created: row?.summary.created, forgotten: forgotten || undefined })
-    return { ...step, ...namesOf(names), ...facts, handlers: handlings.flatMap((one) => one.row ?? []) }
+    return {
+      ...step,
+      ...namesOf(names),
+      ...facts,
+      ...findProgress(found),
+      handlers: handlings.flatMap((one) => one.row ?? []),
+    }
   }
   return { events: await Promise.all(steps.map(describe)), page, more, ...given({ earlier: top.names?.cause }) }
 }

@@ -12,6 +12,7 @@ import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { type Chain, readChain } from './chain.ts'
 import { checkRef, type EventRef, type FoundEvent, findEvent } from './find-event.ts'
 import { NO_LEDGER } from './list-retries.ts'
+import { type Owed, readProgress } from './owed.ts'
 import { readPastedRef } from './resolve-ids.ts'
 import type { RowSummary } from './row-summary.ts'
 import { type Search, type SearchOptions, searchQueues } from './search.ts'
@@ -39,29 +40,30 @@ const OPTIONS = {
 const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
 const PAGE_SIZE = { min: 1, max: 1000, default: 50, unit: 'events' }
 
-export type EventView = MaybeUnchecked & {
-  readonly id: string
-  /** Its source, type, key and group. Absent if the message is not an event. */
-  readonly event?: EventNames
-  /** Absent if the row has expired, was never written, or cannot be found by its id without a scan. */
-  readonly row?: RowSummary
-  /** The event as CloudEvents JSON. Only with `data`. */
-  readonly body?: string
-  /** What each handler has done with the event. */
-  readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
-  /** Its dead letters, also parked ones. */
-  readonly deadLetters: readonly DeadItem[]
-  readonly waitsBehind?: readonly Blocker[]
-  /** Pauses of handlers that have not finished it. They matter if these handlers take its type. */
-  readonly pauses?: readonly PauseState[]
-  /** What caused it, and what it caused. */
-  readonly chain?: Chain
-  readonly forgotten?: true
-}
+export type EventView = MaybeUnchecked &
+  Owed & {
+    readonly id: string
+    /** Its source, type, key and group. Absent if the message is not an event. */
+    readonly event?: EventNames
+    /** Absent if the row has expired, was never written, or cannot be found by its id without a scan. */
+    readonly row?: RowSummary
+    /** The event as CloudEvents JSON. Only with `data`. */
+    readonly body?: string
+    /** What each handler has done with the event. Those that have not started are only in `owedBy`. */
+    readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
+    /** Its dead letters, also parked ones. */
+    readonly deadLetters: readonly DeadItem[]
+    readonly waitsBehind?: readonly Blocker[]
+    /** Pauses of handlers that have not finished it. They matter if these handlers take its type. */
+    readonly pauses?: readonly PauseState[]
+    /** What caused it, and what it caused. */
+    readonly chain?: Chain
+    readonly forgotten?: true
+  }
 
 /**
- * Shows one event: its row, what each handler and each operator has done, its dead letters, what it waits for, and its
- * causes and effects. Undefined if it finds nothing.
+ * Shows one event: its row, what each handler and each operator has done, which handlers still owe it, its dead
+ * letters, what it waits for, and its causes and effects. Undefined if it finds nothing.
  *
  * It reads the dead-letter queues only if the tables cannot say where the event is. Nobody else can receive these
  * messages in the meantime.
@@ -86,8 +88,9 @@ export async function showEvent(
   const { id, names, row, handlings, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
   if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return undefined
+  const findProgress = await readProgress(checked, unchecked)
   const [chain, blockers, pauses] = await Promise.all([
-    readChain(checked, event, { ...options, ...paging }),
+    readChain(checked, event, { ...options, ...paging }, findProgress),
     findBlockers(checked, event, unchecked),
     readPauses(checked, unchecked),
   ])
@@ -100,6 +103,7 @@ export async function showEvent(
     id,
     ...given({ event: names, row: row?.summary }),
     ...given({ body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined }),
+    ...findProgress(event),
     handlers: handlings.flatMap((one) =>
       one.row === undefined ? [] : [{ ...one.row, ledgerTable: one.ledger.tableName }],
     ),

@@ -17,12 +17,26 @@ export async function* openEntries(
     yield* listOpen(ledger, options)
   } catch (error) {
     if (options.signal?.aborted) return
-    if (!isIndexMissing(error) && !isDenied(error)) throw error
-    const why = isDenied(error)
-      ? 'that needs dynamodb:Query on its index `open`, and dynamodb:BatchGetItem'
-      : 'it has no index `open` yet. `dynamodb-outbox doctor` says how to add it'
-    unchecked.add(`retries and stored dead letters in table ${ledger.tableName}: ${why}`)
+    noteUnlisted(error, ledger, unchecked)
   }
+}
+
+/** Awaits a read of the index. If it is missing or may not be read, the result is undefined, and `unchecked` says so. */
+export function ifListed<Result>(
+  read: Promise<Result>,
+  ledger: LedgerTable,
+  unchecked: Unchecked,
+): Promise<Result | undefined> {
+  return read.catch((error: unknown) => noteUnlisted(error, ledger, unchecked))
+}
+
+/** Throws any other error again. */
+function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: Unchecked): undefined {
+  if (!isIndexMissing(error) && !isDenied(error)) throw error
+  const why = isDenied(error)
+    ? 'that needs dynamodb:Query on its index `open`, and dynamodb:BatchGetItem'
+    : 'it has no index `open` yet. `dynamodb-outbox doctor` says how to add it'
+  unchecked.add(`retries and stored dead letters in table ${ledger.tableName}: ${why}`)
 }
 
 /**

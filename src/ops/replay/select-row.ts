@@ -81,6 +81,10 @@ export function identityOf(row: PendingRow): { readonly id: string; readonly typ
  * The earliest time at which a handler can have got the event, in ms. Firing and a redrive set `due` again. But a
  * destination in `accepted` may have had the event long before.
  */
-export function firstDelivery({ created = 0, due = 0, accepted }: PendingRow): number {
+export function firstDelivery({
+  created = 0,
+  due = 0,
+  accepted,
+}: Pick<PendingRow, 'created' | 'due' | 'accepted'>): number {
   return accepted.size > 0 ? created : Math.max(created, due - GRACE_MS)
 }

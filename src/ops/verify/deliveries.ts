@@ -90,7 +90,12 @@ function keptEvent(image: RowImage, key: RowKey): KeptEvent | undefined {
   }
 }
 
-function whyUnknown({ first }: KeptEvent, recipient: Recipient, now: number): UnknownReason | undefined {
+/** Why the ledger of a consumer cannot say what became of an event. Undefined if it can. */
+export function whyUnknown(
+  { first }: Pick<SentEvent, 'first'>,
+  recipient: Recipient,
+  now: number,
+): UnknownReason | undefined {
   if ([...seenSince(recipient, first), ...currentOf(recipient)].some(({ decodeFirst }) => decodeFirst)) return 'decoded'
   return recipient.manifests.some(({ keepSeconds }) => now - first > keepSeconds * 1000) ? 'too-old' : undefined
 }

@@ -44,7 +44,7 @@ export async function glance(
 type Identity = Pick<KeptEvent, 'id'> & Partial<Pick<KeptEvent, 'ownId' | 'source' | 'life'>>
 
 /** An event of another source may have the same id, and an earlier event may have had the same hashed id. */
-function isOf({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
+export function isOf({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
   const isSameSource = source === undefined || (row.event?.source ?? source) === source
   return isSameSource && (life === undefined || (row.round ?? life) >= life)
 }

@@ -3,7 +3,7 @@ import { queueHash } from '../../table/sent.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { unroutedNotes } from '../unrouted.ts'
-import { readWiring, type WiredConsumer } from '../wiring.ts'
+import { readWiring, type WiredConsumer, type Wiring } from '../wiring.ts'
 import type { Versions } from './judge.ts'
 
 /** A consumer as `verify` follows it. */
@@ -15,7 +15,7 @@ export type Recipient = Omit<WiredConsumer, 'manifests'> &
     readonly owns: (handler: string) => boolean
   }
 
-export type Recipients = {
+export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
   readonly all: readonly Recipient[]
   /** A note for each that handles a type which no route sends to it. */
   readonly unrouted: readonly string[]
@@ -52,6 +52,8 @@ export async function readRecipients(
   const regions = new Map<string | undefined, ReadonlyMap<string, readonly Recipient[]>>()
   return {
     all,
+    others,
+    routes: wiring.routes,
     unrouted: unroutedNotes(wiring),
     of: (hash, region) => {
       if (!regions.has(region)) regions.set(region, byQueue(all, region))

@@ -74,6 +74,10 @@ const ARGUMENTS: Record<string, unknown[][]> = {
     [system, id, odd],
     [system, { ...id, ...odd }],
   ],
+  showGroup: [
+    [system, { source: 'shop', group: 'g' }, odd],
+    [system, { source: 'shop', group: 'g', ...odd }],
+  ],
   forget: [
     [system, id, odd],
     [system, { ...id, ...odd }, { by: 'a' }],
