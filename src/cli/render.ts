@@ -1,7 +1,7 @@
 import Table from 'cli-table3'
 import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
 import type { MaybeUnchecked } from '../ops/unchecked.ts'
-import { count } from '../ops/words.ts'
+import { scanText } from '../ops/words.ts'
 import { pagesOf } from '../pages.ts'
 import type { Io } from './io.ts'
 
@@ -154,16 +154,4 @@ export function consentToScan(io: Io): (estimate: ScanEstimate) => boolean {
     io.err(`Reading the whole table: ${scanText(estimate)}.\n`)
     return !io.signal.aborted
   }
-}
-
-/** For example `about 1,200 rows, 1.4 MB, 180 read units`. */
-export function scanText({ rows, bytes, readUnits }: ScanEstimate): string {
-  return `about ${count(rows, 'row')}, ${size(bytes)}, ${count(readUnits, 'read unit')}`
-}
-
-function size(bytes: number): string {
-  const megabytes = bytes / 1024 ** 2
-  return megabytes < 1
-    ? `${Math.ceil(bytes / 1024)} KB`
-    : `${megabytes.toLocaleString('en', { maximumFractionDigits: 1 })} MB`
 }

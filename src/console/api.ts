@@ -4,11 +4,14 @@ import type { Names } from '../ops/dead-letters/dead-item.ts'
 import type { DeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
 import type { Finding } from '../ops/doctor/deployment.ts'
 import type { RetryList } from '../ops/inspect/list-retries.ts'
+import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
 import type { EventView } from '../ops/inspect/show-event.ts'
 import type { OutboxStatus, Pulse } from '../ops/inspect/status.ts'
 import type { MaybeUnchecked } from '../ops/unchecked.ts'
 import type { CommitResult } from '../outbox/commit.ts'
 import type { HandlerResult } from './describe-state.ts'
+import type { VerifyRun } from './verify-runs.ts'
+import type { Cause } from './views/causes.ts'
 
 export type About = {
   /** The page can change something only in `dev`. */
@@ -103,24 +106,35 @@ export type EventDetails = EventView & {
 
 export type MapHandler = {
   readonly name: string
+  /** Empty if its types are not known. */
   readonly takes: readonly string[]
+  /** The types that it has written. Only `dev` knows them. */
   readonly writes: readonly string[]
+  /** Those of `takes` that no route sends to it. Absent if there are none, or if the routes are not known. */
+  readonly unrouted?: readonly string[]
+}
+
+export type MapConsumer = {
+  readonly name: string
+  /** Its file in `dev`, or the routes that lead to it. */
+  readonly detail: string
+  readonly handlers: readonly MapHandler[]
+  /** What is not known about it. */
+  readonly note?: string
 }
 
 export type SystemMap = MaybeUnchecked & {
-  /** Sources whose events no known handler has written. */
+  /**
+   * The sources that the routes name. An empty `name` stands for any source, and empty `types` for all. In `dev`: the
+   * sources whose events no known handler has written.
+   */
   readonly sources: readonly { readonly name: string; readonly types: readonly string[] }[]
-  readonly consumers: readonly {
-    readonly name: string
-    /** Its file in `dev`, or the routes that lead to it. */
-    readonly detail: string
-    readonly handlers: readonly MapHandler[]
-  }[]
-  /** Events go from this source or handler to that handler. */
+  readonly consumers: readonly MapConsumer[]
+  /** Events go from this source or handler to that handler. Only `dev` knows the links between handlers. */
   readonly links: readonly { readonly kind: 'source' | 'handler'; readonly from: string; readonly to: string }[]
   /** Destinations that are not the queue of a known consumer, with their routes. */
   readonly others: readonly { readonly name: string; readonly detail: string }[]
-  /** Only a part of the ledgers was read, so a rare handler or link may be missing. */
+  /** @deprecated Always false: the map does not come from a sample. */
   readonly sampled: boolean
 }
 
@@ -128,7 +142,7 @@ export type SystemMap = MaybeUnchecked & {
 export type Answers = {
   readonly about: About
   readonly pulse: Pulse
-  readonly status: OutboxStatus
+  readonly status: OutboxStatus & { readonly causes: readonly Cause[] }
   readonly map: SystemMap
   readonly events: EventList
   readonly event: EventDetails
@@ -136,6 +150,8 @@ export type Answers = {
   readonly timers: EventList
   readonly 'dead-letters': DeadLetters
   readonly findings: { readonly findings?: readonly Finding[] }
+  readonly verify: { readonly run?: VerifyRun }
+  readonly 'verify-estimate': { readonly estimate?: ScanEstimate }
   /** Only in `dev`: the latest event of a type, to start a new one from. Empty if there is none. */
   readonly 'last-event': { readonly source?: string; readonly group?: string; readonly data?: unknown }
 }

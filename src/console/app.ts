@@ -13,6 +13,8 @@ import { readPulse } from '../ops/inspect/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
 import { given } from '../options.ts'
 import type { About, Answers, DevTools } from './api.ts'
+import { createVerifyRuns, type VerifyAct } from './verify-runs.ts'
+import { readDevMap } from './views/dev-map.ts'
 import { readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { readHealth } from './views/health.ts'
@@ -32,6 +34,8 @@ export type ConsoleOptions = {
   readonly deployment?: () => Promise<Deployment>
   /** Without it, the page changes nothing. */
   readonly dev?: DevTools
+  /** Aborts when the server stops, and ends a run of `verify`. */
+  readonly closed?: AbortSignal
 }
 
 const FILES = {
@@ -74,6 +78,7 @@ export function createConsoleApp(options: ConsoleOptions): Hono {
   )
   app.onError((error, c) => c.json({ error: explain(error) }, isOutboxError(error) ? 400 : 502))
   addReads(app, options)
+  addVerify(app, options)
   if (dev !== undefined) addActions(app, options.system, dev)
   app.all('/api/*', (c) => c.json({ error: 'Not found.' }, 404))
   for (const [path, type] of Object.entries(FILES))
@@ -98,7 +103,7 @@ function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions)
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
   answer('status', () => readHealth(checked, dev))
-  answer('map', () => readMap(checked, dev?.files() ?? [], deployment))
+  answer('map', () => (dev === undefined ? readMap(checked, deployment) : readDevMap(checked, dev.files())))
   answer('retries', (c) => listRetries(system, after(c)))
   answer('timers', () => listTimers(checked))
   answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
@@ -108,14 +113,35 @@ function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions)
   if (dev !== undefined) answer('last-event', (c) => readLastEvent(checked, c.req.query('type') ?? ''))
 }
 
-function addActions(app: Hono, system: OutboxSystem, { send, retry }: DevTools): void {
-  const act = (name: string, run: (input: never) => Promise<unknown>) =>
+/** Who is recorded for what the page does. */
+const by = 'console'
+
+function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) => void {
+  return (name, run) =>
     app.post(`/api/${name}`, bodyLimit({ maxSize: MAX_BODY_BYTES }), async (c) =>
       c.json((await run((await c.req.json()) as never)) ?? {}),
     )
+}
+
+/** A check changes nothing, but it reads the whole table. So only a POST starts one. */
+function addVerify(app: Hono, { system, explain, closed, dev }: ConsoleOptions): void {
+  const runs = createVerifyRuns(checkSystem('console', system), explain, closed)
+  app.get('/api/verify', (c) => c.json(given({ run: runs.latest() }) satisfies Answers['verify']))
+  app.get('/api/verify-estimate', async (c) =>
+    c.json(given({ estimate: await runs.estimate() }) satisfies Answers['verify-estimate']),
+  )
+  const act = actionsOf(app)
+  act('verify', runs.start)
+  act('verify-stop', runs.stop)
+  if (dev === undefined) return
+  for (const action of ['repair', 'accept'] as const)
+    act(action, (request: VerifyAct) => runs.act(action, { ...request, by }))
+}
+
+function addActions(app: Hono, system: OutboxSystem, { send, retry }: DevTools): void {
+  const act = actionsOf(app)
   act('send', send)
   act('retry', ({ id }: { readonly id: string }) => retry(id))
-  const by = 'console'
   act('redrive', async (choice: Omit<RedriveOptions, 'by'>) => {
     let [overtaken, queuedBehind] = [0, 0]
     const onOutcome = (outcome: RedriveOutcome): void => {

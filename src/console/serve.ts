@@ -16,7 +16,7 @@ const DEFAULT_PORT = 4870
 
 /** Serves the console on 127.0.0.1 only. Throws `EADDRINUSE` if `port` is in use. Default: 4870, or any free port. */
 export async function serveConsole(
-  options: Omit<ConsoleOptions, 'host' | 'token'>,
+  options: Omit<ConsoleOptions, 'host' | 'token' | 'closed'>,
   port?: number,
 ): Promise<RunningConsole> {
   const server = createServer()
@@ -28,10 +28,12 @@ export async function serveConsole(
   // `URL` leaves out port 80, as browsers do.
   const { host } = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   const token = randomBytes(24).toString('base64url')
-  server.on('request', getRequestListener(createConsoleApp({ ...options, host, token }).fetch))
+  const closing = new AbortController()
+  server.on('request', getRequestListener(createConsoleApp({ ...options, host, token, closed: closing.signal }).fetch))
   return {
     url: (path = '/') => `http://${host}${path}#${token}`,
     stop: async () => {
+      closing.abort()
       server.close()
       server.closeAllConnections()
     },

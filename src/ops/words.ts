@@ -45,3 +45,15 @@ export function shellWord(text: string): string {
 export function groupText({ source = '', group }: { readonly source?: string; readonly group?: string }): string {
   return group === undefined ? 'a group' : `group ${shellWord(group)} of ${shellWord(source)}`
 }
+
+/** For example `about 1,200 rows, 1.4 MB, 180 read units`. */
+export function scanText({ rows, bytes, readUnits }: Readonly<Record<'rows' | 'bytes' | 'readUnits', number>>): string {
+  return `about ${count(rows, 'row')}, ${size(bytes)}, ${count(readUnits, 'read unit')}`
+}
+
+function size(bytes: number): string {
+  const megabytes = bytes / 1024 ** 2
+  return megabytes < 1
+    ? `${Math.ceil(bytes / 1024)} KB`
+    : `${megabytes.toLocaleString('en', { maximumFractionDigits: 1 })} MB`
+}

@@ -7,6 +7,7 @@ import { EventScreen } from './screens/event.tsx'
 import { OverviewScreen } from './screens/overview.tsx'
 import { RetriesScreen } from './screens/retries.tsx'
 import { TimersScreen } from './screens/timers.tsx'
+import { VerifyScreen } from './screens/verify.tsx'
 import { keepToken, useAnswer } from './server.ts'
 import { StatusContext, totalsOf } from './status.ts'
 
@@ -36,9 +37,10 @@ function Screens() {
   }, [title])
   const screens = [
     { address: '/', name: 'Overview' },
-    { address: '/retries', name: 'Retries', count: totals?.retrying, state: 'waits' },
+    { address: '/retries', name: 'Retries', count: totals && totals.retrying + totals.waiting, state: 'retrying' },
     { address: '/dead-letters', name: 'Dead letters', count: totals?.dead, state: 'dead' },
-    { address: '/timers', name: 'Timers', count: status?.waiting.count, state: '' },
+    { address: '/timers', name: 'Scheduled', count: status?.waiting.count, state: '' },
+    { address: '/verify', name: 'Verify', count: status?.verified?.unaccounted, state: 'bad' },
   ]
   return (
     <StatusContext.Provider value={{ status, error: error.value }}>
@@ -58,6 +60,7 @@ function Screens() {
           <Route path="/retries" component={RetriesScreen} />
           <Route path="/dead-letters" component={DeadLettersScreen} />
           <Route path="/timers" component={TimersScreen} />
+          <Route path="/verify" component={VerifyScreen} />
           <Route path="/event" component={EventScreen} />
           <Route path="/events/:id" component={EventScreen} />
           <Route path="/events/:source/:key" component={EventScreen} />

@@ -9,11 +9,16 @@ export const StatusContext = createContext<{
   readonly error?: string | undefined
 }>({})
 
-export function totalsOf({ handlers, dead, consumers }: Status): Record<'retrying' | 'dead' | 'parked', number> {
+export function totalsOf({
+  handlers,
+  dead,
+  consumers,
+}: Status): Record<'retrying' | 'waiting' | 'dead' | 'parked', number> {
   const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
   const copies = sum(consumers.map(({ deadLetters }) => deadLetters.visible + deadLetters.inFlight))
   return {
-    retrying: sum(handlers.map(({ retrying, waiting }) => retrying + waiting)),
+    retrying: sum(handlers.map(({ retrying }) => retrying)),
+    waiting: sum(handlers.map(({ waiting }) => waiting)),
     dead: dead.count + (sum(handlers.map((handler) => handler.dead)) || copies),
     parked: sum(handlers.map(({ parked }) => parked)),
   }

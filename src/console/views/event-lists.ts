@@ -15,7 +15,7 @@ import { given } from '../../options.ts'
 import type { Answers, DevTools, EventLine, EventList } from '../api.ts'
 import { describeState, worstState } from '../describe-state.ts'
 import { awaitedHandlers } from './event-details.ts'
-import { sampleLedgers } from './sample-ledgers.ts'
+import { readLocalLedgers } from './local-ledgers.ts'
 
 const MAX_LINES = 200
 /** The name of a timer is in the body, so each costs one more read. */
@@ -80,8 +80,8 @@ function scanLocalRows(system: CheckedSystem): Promise<RowList> {
 }
 
 async function listLocalEvents(system: CheckedSystem, dev: DevTools): Promise<EventList> {
-  const [{ rows, more }, ledger] = await Promise.all([scanLocalRows(system), sampleLedgers(system, true)])
-  const handlings = Map.groupBy(ledger.rows, ({ id }) => id)
+  const [{ rows, more }, ledger] = await Promise.all([scanLocalRows(system), readLocalLedgers(system)])
+  const handlings = Map.groupBy(ledger, ({ id }) => id)
   const unhandled = new Set(dev.unhandled().map(({ id }) => id))
   const events = rows.map((row) => {
     const own = handlings.get(row.id) ?? []

@@ -1,23 +1,31 @@
 import type { Concern } from '../../ops/inspect/concern.ts'
-import { type OutboxStatus, readStatus } from '../../ops/inspect/status.ts'
+import { readStatus } from '../../ops/inspect/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
-import type { DevTools } from '../api.ts'
+import type { Answers, DevTools } from '../api.ts'
+import { type Cause, findCauses } from './causes.ts'
 
-/** The verdict of `status`. In `dev`, with what only `dev` knows, and without advice about deployments. */
-export async function readHealth(system: CheckedSystem, dev: DevTools | undefined): Promise<OutboxStatus> {
+/** The verdict of `status`, and its causes. In `dev`, with what only `dev` knows, and without advice about deployments. */
+export async function readHealth(system: CheckedSystem, dev: DevTools | undefined): Promise<Answers['status']> {
   const status = await readStatus(system)
-  if (dev === undefined) return status
+  if (dev === undefined) return { ...status, causes: findCauses(status) }
   const broken = dev
     .files()
-    .flatMap(({ file, error }): Concern[] =>
-      error === undefined ? [] : [{ kind: 'late', text: `${file} does not load: ${error}` }],
-    )
+    .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
   const notes = Array.from(
     Map.groupBy(dev.unhandled(), ({ type }) => type),
     ([type, { length }]) => `No handler takes the type ${type} (${count(length, 'event')}). Add one, and it gets them.`,
   )
   // The local sweeper first runs after a minute, and there is no CloudWatch to ask.
-  const concerns = [...broken, ...status.concerns.filter(({ kind }) => kind !== 'no-sweeper')]
-  return { ...status, concerns, notes, unchecked: [] }
+  const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
+  const causes = [
+    ...broken.map(
+      (text): Cause => ({ mood: 'bad', text, details: [], next: { advice: 'Fix the file, and save it.' } }),
+    ),
+    ...findCauses({ ...status, concerns }).map((cause) =>
+      'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
+    ),
+  ]
+  const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
+  return { ...status, concerns: all, causes, notes, unchecked: [] }
 }

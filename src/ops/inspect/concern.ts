@@ -15,6 +15,8 @@ export type Concern = {
     | 'unaccounted'
     | 'unread'
   readonly text: string
+  /** Only for `queue` and `stuck`: the name of the consumer. */
+  readonly consumer?: string
   /** In ms since 1970. */
   readonly since?: number
   /** What to run next, without `dynamodb-outbox` in front. */

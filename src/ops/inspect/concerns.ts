@@ -190,7 +190,12 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
     const orEarlier = isFifo(queueUrl) ? '' : ', or earlier'
     const end = retentionMs === undefined ? '' : `. SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
     if (ageMs > OLD_MESSAGE_MS)
-      yield { kind: 'queue', text: `a message of ${name} has waited for ${duration(ageMs)}${end}`, since: at - ageMs }
+      yield {
+        kind: 'queue',
+        text: `a message of ${name} has waited for ${duration(ageMs)}${end}`,
+        consumer: name,
+        since: at - ageMs,
+      }
   }
   for (const { queueUrl, unread } of consumers.flatMap(({ queue, deadLetters }) => [queue, deadLetters])) {
     const why = unread?.includes('AccessDenied') ? 'missing permission: sqs:GetQueueAttributes' : unread

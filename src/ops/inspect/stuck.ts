@@ -36,7 +36,7 @@ export async function findStuck(
       const mayIgnore = lost?.recipient.current === undefined && tally.checked > tally.unaccounted + tally.waiting
       if (lost === undefined || mayIgnore) continue
       const text = `${name} has ${count(inFlight, 'message')} in flight, and has not finished ${shellWord(lost.found.id)} within 20 minutes. If it cannot use its ledger, its log says "ledger unavailable"`
-      concerns.push({ kind: 'stuck', text, command: 'doctor' })
+      concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor' })
     }
     return concerns
   }

@@ -1,9 +1,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
-import { readMap } from '../../../src/console/views/system-map.ts'
 import { on } from '../../../src/consumer/handler.ts'
-import { relayEnvironment } from '../../../src/settings.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { DAY, openOnCall } from '../../support/on-call.ts'
 
@@ -21,25 +19,6 @@ await shop.write({ type: 'order.unpaid', timer: 'unpaid/17', deliverAt: shop.clo
 shop.send(JSON.stringify({ specversion: '1.0', id: '../7', source: '/carrier', type: 'parcel.lost' }))
 await shop.run()
 
-it('the map has only the ways that events took, and the routes of the relay', async () => {
-  const queue = { kind: 'sqs', name: 'Shipping', queueUrl: shop.queue.url }
-  const routes = [
-    { type: 'order.paid', to: [queue] },
-    { source: 'payment', to: [{ kind: 'sns', name: 'News' }] },
-  ]
-  const relay = { environment: relayEnvironment({ tableName: system.outboxTable, routes }) }
-  const map = await readMap(system, [], async () => ({ relay }) as never)
-  expect(map.links.map(({ from, to }) => `${from} > ${to}`).sort()).toEqual([
-    '/carrier > shipping/ship',
-    'Web Shop > mail/notify',
-    'Web Shop > payment/charge',
-    'payment/charge > shipping/ship',
-  ])
-  expect(map.consumers[0]).toMatchObject({ name: 'shipping', detail: 'order.paid from any source' })
-  expect(map.others).toEqual([{ name: 'News', detail: 'all types from payment' }])
-  expect((await readMap(system, [], fail)).unchecked).toEqual(['the routes of the relay (Error)'])
-})
-
 it.each([
   ['a dead letter by its type', 'ORDER.PAID', 'order.paid'],
   ['a dead letter of another program', 'parcel', 'parcel.lost'],
@@ -52,7 +31,7 @@ it.each([
 })
 
 it('the timeline of a handled event shows its dead effect, with file and line', async () => {
-  const stack = [expect.stringMatching(/views\.test\.ts\S*:10:/)]
+  const stack = [expect.stringMatching(/views\.test\.ts\S*:8:/)]
   expect((await readEventDetails(system, { id }, undefined))?.timeline).toMatchObject([
     { id, handled: 'handled' },
     {

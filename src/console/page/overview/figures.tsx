@@ -12,18 +12,19 @@ export function Figures({ status }: { readonly status: Answers['status'] }) {
   return (
     <>
       <div class="figures">
-        <Figure name="to be sent" count={pending.count} more={pending.capped} />
+        <Figure name="pending" count={pending.count} more={pending.capped} />
         {workers.map(({ source, count, capped }) => (
-          <Figure key={source} name={`for workers of ${source}`} count={count} more={capped} />
+          <Figure key={source} name={`pending for workers of ${source}`} count={count} more={capped} />
         ))}
         <Figure name="in queues" count={consumers.some(({ queue }) => queue.unread) ? undefined : queued} />
         <Figure name="retrying" count={totals.retrying} bad />
+        <Figure name="waiting" count={totals.waiting} />
         <Figure name="dead" count={totals.dead} more={dead.capped} bad />
         <Figure name="parked" count={totals.parked} bad />
-        <Figure name="for later" count={waiting.count} more={waiting.capped} />
+        <Figure name="scheduled" count={waiting.count} more={waiting.capped} />
       </div>
       <p class="note">
-        {pending.oldestMs !== undefined && `The oldest event to be sent has waited for ${duration(pending.oldestMs)}. `}
+        {pending.oldestMs !== undefined && `The oldest event has been pending for ${duration(pending.oldestMs)}. `}
         {sweepers.map(({ region, at }) => (
           <span key={region}>
             The sweeper in {region} ran <Time at={at} />.{' '}

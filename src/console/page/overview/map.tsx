@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
-import type { Answers, MapHandler, SystemMap } from '../../api.ts'
+import type { Answers, MapConsumer, MapHandler, SystemMap } from '../../api.ts'
 import { State, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
@@ -12,11 +12,12 @@ type Row = {
   readonly content: ComponentChildren
 }
 
-/** Shows sources, consumers and handlers, with an arrow wherever events have gone. */
+/** Shows sources, consumers and handlers, with an arrow for each route. In `dev`: wherever events have gone. */
 export function MapView({ map }: { readonly map: SystemMap }) {
   const { isDev } = useAbout()
   const pulse = useAnswer('pulse', { every: isDev ? 2000 : 5000 }).data.value
-  const { sources, consumers, others, links, sampled, unchecked } = map
+  const { sources, consumers, others, links, unchecked } = map
+  const { status } = useContext(StatusContext)
   const rows: readonly Row[] = [
     ...sources.map(
       ({ name, types }): Row => ({
@@ -24,25 +25,17 @@ export function MapView({ map }: { readonly map: SystemMap }) {
         name,
         content: (
           <>
-            <b>{name}</b> <small>source of {types.join(', ')}</small>
+            <b>{name || 'any source'}</b>{' '}
+            <small>
+              {isDev ? 'source of' : 'routed:'} {types.join(', ') || 'all types'}
+            </small>
           </>
         ),
       }),
     ),
-    ...consumers.flatMap(({ name, detail, handlers }): Row[] => [
-      {
-        kind: 'consumer',
-        name,
-        content: (
-          <div class="line">
-            <span>
-              <b>{name}</b> <small>{detail}</small>
-            </span>
-            <small>{queueText(pulse, name)}</small>
-          </div>
-        ),
-      },
-      ...handlers.map(
+    ...consumers.flatMap((consumer): Row[] => [
+      { kind: 'consumer', name: consumer.name, content: <ConsumerRow consumer={consumer} pulse={pulse} /> },
+      ...[...consumer.handlers, ...onlyFailing(consumer, status)].map(
         (handler): Row => ({
           kind: 'handler',
           name: handler.name,
@@ -78,9 +71,35 @@ export function MapView({ map }: { readonly map: SystemMap }) {
         ))}
       </ul>
       <p class="note">
-        Arrows show where events have gone.{sampled && ' They come from a sample, so a rare handler may be missing.'}
+        {isDev
+          ? 'Arrows show where events have gone.'
+          : 'Arrows show the routes to each handler whose types are known.'}
       </p>
       <Unchecked parts={unchecked} />
+    </>
+  )
+}
+
+/** Handlers that the wiring does not have, but whose events are open: those of an older or a former version. */
+function onlyFailing({ name, handlers }: MapConsumer, status: Answers['status'] | undefined): readonly MapHandler[] {
+  const isOwn = (handler: string): boolean => handler.toLowerCase().startsWith(`${name.toLowerCase()}/`)
+  return (status?.handlers ?? [])
+    .filter((open) => isOwn(open.name) && !handlers.some((known) => known.name === open.name))
+    .map((open) => ({ name: open.name, takes: [], writes: [] }))
+}
+
+type ConsumerProps = { readonly consumer: MapConsumer; readonly pulse: Answers['pulse'] | undefined }
+
+function ConsumerRow({ consumer: { name, detail, note }, pulse }: ConsumerProps) {
+  return (
+    <>
+      <div class="line">
+        <span>
+          <b>{name}</b> <small>{detail}</small>
+        </span>
+        <small>{queueText(pulse, name)}</small>
+      </div>
+      {note !== undefined && <small>{note}</small>}
     </>
   )
 }
@@ -92,10 +111,11 @@ function queueText(pulse: Answers['pulse'] | undefined, consumer: string): strin
 }
 
 function HandlerRow({
-  handler: { name, takes, writes },
+  handler: { name, takes, writes, unrouted },
   links,
 }: { readonly handler: MapHandler } & Pick<SystemMap, 'links'>) {
   const { status } = useContext(StatusContext)
+  const { isDev } = useAbout()
   const open = status?.handlers.find((one) => one.name === name)
   const from = links
     .filter(({ to }) => to === name)
@@ -110,10 +130,11 @@ function HandlerRow({
             open !== undefined &&
             open[state] > 0 && <State key={state} name={state} text={`${open[state]} ${state}`} />,
         )}
+        {unrouted && <State name="warning" text={`no route sends ${unrouted.join(', ')}`} />}
       </div>
       <small>
-        {takes.length > 0 && `takes ${takes.join(', ')}`}
-        {from.length > 0 && ` · fed by ${from.join(', ')}`}
+        {takes.length > 0 ? `takes ${takes.join(', ')}` : 'its types are not known'}
+        {isDev && from.length > 0 && ` · fed by ${from.join(', ')}`}
         {writes.length > 0 && ` · writes ${writes.join(', ')}`}
       </small>
     </>

@@ -1,19 +1,23 @@
+import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
-import type { Concern } from '../../../ops/inspect/concern.ts'
 import { count, duration } from '../../../ops/words.ts'
 import type { Answers } from '../../api.ts'
-import { Command, eventAddress, Failure, Time, Unchecked, useAbout } from '../parts.tsx'
+import type { Cause, Screen } from '../../views/causes.ts'
+import { Command, eventAddress, Failure, Time } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'
 
-const SCREENS: Partial<Record<Concern['kind'], string>> = {
-  retrying: '/retries',
-  dead: '/dead-letters',
-  held: '/dead-letters',
-}
+const STEPS = {
+  '/verify': 'Open Verify',
+  '/dead-letters': 'Open Dead letters',
+  '/retries': 'Open Retries',
+} satisfies Record<Screen, string>
+
+/** More lines are folded, so that the rest of the page stays in sight. */
+const MOST_CAUSES = 8
+const MOST_NOTES = 2
 
 /** Answers "is anything wrong, and since when?". It is green only if everything was read, and nothing fails. */
 export function Verdict() {
-  const { isDev } = useAbout()
   const { status, error } = useContext(StatusContext)
   if (status === undefined || error !== undefined)
     return (
@@ -22,7 +26,7 @@ export function Verdict() {
         <Failure text={error} />
       </section>
     )
-  const { concerns, handlers, notes, unchecked, at } = status
+  const { causes, notes, unchecked = [], at } = status
   const [mood, headline] = judge(status)
   return (
     <section class={`verdict ${mood}`}>
@@ -32,45 +36,94 @@ export function Verdict() {
           checked <Time at={at} />
         </small>
       </div>
-      <ul>
-        {concerns.map(({ kind, text, since, command }) => (
-          <li key={text}>
-            {SCREENS[kind] === undefined ? text : <a href={SCREENS[kind]}>{text}</a>}{' '}
-            {since !== undefined && (
-              <small>
-                began <Time at={since} />
-              </small>
-            )}
-            {!isDev && command !== undefined && SCREENS[kind] === undefined && <Command args={command} />}
-          </li>
-        ))}
-        {handlers.map(({ name, failure, since, example }) => (
-          <li key={name}>
-            <a href={eventAddress(example)}>{name}</a> <span class="failure">{failure}</span>{' '}
-            <small>
-              began <Time at={since} />
-            </small>
-          </li>
-        ))}
-      </ul>
-      {notes.map((note) => (
-        <p key={note} class="note">
-          {note}
-        </p>
-      ))}
-      <Unchecked parts={unchecked} />
+      <Causes causes={causes.slice(0, MOST_CAUSES)} />
+      {causes.length > MOST_CAUSES && (
+        <Folded summary={count(causes.length - MOST_CAUSES, 'more cause')}>
+          <Causes causes={causes.slice(MOST_CAUSES)} />
+        </Folded>
+      )}
+      <Notes notes={notes} summary={count(notes.length, 'note')} />
+      <Notes
+        notes={unchecked.map((part) => `Not checked: ${part}.`)}
+        summary={`Not checked: ${count(unchecked.length, 'thing')}`}
+      />
     </section>
   )
 }
 
+function Causes({ causes }: { readonly causes: readonly Cause[] }) {
+  if (causes.length === 0) return null
+  return (
+    <ol class="causes">
+      {causes.map(({ mood, text, failure, since, details, next }, n) => (
+        <li key={n} class={mood}>
+          <div>
+            {text}{' '}
+            {failure && (
+              <a class="failure" href={eventAddress(failure.example)}>
+                {failure.text}
+              </a>
+            )}{' '}
+            {since !== undefined && (
+              <small>
+                began <Time at={since} />
+              </small>
+            )}{' '}
+            {details.length > 0 && (
+              <Folded summary={count(details.length, 'detail')}>
+                <Lines lines={details} />
+              </Folded>
+            )}
+          </div>
+          <div class="step">
+            {'screen' in next && <a href={next.screen}>{STEPS[next.screen]}</a>}
+            {'command' in next && <Command args={next.command} />}
+            {'advice' in next && next.advice}
+          </div>
+        </li>
+      ))}
+    </ol>
+  )
+}
+
+function Notes({ notes, summary }: { readonly notes: readonly string[]; readonly summary: string }) {
+  const lines = <Lines lines={notes} />
+  return notes.length > MOST_NOTES ? <Folded summary={summary}>{lines}</Folded> : lines
+}
+
+function Lines({ lines }: { readonly lines: readonly string[] }) {
+  return (
+    <>
+      {lines.map((line, n) => (
+        <p key={n} class="note">
+          {line}
+        </p>
+      ))}
+    </>
+  )
+}
+
+function Folded({ summary, children }: { readonly summary: string; readonly children: ComponentChildren }) {
+  return (
+    <details>
+      <summary>{summary}</summary>
+      {children}
+    </details>
+  )
+}
+
 function judge(status: Answers['status']): readonly [mood: string, headline: string] {
-  const { concerns, handlers, unchecked = [], at } = status
-  const first = Math.min(...[...concerns, ...handlers].flatMap(({ since }) => since ?? []))
+  const { concerns, causes, unchecked = [], at } = status
+  const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${duration(at - first)}` : ''
   if (concerns.length > 0) return ['bad', `Something is wrong${lasting}`]
-  const { retrying } = totalsOf(status)
-  if (retrying > 0) return ['warning', `Retrying ${count(retrying, 'event')}${lasting}`]
+  const { retrying, waiting } = totalsOf(status)
+  const open = [
+    retrying > 0 && `${count(retrying, 'event is', 'events are')} retrying`,
+    waiting > 0 && `${count(waiting, 'event is', 'events are')} waiting`,
+  ].filter(Boolean)
+  if (open.length > 0) return ['warning', `${open.join(' and ')}${lasting}`]
   return unchecked.length > 0
     ? ['warning', 'Nothing found, but not everything was checked']
-    : ['done', 'Nothing needs attention']
+    : ['good', 'Nothing needs attention']
 }

@@ -1,0 +1,85 @@
+import { useSignal } from '@preact/signals'
+import { useContext, useEffect } from 'preact/hooks'
+import type { ScanEstimate } from '../../../ops/inspect/list-rows.ts'
+import { count, duration, scanText } from '../../../ops/words.ts'
+import type { VerifyRun } from '../../verify-runs.ts'
+import { Act, Failure, useAbout } from '../parts.tsx'
+import { act, useAnswer } from '../server.ts'
+import { StatusContext } from '../status.ts'
+import { RunResult, StoredResult } from '../verify/results.tsx'
+
+/** The choices of `afterSeconds`. */
+const AGES = [0, 10, 60, 600, 3600, 21_600, 86_400]
+
+/** It reads the table only when you ask for it. Progress comes from the memory of the server. */
+export function VerifyScreen() {
+  const { isDev } = useAbout()
+  const { status } = useContext(StatusContext)
+  const { data, error, again } = useAnswer('verify')
+  const price = useAnswer('verify-estimate')
+  const chosen = useSignal<number | undefined>(undefined)
+  const run = data.value?.run
+  const estimate = price.data.value?.estimate
+  const afterSeconds = chosen.value ?? run?.afterSeconds ?? (isDev ? 10 : 21_600)
+  const choose = ({ currentTarget }: { readonly currentTarget: HTMLSelectElement }): void => {
+    chosen.value = Number(currentTarget.value)
+  }
+  return (
+    <>
+      <h1>Verify</h1>
+      <section>
+        <h2>Has each event reached each of its handlers?</h2>
+        <p>
+          A check reads the whole outbox table, and changes nothing.
+          {!isDev && estimate && ` That is ${scanText(estimate)}.`}
+        </p>
+        <Failure text={error.value ?? price.error.value} />
+        {run !== undefined && run.ended === undefined ? (
+          <Progress run={run} estimate={estimate} again={again} />
+        ) : (
+          <div class="buttons primary">
+            <label>
+              Look up events{' '}
+              <select value={afterSeconds} onChange={choose}>
+                {[...new Set([...AGES, afterSeconds])].map((seconds) => (
+                  <option key={seconds} value={seconds}>
+                    {seconds === 0 ? 'of any age' : `older than ${duration(seconds * 1000)}`}
+                  </option>
+                ))}
+              </select>
+            </label>{' '}
+            {price.data.value && <Act run={() => act('verify', { afterSeconds }).then(again)}>Check now</Act>}
+          </div>
+        )}
+      </section>
+      {run?.ended !== undefined && <RunResult run={run} again={again} />}
+      {status?.verified !== undefined && <StoredResult verified={status.verified} />}
+      {!isDev && status !== undefined && status.verified === undefined && (
+        <p class="note">
+          No stored result was found. With <code>verify: true</code> on the outbox, a function checks it every day.
+        </p>
+      )}
+    </>
+  )
+}
+
+type ProgressProps = {
+  readonly run: VerifyRun
+  readonly estimate: ScanEstimate | undefined
+  readonly again: () => Promise<void>
+}
+
+function Progress({ run: { seen }, estimate, again }: ProgressProps) {
+  useEffect(() => {
+    const timer = setInterval(again, 300)
+    return () => clearInterval(timer)
+  }, [])
+  // DynamoDB's count of rows is some hours old, so a run can read more.
+  const rows = estimate?.rows ?? 0
+  return (
+    <div class="buttons">
+      <progress aria-label="Rows read" {...(seen < rows && { max: rows, value: seen })} /> {count(seen, 'row')} read{' '}
+      <Act run={() => act('verify-stop', {})}>Stop</Act>
+    </div>
+  )
+}

@@ -1,0 +1,148 @@
+import type { Verified } from '../../../ops/inspect/verified.ts'
+import { COUNT_NAMES } from '../../../ops/state-names.ts'
+import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
+import type { VerifyResult } from '../../../ops/verify/verify.ts'
+import { deliveries, unknownTexts, unrepairedTexts } from '../../../ops/verify/words.ts'
+import { count, duration } from '../../../ops/words.ts'
+import type { VerifyRun } from '../../verify-runs.ts'
+import { Command, eventAddress, Failure, Table, Time, Unchecked } from '../parts.tsx'
+import { Overtaken, Settle } from './settle.tsx'
+
+const MOST_LISTED = 10
+
+export function RunResult({ run, again }: { readonly run: VerifyRun; readonly again: () => Promise<void> }) {
+  const { result, error, ended, afterSeconds } = run
+  const [mood, headline] = result === undefined ? ['bad', 'The check has failed'] : judge(result)
+  return (
+    <section class={`verdict ${mood}`}>
+      <div class="line">
+        <h2 aria-live="polite">{headline}</h2>
+        <small>
+          checked <Time at={ended} />
+        </small>
+      </div>
+      <Failure text={error} />
+      {result && <Counts result={result} afterSeconds={afterSeconds} />}
+      {result?.repaired !== undefined && (
+        <>
+          <p>
+            <b>{deliveries(result.repaired)} sent again.</b> Check again when the handlers have run.
+          </p>
+          {unrepairedTexts(result).map((text) => (
+            <p key={text} class="failure">
+              {text}
+            </p>
+          ))}
+          <Overtaken groups={result.overtaken} />
+        </>
+      )}
+      {result?.noted && (
+        <p>
+          <b>{deliveries(result.noted.count)} accepted.</b> An event that is still in its queue runs as usual.
+        </p>
+      )}
+      {result && <Losses {...result} />}
+      {result && result.unaccounted > 0 && <Settle afterSeconds={afterSeconds} again={again} />}
+    </section>
+  )
+}
+
+/** It is green only if everything was read. */
+function judge({ ok, unaccounted, waiting, unknown }: VerifyResult): readonly [mood: string, headline: string] {
+  if (unaccounted > 0) return ['bad', `${deliveries(unaccounted)} unaccounted`]
+  if (!ok) return ['warning', 'No loss was found, but not everything could be checked']
+  if (waiting + unknown > 0) return ['good', 'No event is unaccounted, among those that were looked up']
+  return ['good', 'Every event is accounted for']
+}
+
+function Counts({ result, afterSeconds }: { readonly result: VerifyResult; readonly afterSeconds: number }) {
+  const { checked, waiting, accepted = 0, skipped, notes = [], unchecked } = result
+  const young = afterSeconds === 0 ? '' : `sent in the last ${duration(afterSeconds * 1000)}, `
+  const lines = [
+    `Checked ${deliveries(checked)}. A delivery is one event for one consumer.`,
+    waiting > 0 &&
+      `${waiting.toLocaleString('en')} ${COUNT_NAMES.excused}: ${young}paused, retrying, or behind such an event.`,
+    accepted > 0 && `Accepted: ${accepted.toLocaleString('en')}.`,
+    ...unknownTexts(result),
+    ...notes,
+  ]
+  return (
+    <>
+      {lines.map((line) => line && <p key={line}>{line}</p>)}
+      {Object.entries(skipped).map(([handler, events]) => (
+        <div key={handler}>
+          <p>
+            {handler} did not get {count(events, 'event')} that a version without it took. To send such events:
+          </p>
+          <Command args={['replay', '--missing', '--handler', handler]} />
+        </div>
+      ))}
+      <Unchecked parts={unchecked} />
+    </>
+  )
+}
+
+/** What the verifier has stored. It has no counts but these. */
+export function StoredResult({ verified }: { readonly verified: Verified }) {
+  const { at, checked, unaccounted, unchecked, isLate } = verified
+  const isWhole = at !== undefined && !isLate && unchecked.length === 0
+  const found = at === undefined ? 'no pass has ended yet' : 'no loss was found'
+  return (
+    <section class={`verdict ${unaccounted > 0 ? 'bad' : isWhole ? 'good' : 'warning'}`}>
+      <div class="line">
+        <h2>The daily check: {unaccounted > 0 ? `${deliveries(unaccounted)} unaccounted` : found}</h2>
+        {at !== undefined && (
+          <small>
+            checked <Time at={at} />
+          </small>
+        )}
+      </div>
+      {isLate && (
+        <p class="failure">
+          The verifier has had no whole pass for two days, so newer losses are not known. Check now, and see
+          VerifierLate in the runbook.
+        </p>
+      )}
+      {at !== undefined && <p>Checked {deliveries(checked)}. A loss stays here until it is handled or accepted.</p>}
+      <Unchecked parts={unchecked} />
+      <Losses {...verified} />
+      {unaccounted > 0 && <Settle />}
+    </section>
+  )
+}
+
+function Losses({ unaccounted, events }: Pick<Verified, 'unaccounted' | 'events'>) {
+  if (unaccounted === 0) return null
+  const rest = events.slice(MOST_LISTED)
+  return (
+    <>
+      <p>
+        That is no proof of a loss: a long backlog looks the same. <a href="/">The overview</a> shows the queues.
+      </p>
+      <LossTable events={events.slice(0, MOST_LISTED)} />
+      {rest.length > 0 && (
+        <details>
+          <summary>{rest.length.toLocaleString('en')} more</summary>
+          <LossTable events={rest} />
+        </details>
+      )}
+      {unaccounted > events.length && (
+        <p class="note">{(unaccounted - events.length).toLocaleString('en')} more are counted, but not listed.</p>
+      )}
+    </>
+  )
+}
+
+function LossTable({ events }: { readonly events: readonly UnaccountedEvent[] }) {
+  return (
+    <Table
+      rows={events}
+      empty="Their ids are not stored."
+      columns={{
+        Event: ({ id }) => <a href={eventAddress(id)}>{id}</a>,
+        Consumer: ({ consumer }) => consumer,
+        'Owed by': ({ handlers }) => handlers.join(', ') || 'no known handler',
+      }}
+    />
+  )
+}

@@ -1,0 +1,95 @@
+import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
+import type { CheckedSystem } from '../ops/system.ts'
+import { AFTER_SECONDS } from '../ops/verify/check.ts'
+import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../ops/verify/verify.ts'
+import { checkOptions, given, inRange, invalidSetting } from '../options.ts'
+
+/** One call of `verify` that the page has asked for. Times are in ms since 1970. */
+export type VerifyRun = {
+  readonly afterSeconds: number
+  readonly began: number
+  /** How many rows and letters it has read. */
+  readonly seen: number
+  /** Absent while it runs. Then it has either `result` or `error`. */
+  readonly ended?: number
+  readonly result?: VerifyResult
+  readonly error?: string
+}
+
+type Check = { readonly afterSeconds?: number }
+export type VerifyAct = Check & { readonly reason?: string; readonly dryRun?: boolean }
+
+export type VerifyRuns = {
+  /** The latest run. It is kept in memory, so asking for it sends no request. */
+  readonly latest: () => VerifyRun | undefined
+  /** What a run would read. Undefined without an outbox table. */
+  readonly estimate: () => Promise<ScanEstimate | undefined>
+  /** Starts a run that changes nothing, and does not wait for it. While one runs, it starts no other. */
+  readonly start: (check: Check) => void
+  readonly stop: () => void
+  /** Repairs or accepts, or with `dryRun` only checks. It waits for the result, which also becomes the latest run. */
+  readonly act: (action: 'repair' | 'accept', request: VerifyAct & { readonly by: string }) => Promise<VerifyResult>
+}
+
+const CHECK = { afterSeconds: true } satisfies Record<keyof Check, true>
+const ACT = { ...CHECK, reason: true, dryRun: true, by: true } satisfies Record<keyof VerifyAct | 'by', true>
+
+/** A run reads the whole table, so it outlives the request that starts it. `closed` stops it. */
+export function createVerifyRuns(
+  system: CheckedSystem,
+  explain: (error: unknown) => string,
+  closed: AbortSignal = AbortSignal.any([]),
+): VerifyRuns {
+  let latest: { run: VerifyRun; readonly stop: AbortController } | undefined
+
+  const run = async (afterSeconds: number, act: VerifyOptions = {}): Promise<VerifyResult> => {
+    const own: NonNullable<typeof latest> = {
+      run: { afterSeconds, began: system.clock.now(), seen: 0 },
+      stop: new AbortController(),
+    }
+    latest = own
+    const note = (change: Partial<VerifyRun>): void => {
+      own.run = { ...own.run, ...change }
+    }
+    const signal = AbortSignal.any([closed, own.stop.signal])
+    const onProgress = (seen: number): void => note({ seen })
+    try {
+      const result = await verify(system, { afterSeconds, signal, onProgress, onEstimate: () => true, ...act })
+      note({ result, ended: system.clock.now() })
+      return result
+    } catch (error) {
+      note({ error: explain(error), ended: system.clock.now() })
+      throw error
+    }
+  }
+
+  return {
+    latest: () => latest?.run,
+    estimate: async () => {
+      let estimate: ScanEstimate | undefined
+      const onEstimate = (found: ScanEstimate): boolean => {
+        estimate = found
+        return false
+      }
+      if (system.outboxTable !== undefined) await verify(system, { onEstimate })
+      return estimate
+    },
+    start: (check) => {
+      checkOptions('verify', check, CHECK)
+      const afterSeconds = inRange('afterSeconds', check.afterSeconds, AFTER_SECONDS)
+      // The run keeps its error for the page.
+      if (latest === undefined || latest.run.ended !== undefined) run(afterSeconds).catch(() => {})
+    },
+    stop: () => latest?.stop.abort(),
+    act: async (action, request) => {
+      checkOptions(action, request, ACT)
+      const { by, reason, dryRun = false } = request
+      if (typeof dryRun !== 'boolean') throw invalidSetting('dryRun', 'must be true or false')
+      const afterSeconds = inRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
+      const act = dryRun ? {} : { [action]: { by, ...given({ reason }) } }
+      // A refused request must not replace the result that the page shows.
+      checkVerify(system, act)
+      return run(afterSeconds, act)
+    },
+  }
+}

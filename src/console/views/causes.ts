@@ -1,0 +1,230 @@
+import { failureKind } from '../../ops/dead-letters/dead-item.ts'
+import type { Concern } from '../../ops/inspect/concern.ts'
+import { holdText, pauseText } from '../../ops/inspect/concerns.ts'
+import type { HandlerStatus } from '../../ops/inspect/failures.ts'
+import type { OutboxStatus } from '../../ops/inspect/status.ts'
+import type { PauseState } from '../../ops/pause.ts'
+import { covers } from '../../ops/system.ts'
+import { count } from '../../ops/words.ts'
+import { given } from '../../options.ts'
+
+/** One line of the banner: something to fix, with all that follows from it. */
+export type Cause = {
+  readonly mood: 'bad' | 'warning'
+  readonly text: string
+  /** What the handlers have thrown, and an event that has this failure. */
+  readonly failure?: { readonly text: string; readonly example: string }
+  /** In ms since 1970. */
+  readonly since?: number
+  /** The concerns and handlers that this line stands for. */
+  readonly details: readonly string[]
+  /** The next step: a screen of the page, a command without `dynamodb-outbox` in front, or a sentence. */
+  readonly next: { readonly screen: Screen } | { readonly command: string } | { readonly advice: string }
+}
+
+export type Screen = '/verify' | '/dead-letters' | '/retries'
+type Status = Pick<OutboxStatus, 'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified'>
+
+/** First what loses events, then what stops all of them, then what stops some, then what may end by itself. */
+const WORST_FIRST = [
+  'unaccounted',
+  'filling',
+  'no-sweeper',
+  'sweeper',
+  'overdue',
+  'stuck',
+  'late',
+  'held',
+  'dead',
+  'queue',
+  'retrying',
+  'paused',
+  'unread',
+  'verifier',
+  'young',
+] as const
+
+type Ranked = Cause & {
+  readonly rank: (typeof WORST_FIRST)[number]
+  /** Of two causes with one rank, the one with more events comes first. */
+  readonly events?: number
+  /** The handlers and consumers whose messages stay in the queue because of it. */
+  readonly delays?: readonly string[]
+}
+
+type Kind = Exclude<Concern['kind'], 'retrying' | 'held' | 'paused'>
+
+/** What several concerns of a kind are called together, and the next step for them. */
+const KINDS = {
+  unaccounted: ['checks have found unaccounted events', { screen: '/verify' }],
+  filling: ['queues are filling with messages in flight, and will stop delivering', { screen: '/retries' }],
+  'no-sweeper': ['sweepers have never run', { command: 'doctor' }],
+  sweeper: ['sweepers have stopped', { command: 'doctor' }],
+  overdue: ['kinds of events are overdue in the outbox table', { command: 'doctor' }],
+  stuck: ['consumers have messages in flight, and do not finish them', { command: 'doctor' }],
+  late: ['handlers have not tried their events on time', { command: 'doctor' }],
+  dead: ['places have dead letters', { screen: '/dead-letters' }],
+  queue: ['consumers have old messages in their queues', { command: 'doctor' }],
+  unread: ['things could not be read', { command: 'doctor' }],
+} as const satisfies Record<Kind, readonly [several: string, next: Cause['next']]>
+
+/** Turns a status into one line for each cause, the worst first. No concern is left out: it is a line, or part of one. */
+export function findCauses(status: Status): readonly Cause[] {
+  const own = [...aboutFailures(status), ...aboutPauses(status)]
+  const stopped = status.concerns.filter(({ kind }) => kind === 'sweeper' || kind === 'no-sweeper')
+  const effects = new Map<Ranked | Concern, string[]>()
+  const rest = status.concerns.filter((concern): concern is Concern & { readonly kind: Kind } => {
+    if (isToldByHandlers(concern, status)) return false
+    const cause = causeOf(concern, own, status.concerns) ?? (isUnswept(concern) ? stopped[0] : undefined)
+    if (cause !== undefined) effects.set(cause, [...(effects.get(cause) ?? []), concern.text])
+    return cause === undefined
+  })
+  const byKind = Array.from(
+    Map.groupBy(rest, ({ kind }) => kind),
+    ([kind, some]) =>
+      together(
+        kind,
+        some,
+        some.flatMap((one) => effects.get(one) ?? []),
+      ),
+  )
+  const withEffects = own.map((cause) => ({ ...cause, details: [...cause.details, ...(effects.get(cause) ?? [])] }))
+  return [...withEffects, ...byKind, ...aboutVerifier(status)]
+    .sort((a, b) => WORST_FIRST.indexOf(a.rank) - WORST_FIRST.indexOf(b.rank) || (b.events ?? 0) - (a.events ?? 0))
+    .map(({ rank: _, events: __, delays: ___, ...cause }) => cause)
+}
+
+/** The facts about handlers and pauses say the same, with the reason. */
+function isToldByHandlers(concern: Concern, { concerns, handlers, consumers, dead }: Status): boolean {
+  if (concern.kind === 'retrying' || concern.kind === 'held' || concern.kind === 'paused') return true
+  // Dead rows of the outbox table come first, and belong to no handler.
+  if (concern.kind !== 'dead' || (dead.count > 0 && concern === concerns.find(({ kind }) => kind === 'dead')))
+    return false
+  const queues = new Map(consumers.map(({ deadLetters }) => [deadLetters.queueUrl, deadLetters]))
+  return sum([...queues.values()].map(({ visible, inFlight }) => visible + inFlight)) <= sum(handlers.map(deadOf))
+}
+
+/** An old message is no cause of its own if something else keeps the messages of its consumer in the queue. */
+function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concerns: readonly Concern[]) {
+  if (kind !== 'queue' || consumer === undefined) return undefined
+  return (
+    causes.find(({ delays = [] }) => delays.some((name) => covers(consumer, name))) ??
+    concerns.find((other) => other.kind === 'stuck' && other.consumer === consumer)
+  )
+}
+
+/** The sweeper would have sent such an event. It does not look after the events of workers. */
+function isUnswept({ kind, command = '' }: Concern): boolean {
+  return kind === 'overdue' && !command.includes('--worker-source')
+}
+
+function together(kind: Kind, concerns: readonly Concern[], effects: readonly string[]): Ranked {
+  const [several, step] = KINDS[kind]
+  const [only] = concerns.length === 1 ? concerns : []
+  const texts = concerns.map(({ text }) => text)
+  const command = only?.command
+  return {
+    rank: kind,
+    mood: 'bad',
+    text: only?.text ?? `${concerns.length} ${several}`,
+    details: [...(only === undefined ? texts : []), ...effects],
+    next: 'screen' in step || command === undefined ? step : nextOf(command),
+    ...earliest(concerns),
+  }
+}
+
+function nextOf(command: string): Cause['next'] {
+  return command === 'dead-letters' ? { screen: '/dead-letters' } : { command }
+}
+
+/** Handlers that fail with the same error have one cause, such as a service that is down. */
+function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
+  const failing = handlers.flatMap((handler) => {
+    if (!pauses.some((pause) => pause.operator !== undefined && covers(pause.name, handler.name))) return [handler]
+    // The pause explains why events wait. If some do, `failure` is theirs, and not that of the dead letters.
+    const failure = openOf(handler) > 0 ? '' : handler.failure
+    return handler.dead + handler.parked > 0 ? [{ ...handler, retrying: 0, waiting: 0, overdue: 0, failure }] : []
+  })
+  const causes = Map.groupBy(failing, ({ name, failure }) => failureKind(failure) || name)
+  return Array.from(causes.values(), (some): Ranked => {
+    const held = holds.filter(({ handler }) => some.some(({ name }) => name === handler))
+    const resting = pauses.filter((pause) => isOwnPause(pause, some))
+    const isDead = some.some(({ dead, parked }) => dead + parked > 0)
+    const isYoung = !isDead && resting.length === 0 && some.every(({ overdue }) => overdue === 0)
+    const [first] = some
+    const who = some.length > 2 ? count(some.length, 'handler') : some.map(({ name }) => name).join(' and ')
+    return {
+      rank: held.length > 0 ? 'held' : isDead ? 'dead' : isYoung ? 'young' : 'retrying',
+      events: sum(some.map((one) => openOf(one) + one.dead + one.parked)),
+      delays: some.filter((one) => openOf(one) > 0).map(({ name }) => name),
+      mood: isYoung ? 'warning' : 'bad',
+      text: `${who}: ${countsOf(some)}${held.length > 0 ? `, ${count(held.length, 'held group')}` : ''}`,
+      ...(first?.failure && { failure: { text: first.failure, example: first.example } }),
+      details: [
+        ...(some.length > 1 ? some.map((one) => `${one.name}: ${countsOf([one])}`) : []),
+        ...resting.map(pauseText),
+        ...held.slice(0, NAMED_HOLDS).map(holdText),
+      ],
+      next: { screen: isDead ? '/dead-letters' : '/retries' },
+      ...earliest([...some, ...held]),
+    }
+  })
+}
+
+const NAMED_HOLDS = 5
+
+/** Whether one of these handlers has paused itself, because of its failure. */
+function isOwnPause(pause: PauseState, handlers: readonly HandlerStatus[]): boolean {
+  return pause.operator === undefined && handlers.some(({ name }) => name === pause.name)
+}
+
+/** Pauses with the same author and reason have one cause. */
+function aboutPauses({ pauses, handlers }: Status): readonly Ranked[] {
+  const isToldAbove = (pause: PauseState): boolean =>
+    isOwnPause(pause, handlers) && !pauses.some((other) => other.operator && covers(other.name, pause.name))
+  const why = ({ operator, reason }: PauseState): string =>
+    operator === undefined ? `themselves${inBrackets(reason)}` : `${operator.by}${inBrackets(operator.reason)}`
+  const causes = Map.groupBy(
+    pauses.filter((pause) => !isToldAbove(pause)),
+    why,
+  )
+  return Array.from(causes, ([who, some]): Ranked => {
+    const texts = some.map(pauseText)
+    const open = handlers.filter((one) => openOf(one) > 0 && some.some(({ name }) => covers(name, one.name)))
+    return {
+      rank: 'paused',
+      delays: some.map(({ name }) => name),
+      mood: 'bad',
+      text: some.length > 1 ? `${some.length} handlers or consumers are paused by ${who}` : texts.join(),
+      details: [
+        ...(some.length > 1 ? texts : []),
+        ...open.map((one) => `${one.name}: ${countsOf([{ ...one, dead: 0, parked: 0 }])}${inBrackets(one.failure)}`),
+      ],
+      next: { screen: '/retries' },
+      ...earliest(some.flatMap(({ operator }) => operator ?? [])),
+    }
+  })
+}
+
+function aboutVerifier({ verified }: Status): readonly Ranked[] {
+  if (verified?.isLate !== true) return []
+  const text = 'the verifier has had no whole pass for two days, so a lost event may go unnoticed'
+  return [{ rank: 'verifier', mood: 'warning', text, details: [], next: { screen: '/verify' } }]
+}
+
+function countsOf(handlers: readonly HandlerStatus[]): string {
+  return (['dead', 'parked', 'retrying', 'waiting'] as const)
+    .map((state) => [sum(handlers.map((handler) => handler[state])), state] as const)
+    .flatMap(([events, state]) => (events > 0 ? `${events.toLocaleString('en')} ${state}` : []))
+    .join(', ')
+}
+
+function earliest(all: readonly { readonly since?: number }[]): Pick<Cause, 'since'> {
+  const times = all.flatMap(({ since }) => since ?? [])
+  return given({ since: times.length === 0 ? undefined : times.reduce((first, one) => Math.min(first, one)) })
+}
+
+const inBrackets = (text: string | undefined): string => (text ? ` (${text})` : '')
+const openOf = ({ retrying, waiting }: HandlerStatus): number => retrying + waiting
+const deadOf = ({ dead }: HandlerStatus): number => dead
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)

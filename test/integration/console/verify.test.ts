@@ -1,0 +1,137 @@
+import { expect, it } from 'vitest'
+import type { Answers } from '../../../src/console/api.ts'
+import { type ConsoleOptions, createConsoleApp } from '../../../src/console/app.ts'
+import { serveConsole } from '../../../src/console/serve.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { LATER } from '../../support/verified.ts'
+import { openWatched } from '../../support/verifier.ts'
+
+const host = '127.0.0.1:4870'
+const SHOWN = {
+  about: { mode: 'dev', title: 'shop', options: '' },
+  page: new URL('file:///'),
+  explain: String,
+} as const
+const DEV = { dev: { files: () => [], unhandled: () => [] } as never }
+
+/** The page's requests, without a socket. With a body, it is a POST. */
+function pageOf(options: Pick<ConsoleOptions, 'system' | 'dev'>) {
+  const app = createConsoleApp({ ...SHOWN, ...options, host, token: 'secret' })
+  const ask = async (path: string, body?: unknown, token = 'secret') => {
+    const headers = { host, origin: `http://${host}`, authorization: `Bearer ${token}` }
+    const post = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }
+    const answer = await app.request(`/api/${path}`, { headers, ...post })
+    return { status: answer.status, body: (await answer.json()) as Answers['verify'] & Record<string, unknown> }
+  }
+  const ended = async () => {
+    await waitFor(async () => (await ask('verify')).body.run?.ended !== undefined)
+    return (await ask('verify')).body.run
+  }
+  return { ask, ended, check: (afterSeconds?: number) => ask('verify', { afterSeconds }).then(ended) }
+}
+
+/** A system whose scans wait until `release` is called. */
+function withSlowScan(world: Awaited<ReturnType<typeof openWatched>>) {
+  const { promise, resolve: release } = Promise.withResolvers<void>()
+  const requests: string[] = []
+  const dynamo = world.dynamoWith((name) => requests.push(name) && name === 'Scan' && promise)
+  return { system: { ...world.system, dynamo }, requests, release }
+}
+
+it('a deployed console checks only on request, once at a time, and cannot repair or accept', async () => {
+  const world = await openWatched()
+  const id = await world.lose({ key: 'lost' })
+  const { system, requests, release } = withSlowScan(world)
+  const { ask, ended, check } = pageOf({ system })
+  expect((await ask('verify')).body).toEqual({})
+  expect((await ask('verify-estimate')).body).toMatchObject({ estimate: { readUnits: expect.any(Number) } })
+  expect(await ask('verify', {}, 'wrong')).toMatchObject({ status: 401 })
+  expect(requests).toEqual(['DescribeTable'])
+
+  for (const afterSeconds of [0, 60]) await ask('verify', { afterSeconds })
+  expect((await ask('verify')).body.run).toEqual({ afterSeconds: 0, began: expect.any(Number), seen: 0 })
+  release()
+  const events = [{ id, consumer: 'shop', handlers: ['shop/pay'] }]
+  expect(await ended()).toMatchObject({ seen: 2, result: { ok: false, unaccounted: 1, events } })
+  expect(requests.filter((name) => name === 'Scan')).toHaveLength(1)
+  expect(await check()).toMatchObject({ afterSeconds: 21_600, result: { ok: true, waiting: 2 } })
+
+  const signed = { by: 'ann', reason: 'none' }
+  for (const action of ['repair', 'accept']) {
+    expect(await ask(action, { afterSeconds: 0, reason: 'none' })).toMatchObject({ status: 404 })
+    expect(await ask('verify', { afterSeconds: 0, [action]: signed })).toMatchObject({ status: 400 })
+  }
+  await world.run()
+  expect(await check(0)).toMatchObject({ result: { unaccounted: 1 } })
+})
+
+it('a check that was stopped, or has failed, is not ok', async () => {
+  const world = await openWatched()
+  const { system, requests, release } = withSlowScan(world)
+  const { ask, ended } = pageOf({ system })
+  await ask('verify', { afterSeconds: 0 })
+  await waitFor(() => requests.includes('Scan'))
+  await ask('verify-stop', {})
+  release()
+  expect(await ended()).toMatchObject({ result: { ok: false, unchecked: [expect.stringContaining('stopped')] } })
+
+  const dynamo = world.dynamoWith((name) => name === 'Scan' && Promise.reject(new Error('no network')))
+  const failed = await pageOf({ system: { ...world.system, dynamo } }).check(0)
+  expect(failed).toMatchObject({ error: 'Error: no network' })
+  expect(failed).not.toHaveProperty('result')
+})
+
+it('the end of the command ends its check', async () => {
+  const world = await openWatched()
+  const { system, requests, release } = withSlowScan(world)
+  const running = await serveConsole({ ...SHOWN, system }, 0)
+  const { origin, hash } = new URL(running.url())
+  const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
+  await fetch(`${origin}/api/verify`, { method: 'POST', headers, body: '{"afterSeconds":0}' })
+  await waitFor(() => requests.includes('Scan'))
+  await running.stop()
+  release()
+  // This check begins later, and does more than the first one had left to do.
+  await world.check({ afterSeconds: 0 })
+  expect(requests.at(-1)).toBe('Scan')
+})
+
+it('dev repairs after a dry run, which sends nothing and names the overtaken group', async () => {
+  const world = await openWatched()
+  await world.lose({ key: 'lost', group: 'ann' })
+  await world.deliver({ key: 'later', group: 'ann' })
+  const { ask, check } = pageOf({ system: world.system, ...DEV })
+  const plan = (await ask('repair', { afterSeconds: 0, dryRun: true })).body
+  expect(plan).toMatchObject({ unaccounted: 1, overtaken: [{ group: 'ann' }] })
+  await world.run()
+  expect(world.runs).not.toContain('pay lost')
+  expect((await ask('repair', { afterSeconds: 0 })).body).toMatchObject({ repaired: 1 })
+  await world.run()
+  expect(world.runs).toEqual(['pay first', 'pay later', 'pay lost'])
+  expect(await check(0)).toMatchObject({ result: { ok: true } })
+})
+
+it('dev accepts only with a reason, and records the console as its author', async () => {
+  const world = await openWatched()
+  await world.lose({ key: 'lost' })
+  const { ask, check } = pageOf({ system: world.system, ...DEV })
+  await ask('accept', { afterSeconds: 0, reason: 'by hand', dryRun: true })
+  for (const wrong of [{}, { reason: 'x', dryRun: 0 }, { reason: 'x', afterSeconds: -1 }, { reason: 'x', all: true }])
+    expect(await ask('accept', { afterSeconds: 0, ...wrong })).toMatchObject({ status: 400 })
+  expect((await ask('verify')).body.run?.result).toMatchObject({ unaccounted: 1 })
+  await ask('accept', { afterSeconds: 0, reason: 'by hand', by: 'mallory' })
+  expect(await check(0)).toMatchObject({ result: { ok: true, accepted: 1 } })
+  const stored = JSON.stringify(await world.scan(world.ledger.tableName))
+  expect([/console/, /by hand/, /mallory/].map((text) => text.test(stored))).toEqual([true, true, false])
+})
+
+it('the status has the stored result of the verifier, and its loss as the first cause', async () => {
+  const world = await openWatched()
+  const id = await world.lose({ key: 'lost' })
+  world.skip(LATER)
+  await world.invoke()
+  expect((await pageOf({ system: world.system }).ask('status')).body).toMatchObject({
+    verified: { unaccounted: 1, events: [{ id }] },
+    causes: [{ next: { screen: '/verify' } }, { text: expect.stringContaining('sweeper') }],
+  })
+})

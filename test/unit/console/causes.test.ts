@@ -1,0 +1,147 @@
+import { expect, it } from 'vitest'
+import { findCauses } from '../../../src/console/views/causes.ts'
+import type { Concern } from '../../../src/ops/inspect/concern.ts'
+import { judgeStatus } from '../../../src/ops/inspect/concerns.ts'
+import type { HandlerStatus } from '../../../src/ops/inspect/failures.ts'
+import type { StatusFacts } from '../../../src/ops/inspect/status-facts.ts'
+
+const at = 1_800_000_000_000
+const HOUR = 3_600_000
+const NONE = { count: 0, capped: false }
+const STOPPED = [{ region: 'eu-west-1', at: at - HOUR, agoMs: HOUR }] as never
+const VERIFIED = { at, checked: 9, unaccounted: 0, events: [], unchecked: [], isLate: false }
+
+const handler = (name: string, counts: Partial<HandlerStatus>): HandlerStatus => ({
+  ...{ name, retrying: 0, waiting: 0, dead: 0, parked: 0, overdue: 0, late: 0 },
+  ...{ since: at - HOUR, failure: 'Error: down', example: `${name}-1`, ...counts },
+})
+const depth = (name: string, visible = 0, inFlight = 0) => ({
+  queueUrl: `https://sqs/1/${name}.fifo`,
+  visible,
+  inFlight,
+})
+const consumer = (name: string, { inFlight = 0, copies = 0 } = {}) =>
+  ({ name, queue: depth(name, 0, inFlight), deadLetters: depth(`${name}-dead`, copies) }) as StatusFacts['consumers'][0]
+const pause = (name: string, reason = 'moving') => ({
+  name,
+  ledgerTable: 'ledger',
+  operator: { by: 'ann', since: at - HOUR, reason },
+})
+
+/** `old`: the consumers that have an old message. The concerns are those that `status` finds. */
+function causesOf(change: Partial<StatusFacts>, old: readonly string[] = [], more: readonly Concern[] = []) {
+  const facts: StatusFacts = {
+    ...{ at, sweepers: [{ region: 'eu-west-1', at, agoMs: 0 }] as never, consumers: [], workers: [] },
+    ...{ pending: NONE, waiting: NONE, dead: NONE, handlers: [], holds: [], pauses: [], ...change },
+  }
+  const backlogs = old.map((name) => ({ ...consumer(name).queue, name, ageMs: HOUR, isExplained: true }))
+  return findCauses({
+    ...facts,
+    concerns: [...judgeStatus(facts, backlogs, { outboxTable: 'outbox' }).concerns, ...more],
+  })
+}
+
+it('a sound system has no cause', () => {
+  expect(causesOf({ verified: VERIFIED })).toEqual([])
+})
+
+it('an outage that hits 25 consumers is one line, with their old messages', () => {
+  const names = Array.from({ length: 25 }, (_, n) => `c${n}`)
+  const handlers = names.map((name, n) =>
+    handler(`${name}/run`, { retrying: 2, overdue: 2, failure: `Error: request ${n} timed out` }),
+  )
+  const causes = causesOf({ handlers }, names)
+  expect(causes).toMatchObject([{ mood: 'bad', text: '25 handlers: 50 retrying', next: { screen: '/retries' } }])
+  expect(causes[0]?.details).toHaveLength(50)
+  expect(causes[0]?.failure).toEqual({ text: 'Error: request 0 timed out', example: 'c0/run-1' })
+})
+
+it('the dead letters, copies and holds of a handler are one line', () => {
+  const holds = ['a', 'b'].map((group) => ({
+    source: 'shop',
+    group,
+    id: group,
+    handler: 'shop/pay',
+    since: at,
+    parked: 2,
+  }))
+  const handlers = [handler('shop/pay', { dead: 2, parked: 4 })]
+  expect(causesOf({ handlers, holds, consumers: [consumer('shop', { copies: 2 })] })).toMatchObject([
+    { text: 'shop/pay: 2 dead, 4 parked, 2 held groups', since: at - HOUR, next: { screen: '/dead-letters' } },
+  ])
+})
+
+it.each([
+  ['in the outbox table', { dead: { count: 3, capped: false } }, /^3 dead/],
+  ['that only a dead-letter queue has', { consumers: [consumer('shop', { copies: 4 })] }, /3 more messages/],
+])('dead letters %s are not hidden behind those of a handler', (_, change, text) => {
+  const causes = causesOf({ handlers: [handler('shop/pay', { dead: 1 })], ...change })
+  expect(causes.map((cause) => cause.text)).toEqual(['shop/pay: 1 dead', expect.stringMatching(text)])
+})
+
+it('a pause explains the waiting events and old messages, but not the dead letters', () => {
+  const handlers = [handler('shop/pay', { waiting: 5, overdue: 5, dead: 1 })]
+  const [dead, paused, ...rest] = causesOf({ handlers, pauses: [pause('shop')] }, ['shop'])
+  expect(dead?.text).toBe('shop/pay: 1 dead')
+  expect(dead).not.toHaveProperty('failure')
+  expect(paused).toMatchObject({
+    text: expect.stringMatching(/^shop is paused by ann/),
+    details: ['shop/pay: 5 waiting (Error: down)', expect.stringContaining('a message of shop')],
+  })
+  expect(rest).toEqual([])
+})
+
+it('a handler that has paused itself is one line, and so are pauses with one reason', () => {
+  const own = { name: 'mail/send', ledgerTable: 'ledger', until: at + HOUR }
+  const pauses = [own, pause('a'), pause('b'), pause('c', 'other')]
+  expect(causesOf({ handlers: [handler('mail/send', { waiting: 1 })], pauses })).toMatchObject([
+    { mood: 'bad', text: 'mail/send: 1 waiting', details: [expect.stringContaining('has paused itself')] },
+    { text: '2 handlers or consumers are paused by ann (moving)' },
+    { text: expect.stringMatching(/^c is paused/) },
+  ])
+  expect(causesOf({ pauses: [own] })).toMatchObject([{ text: expect.stringContaining('has paused itself') }])
+})
+
+it('a stopped sweeper explains overdue events, except those of workers', () => {
+  const overdue = { count: 1, capped: false, overdueMs: HOUR }
+  expect(causesOf({ sweepers: STOPPED, pending: overdue, workers: [{ source: 'jobs', ...overdue }] })).toMatchObject([
+    {
+      text: expect.stringContaining('sweeper'),
+      details: [expect.stringContaining('pending')],
+      next: { command: 'doctor' },
+    },
+    { text: expect.stringContaining('workers of jobs'), next: { command: expect.stringMatching(/^list /) } },
+  ])
+})
+
+it('several faults at once come worst first, each with its next step', () => {
+  const stuck: Concern = { kind: 'stuck', consumer: 'stock', text: 'stock is stuck', command: 'doctor' }
+  const facts = {
+    sweepers: STOPPED,
+    consumers: [consumer('mail', { inFlight: 70_000 })],
+    handlers: [
+      handler('a/new', { retrying: 1, failure: 'Error: new' }),
+      handler('b/old', { retrying: 1, overdue: 1, failure: 'Error: old' }),
+      handler('c/few', { dead: 1, failure: 'Error: few' }),
+      handler('d/many', { dead: 7, failure: 'Error: many' }),
+    ],
+    verified: { ...VERIFIED, unaccounted: 2, isLate: true },
+  }
+  const lines = causesOf(facts, ['stock', 'x', 'y'], [stuck]).map(
+    ({ mood, text, next }) => `${mood} ${Object.values(next)} ${text}`,
+  )
+  expect(lines).toEqual(
+    [
+      /^bad \/verify .*2 unaccounted/,
+      /^bad \/retries mail has 70,000 messages in flight/,
+      /^bad doctor the sweeper/,
+      /^bad doctor stock is stuck/,
+      /^bad \/dead-letters d\/many/,
+      /^bad \/dead-letters c\/few/,
+      /^bad doctor 2 consumers have old messages/,
+      /^bad \/retries b\/old/,
+      /^warning \/verify the verifier has had no whole pass/,
+      /^warning \/retries a\/new/,
+    ].map((line) => expect.stringMatching(line)),
+  )
+})
