@@ -11,10 +11,7 @@ export type { ConsumerAlarmOptions } from './monitoring/consumer-alarms.ts'
 export type { OutboxAlarmOptions } from './monitoring/outbox-alarms.ts'
 export { OutboxDashboard } from './monitoring/outbox-dashboard.ts'
 export type { ITransactionalOutbox, OutboxBase } from './outbox/outbox-base.ts'
-export {
-  type AddConsumerProps,
-  TransactionalOutbox,
-  type TransactionalOutboxProps,
-} from './outbox/transactional-outbox.ts'
+export type { AddConsumerProps, TransactionalOutboxProps } from './outbox/outbox-props.ts'
+export { TransactionalOutbox } from './outbox/transactional-outbox.ts'
 
 checkCdkVersion()
