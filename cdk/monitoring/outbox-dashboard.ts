@@ -9,7 +9,7 @@ import type { OutboxBase } from '../outbox/outbox-base.ts'
 import { usesStackOf } from '../stacks.ts'
 import { busyKeyOf, mappingMetric, throttlesOf } from './metrics.ts'
 
-/** The dashboard needs nothing of a consumer's declaration. */
+/** An `OutboxConsumer`. The dashboard needs nothing of its declaration. @opaque */
 type ShownConsumer = Omit<OutboxConsumer, 'outline' | 'handledTypes' | 'grantVerify'>
 
 type OutboxDashboardProps = {

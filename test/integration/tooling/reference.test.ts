@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
 import { buildReference } from '../../../.ci/docs/build-reference.ts'
 import { ENTRY_PAGES } from '../../../.ci/docs/entry-pages.ts'
+import { ACTIONS } from '../../../cdk/grants.ts'
 import { METRICS } from '../../../src/telemetry.ts'
 import { readPages } from '../../support/pages.ts'
 
@@ -84,4 +85,13 @@ it('deprecated functions, types, members and overloads have a page that says wha
   expect(page).toContain('| `runPullWorker` | Use [`runWorker`](worker.md#runworker)')
   expect(page).toContain('| `pullSources` in `OutboxSystem` | Use `workerSources`. |')
   for (const name of ['Puller', 'RELAY_FILTER', 'bury', 'token', 'allowed']) expect(page).toContain(`| \`${name}\` `)
+})
+
+it('the page of permissions names each action that the constructs grant', async () => {
+  const page = (await readPages()).get('docs/reference/permissions.md') ?? ''
+  // It has only a sentence about keys.
+  const actions = Object.values(ACTIONS)
+    .flat()
+    .filter((action) => !action.startsWith('kms:'))
+  expect(actions.filter((action) => !page.includes(`\`${action}\``))).toEqual([])
 })
