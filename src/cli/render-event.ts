@@ -4,7 +4,7 @@ import { isDone, nextTry, redrivenAt, stateOf } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/dead-letters/dead-item.ts'
 import type { Chain, ChainEvent } from '../ops/inspect/chain.ts'
 import { pauseText } from '../ops/inspect/concerns.ts'
-import type { HandlerProgress, Owed } from '../ops/inspect/owed.ts'
+import { type HandlerProgress, progressText, withoutRow } from '../ops/inspect/owed.ts'
 import type { HistoryEntry, RowSummary } from '../ops/inspect/row-summary.ts'
 import type { EventView } from '../ops/inspect/show-event.ts'
 import type { Blocker } from '../ops/inspect/waits-behind.ts'
@@ -91,16 +91,6 @@ function blockerText(blocker: Blocker): string {
 
 function handlerState(row: HandlerState): string {
   return nameInHandler(stateOf(row))
-}
-
-function withoutRow({ owedBy, skippedBy = [] }: Owed): readonly HandlerProgress[] {
-  return [...owedBy.filter(({ state }) => state === 'not started'), ...skippedBy]
-}
-
-/** For example `retrying: Error: down`. */
-export function progressText({ state, reason }: HandlerProgress): string {
-  if (state === 'skipped') return 'skipped: a version without this handler took the event'
-  return reason === undefined ? state : `${state}: ${reason}`
 }
 
 function missingFields(handler: HandlerProgress): readonly Field[] {

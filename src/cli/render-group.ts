@@ -1,7 +1,7 @@
+import { progressText } from '../ops/inspect/owed.ts'
 import type { GroupEvent, GroupView } from '../ops/inspect/show-group.ts'
 import { count, groupText, shellWord, time } from '../ops/words.ts'
 import { type Field, renderEntries, renderFields, renderLines, renderUnchecked } from './render.ts'
-import { progressText } from './render-event.ts'
 
 const EXPIRY =
   'Relayed rows expire, by default after 7 days. Then only events that have failed are listed, unless you add --scan.'

@@ -3,9 +3,11 @@ import type { NewEvent } from '../event/event.ts'
 import type { Names } from '../ops/dead-letters/dead-item.ts'
 import type { DeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
 import type { Finding } from '../ops/doctor/deployment.ts'
+import type { GroupRef } from '../ops/forget/select.ts'
 import type { RetryList } from '../ops/inspect/list-retries.ts'
 import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
 import type { EventView } from '../ops/inspect/show-event.ts'
+import type { GroupView } from '../ops/inspect/show-group.ts'
 import type { OutboxStatus, Pulse } from '../ops/inspect/status.ts'
 import type { MaybeUnchecked } from '../ops/unchecked.ts'
 import type { CommitResult } from '../outbox/commit.ts'
@@ -146,6 +148,8 @@ export type Answers = {
   readonly map: SystemMap
   readonly events: EventList
   readonly event: EventDetails
+  readonly group: GroupView
+  readonly groups: MaybeUnchecked & { readonly groups: readonly GroupRef[] }
   readonly retries: RetryList
   readonly timers: EventList
   readonly 'dead-letters': DeadLetters

@@ -17,6 +17,7 @@ import { createVerifyRuns, type VerifyAct } from './verify-runs.ts'
 import { readDevMap } from './views/dev-map.ts'
 import { readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
+import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
 import { readMap } from './views/system-map.ts'
 
@@ -110,6 +111,8 @@ function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions)
   answer('findings', async () => given({ findings: deployment && checkDeployment(await deployment()) }))
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
   answer('event', (c) => readEventDetails(checked, c.req.query(), dev))
+  answer('group', (c) => readGroup(checked, c.req.query(), dev))
+  answer('groups', (c) => findGroups(checked, c.req.query('find') ?? ''))
   if (dev !== undefined) answer('last-event', (c) => readLastEvent(checked, c.req.query('type') ?? ''))
 }
 

@@ -4,7 +4,7 @@ import { readDeployment } from '../doctor/read-deployment.ts'
 import { addEventName, type NameFlags, parseEventName } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import { asFlags } from '../find-system.ts'
-import { type Io, usageError } from '../io.ts'
+import type { Io } from '../io.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
 export function consoleCommand(io: Io): Command {
@@ -12,7 +12,7 @@ export function consoleCommand(io: Io): Command {
     {
       name: 'console',
       summary: 'show a deployed outbox in your browser',
-      examples: ['console', 'console 3fa9c1d2', 'console shop order/17'],
+      examples: ['console', 'console 3fa9c1d2', 'console shop order/17', 'console shop --group customer-9'],
     },
     io,
     async ({ system, entry, isListed, options, args }) => {
@@ -49,7 +49,7 @@ export function consoleCommand(io: Io): Command {
 function pathOf(args: readonly string[], flags: NameFlags): string {
   if (args.length === 0 && (flags.key ?? flags.group ?? flags.sequence) === undefined) return '/'
   const name = parseEventName(args, flags)
-  if ('group' in name && !('sequence' in name)) throw usageError('--group needs --sequence.')
+  const screen = 'group' in name && !('sequence' in name) ? 'group' : 'event'
   const query = Object.entries({ ...name, ...(flags.scan && { scan: true }) })
-  return `/event?${new URLSearchParams(query.map(([field, value]): [string, string] => [field, String(value)]))}`
+  return `/${screen}?${new URLSearchParams(query.map(([field, value]): [string, string] => [field, String(value)]))}`
 }

@@ -4,6 +4,7 @@ import { LocationProvider, Route, Router, useLocation } from 'preact-iso/router'
 import { AboutContext, Failure, useAbout } from './parts.tsx'
 import { DeadLettersScreen } from './screens/dead-letters.tsx'
 import { EventScreen } from './screens/event.tsx'
+import { GroupScreen } from './screens/group.tsx'
 import { OverviewScreen } from './screens/overview.tsx'
 import { RetriesScreen } from './screens/retries.tsx'
 import { TimersScreen } from './screens/timers.tsx'
@@ -61,6 +62,7 @@ function Screens() {
           <Route path="/dead-letters" component={DeadLettersScreen} />
           <Route path="/timers" component={TimersScreen} />
           <Route path="/verify" component={VerifyScreen} />
+          <Route path="/group" component={GroupScreen} />
           <Route path="/event" component={EventScreen} />
           <Route path="/events/:id" component={EventScreen} />
           <Route path="/events/:source/:key" component={EventScreen} />

@@ -2,6 +2,7 @@ import { useSignal } from '@preact/signals'
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext } from 'preact/hooks'
 import type { Names } from '../../ops/dead-letters/dead-item.ts'
+import type { GroupRef } from '../../ops/forget/select.ts'
 import { shellWord } from '../../ops/words.ts'
 import type { About } from '../api.ts'
 
@@ -94,6 +95,10 @@ export function eventAddress(id: string, more: Readonly<Record<string, string>> 
 
 export function EventLink({ id, type }: { readonly id: string; readonly type?: string | undefined }) {
   return <a href={eventAddress(id)}>{type ?? id}</a>
+}
+
+export function groupAddress({ source, group }: GroupRef, more: Readonly<Record<string, string>> = {}): string {
+  return `/group?${new URLSearchParams({ source, group, ...more })}`
 }
 
 /** How people know an event: by its key, or its place in its group. */

@@ -24,7 +24,7 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
                 {(writtenBy ?? source) && `from ${writtenBy ?? source}`} <Time at={created} />
               </small>
             </div>
-            {handlers.length === 0 && (
+            {handlers.every((one) => one.state === 'not started') && handled !== 'not started' && (
               <p>
                 <State name={handled} />{' '}
                 {handled === 'unhandled' ? 'No handler takes this type.' : 'No handler has run yet.'}

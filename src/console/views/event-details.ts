@@ -4,12 +4,14 @@ import { namesOf } from '../../ops/dead-letters/dead-item.ts'
 import type { ChainEvent } from '../../ops/inspect/chain.ts'
 import { pauseText } from '../../ops/inspect/concerns.ts'
 import type { EventRef } from '../../ops/inspect/find-event.ts'
+import { BEHIND_OTHERS, progressText, withoutRow } from '../../ops/inspect/owed.ts'
 import { oneId, resolveIds } from '../../ops/inspect/resolve-ids.ts'
 import type { HistoryEntry } from '../../ops/inspect/row-summary.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/inspect/search.ts'
 import { type EventView, showEvent } from '../../ops/inspect/show-event.ts'
 import { nameInOutbox } from '../../ops/state-names.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
+import type { MaybeUnchecked } from '../../ops/unchecked.ts'
 import { given } from '../../options.ts'
 import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from '../api.ts'
 import { describeState, stackOf, worstState } from '../describe-state.ts'
@@ -38,7 +40,18 @@ export async function readEventDetails(
     ...given({ state: row?.state, created: row?.created }),
   }
   const timeline = (chain?.events ?? [alone]).map((one) => storyOf(one, one.id === id ? ownSteps(view) : [], dev))
-  return { ...view, runs: dev?.runs(id) ?? [], timeline, notes: pauses.map(pauseText) }
+  return {
+    ...view,
+    runs: dev?.runs(id) ?? [],
+    timeline,
+    notes: pauses.map(pauseText),
+    ...(dev && { unchecked: uncheckedIn(view, dev) }),
+  }
+}
+
+/** In `dev`, the only destination that is not a queue is the router, and all its consumers are known. */
+export function uncheckedIn({ unchecked = [] }: MaybeUnchecked, dev: DevTools | undefined): readonly string[] {
+  return unchecked.filter((text) => dev === undefined || text !== BEHIND_OTHERS)
 }
 
 async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {
@@ -66,10 +79,15 @@ export function awaitedHandlers(
 
 function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefined): EventStory {
   const runs = dev?.runs(event.id).toReversed() ?? []
-  const awaited = event.state === 'relayed' ? awaitedHandlers(dev?.files() ?? [], event.type, event.handlers) : []
+  const isUntouched = event.handlers.length === 0
+  // `dev` keeps an event until the code takes it. So the current code says who gets one that no handler has started.
+  const awaited =
+    dev !== undefined && isUntouched && event.state === 'relayed'
+      ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
+      : withoutRow(event).map((one) => ({ name: one.name, text: progressText(one) }))
   const handlers = [
     ...event.handlers.map((row) => handlerStory(row, runs)),
-    ...awaited.map((name): HandlerStory => ({ name, state: 'not started', text: 'not started', steps: [] })),
+    ...awaited.map((one): HandlerStory => ({ ...one, state: 'not started', steps: [] })),
   ]
   const crashes = runs
     .filter((run) => run.handlers.length === 0)
@@ -85,7 +103,7 @@ function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefi
     ? 'unhandled'
     : isDead
       ? 'dead'
-      : worstState(handlers)
+      : worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
   return {
     ...event,
     state: event.state === undefined ? 'unknown' : nameInOutbox({ state: event.state }),

@@ -29,7 +29,7 @@ export type HandlerProgress = {
    * after a rollback, so only a replay runs it. `unknown`: only its stored message is left.
    */
   readonly state: NameInHandler | 'skipped' | 'unknown'
-  /** Why it last failed or had to wait. Absent once the event is handled or closed. */
+  /** Why it last failed, had to wait, or was skipped. Absent once the event is handled or closed. */
   readonly reason?: string
 }
 
@@ -63,6 +63,7 @@ type Case = {
 /** A taker, and the earliest time at which it can have got the event, in ms since 1970. */
 type Way<Who = Taker> = { readonly taker: Who; readonly first: number }
 
+export const BEHIND_OTHERS = 'handlers behind a bus, or behind a queue of no known consumer, that have not started'
 const NOT_YET = Number.POSITIVE_INFINITY
 /** SQS keeps a message no longer. So one handler starts an event at most this long after another one. */
 const LONGEST_IN_QUEUE_MS = 14 * 86_400_000
@@ -96,6 +97,16 @@ export async function readProgress(system: CheckedSystem, unchecked: Unchecked):
       ...given({ skippedBy: ifAny(byName(missing.filter(({ state }) => state === 'skipped'))) }),
     }
   }
+}
+
+/** The handlers that have no ledger row of the event, and should have one. */
+export function withoutRow({ owedBy, skippedBy = [] }: Owed): readonly HandlerProgress[] {
+  return [...owedBy.filter(({ state }) => state === 'not started'), ...skippedBy]
+}
+
+/** For example `retrying: Error: down`. */
+export function progressText({ state, reason }: HandlerProgress): string {
+  return reason === undefined ? state : `${state}: ${reason}`
 }
 
 /** Consumers that share a queue and a ledger name the same handlers. */
@@ -132,7 +143,10 @@ function missingHandlers({ taker, first }: Way, found: Case, now: number): reado
   const as = (state: HandlerProgress['state']) => (name: string) => ({ name, ledgerTable: taker.ledgerTable, state })
   // While the event is still on its way, a version with that handler may get it.
   const skipped = verdict.handlers.length === 0 && first !== NOT_YET ? (verdict.skipped ?? []) : []
-  return [...verdict.handlers.filter(isMissing).map(as('not started')), ...skipped.map(as('skipped'))]
+  return [
+    ...verdict.handlers.filter(isMissing).map(as('not started')),
+    ...skipped.map(as('skipped')).map((one) => ({ ...one, reason: 'a version without this handler took the event' })),
+  ]
 }
 
 const NEVER_STORED =
@@ -167,8 +181,7 @@ function waysOfRow(row: RowSummary, sentTo: readonly string[] | undefined, found
   const first = isSent || row.accepted.length > 0 ? firstDelivery({ ...row, accepted: new Set(row.accepted) }) : NOT_YET
   const hashes = isSent ? sentTo : routedTo(found)
   const known = (hashes ?? []).map((hash) => recipients.of(hash, row.region))
-  if (known.some((some) => some.length === 0))
-    unchecked.add('handlers behind a bus, or behind a queue of no known consumer, that have not started')
+  if (known.some((some) => some.length === 0)) unchecked.add(BEHIND_OTHERS)
   if (hashes === undefined)
     unchecked.add(
       isSent

@@ -135,6 +135,11 @@ export async function showGroup(
   return { ...group, events, ...given({ next, unchecked: ifAny(unchecked) }) }
 }
 
+/** Whether {@link showGroup} would list any event. */
+export async function hasGroup(system: CheckedSystem, group: GroupRef, unchecked: Unchecked): Promise<boolean> {
+  return (await readPlaces({ system, group, unchecked }, { from: 0, limit: 1 }, [])).length > 0
+}
+
 function checkGroup(ref: GroupRef): GroupRef {
   checkOptions('showGroup', ref, { source: true, group: true })
   const { source, group } = ref

@@ -1,5 +1,5 @@
 import { useSignal } from '@preact/signals'
-import { EventLink, Failure, nameOf, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
+import { EventLink, Failure, groupAddress, nameOf, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
 export function Events() {
@@ -20,14 +20,33 @@ export function Events() {
           </form>
         </search>
       </div>
+      {find.value && <Groups key={find.value} find={find.value} />}
       {find.value !== undefined && <Found find={find.value} />}
       {!isDev && (
         <p class="note">
           Finds events that are scheduled, pending, retrying, waiting, parked or dead. For any other, enter its whole
-          id, or its source, a space and its key.
+          id, or its source, a space and its key. For all events of a group, enter its whole name. If that finds
+          nothing, put its source and a space before it.
         </p>
       )}
     </section>
+  )
+}
+
+function Groups({ find }: { readonly find: string }) {
+  const { data, error } = useAnswer('groups', { query: { find } })
+  return (
+    <>
+      {error.value !== undefined && <Failure text={error.value} />}
+      {data.value?.groups.map((one) => (
+        <p key={groupAddress(one)}>
+          <a href={groupAddress(one)}>
+            All events of group {one.group} of {one.source}
+          </a>
+        </p>
+      ))}
+      <Unchecked parts={data.value?.unchecked} />
+    </>
   )
 }
 

@@ -1,8 +1,9 @@
 import { useSignal } from '@preact/signals'
 import { useLocation, useRoute } from 'preact-iso/router'
+import { nameInOutbox } from '../../../ops/state-names.ts'
 import { count } from '../../../ops/words.ts'
 import type { EventDetails } from '../../api.ts'
-import { Act, Command, EventLink, eventAddress, Failure, State, Unchecked, useAbout } from '../parts.tsx'
+import { Act, Command, EventLink, eventAddress, Failure, groupAddress, State, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 import { Timeline } from '../timeline.tsx'
 
@@ -99,15 +100,16 @@ function Pages({ event: { id, chain } }: { readonly event: EventDetails }) {
   )
 }
 
-function Facts({ event: { id, event, row, forgotten } }: { readonly event: EventDetails }) {
+function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly event: EventDetails }) {
   const { source, key, group } = event ?? row ?? {}
   const facts = {
     id,
     source,
     key,
-    group,
+    group: group && source ? <a href={groupAddress({ source, group })}>{group}</a> : group,
     sequence: event?.sequence,
-    row: row?.state,
+    row: row && nameInOutbox(row),
+    'owed by': owedBy.map(({ name }) => name).join(', ') || undefined,
     data: forgotten && 'deleted on request',
   }
   return (

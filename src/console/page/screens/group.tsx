@@ -1,0 +1,73 @@
+import { useLocation } from 'preact-iso/router'
+import type { GroupEvent } from '../../../ops/inspect/show-group.ts'
+import { Act, EventLink, Failure, groupAddress, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
+import { useAnswer } from '../server.ts'
+
+export function GroupScreen() {
+  const { url } = useLocation()
+  // The key resets the state, so that the events of one group never stand under the name of another.
+  return <GroupOf key={url} />
+}
+
+function GroupOf() {
+  const { isDev } = useAbout()
+  const { query } = useLocation()
+  const { source = '', group = '', after, scan } = query
+  const { data, error, again } = useAnswer('group', { query, every: isDev ? 1500 : undefined })
+  const { events, next, unchecked } = data.value ?? {}
+  const address = (more: Readonly<Record<string, string>>): string =>
+    groupAddress({ source, group }, { ...more, ...(scan !== undefined && { scan }) })
+  return (
+    <>
+      <div class="line">
+        <h1>
+          Group {group} <small>of {source}</small>
+        </h1>
+        {!isDev && <Act run={again}>Refresh</Act>}
+      </div>
+      <Failure text={error.value} />
+      <section>
+        <Table
+          rows={events}
+          empty={
+            after === undefined
+              ? 'No events found. Source and group must match exactly.'
+              : 'The group ends before this page.'
+          }
+          columns={{
+            Sequence: ({ sequence }) => sequence,
+            Type: ({ id, type }) => <EventLink id={id} type={type} />,
+            Key: ({ key }) => key,
+            Created: ({ created }) => <Time at={created} />,
+            Outbox: ({ state, due, failure }) => (
+              <>
+                <State name={state} /> <Time at={due} /> {failure}
+              </>
+            ),
+            Handlers,
+          }}
+        />
+        {(after ?? next) !== undefined && (
+          <nav class="line" aria-label="Pages of the group">
+            {after !== undefined && <a href={address({})}>First page</a>}
+            {next !== undefined && <a href={address({ after: next })}>Next page</a>}
+          </nav>
+        )}
+        <p class="note">Relayed rows expire, by default after 7 days. Then only events that have failed are listed.</p>
+        <Unchecked parts={unchecked} />
+      </section>
+    </>
+  )
+}
+
+function Handlers({ handlers }: GroupEvent) {
+  return (
+    <div>
+      {handlers.map(({ name, ledgerTable, state, reason }) => (
+        <div key={`${name} ${ledgerTable}`}>
+          {name} <State name={state} /> {reason !== undefined && <small>{reason}</small>}
+        </div>
+      ))}
+    </div>
+  )
+}

@@ -1,0 +1,59 @@
+import { isName } from '../../event/validate.ts'
+import { scanRows } from '../../ops/dynamo-outbox-rows.ts'
+import { readRoutes } from '../../ops/dynamo-routes.ts'
+import type { GroupRef } from '../../ops/forget/select.ts'
+import { type GroupView, hasGroup, showGroup } from '../../ops/inspect/show-group.ts'
+import type { CheckedSystem } from '../../ops/system.ts'
+import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
+import { given } from '../../options.ts'
+import type { Answers, DevTools } from '../api.ts'
+import { uncheckedIn } from './event-details.ts'
+
+/** Reads one page of a group. The page never gets the events' data from here. */
+export async function readGroup(
+  system: CheckedSystem,
+  { source = '', group = '', after, scan }: Readonly<Record<string, string | undefined>>,
+  dev: DevTools | undefined,
+): Promise<GroupView> {
+  const view = await showGroup(system, { source, group }, { scanLedgers: scan !== undefined, ...given({ after }) })
+  return { ...view, unchecked: uncheckedIn(view, dev) }
+}
+
+/** Sources and groups can have spaces, so the source may end at any of the first few. */
+const SOURCE_WORDS = 4
+const MAX_SOURCES = 20
+
+/** Finds groups by their source, a space and their whole name. If that finds none, it tries the name in the known sources. */
+export async function findGroups(system: CheckedSystem, text: string): Promise<Answers['groups']> {
+  if (text === '') return { groups: [] }
+  const unchecked: Unchecked = new Set()
+  const existing = async (refs: readonly GroupRef[]): Promise<readonly GroupRef[]> => {
+    const valid = refs.filter(({ source, group }) => isName(source, 'source') && isName(group))
+    const found = await Promise.all(valid.map((ref) => hasGroup(system, ref, unchecked)))
+    return valid.filter((_, n) => found[n])
+  }
+  const words = text.split(' ')
+  const splits = words
+    .slice(1, SOURCE_WORDS + 1)
+    .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), group: words.slice(n + 1).join(' ') }))
+  let groups = await existing(splits)
+  if (groups.length === 0)
+    groups = await existing((await knownSources(system, unchecked)).map((source) => ({ source, group: text })))
+  return { groups, ...given({ unchecked: ifAny(unchecked) }) }
+}
+
+/** No table lists the sources. These are the ones that the routes name, and those in the first 1 MB of the outbox table. */
+async function knownSources(system: CheckedSystem, unchecked: Unchecked): Promise<readonly string[]> {
+  const readSample = async (): Promise<readonly string[]> => {
+    if (system.outboxTable === undefined) return []
+    for await (const rows of scanRows(system, { index: 0, total: 1 }))
+      return rows.flatMap(({ source, group }) => (group === undefined ? [] : (source ?? [])))
+    return []
+  }
+  const [routes = [], sampled = []] = await Promise.all([
+    readRoutes(system),
+    ifAllowed(readSample(), 'groups without their source: that needs dynamodb:Scan on the outbox table', unchecked),
+  ])
+  const all = [...sampled, ...(system.workerSources ?? []), ...routes.flatMap(({ source = [] }) => source)]
+  return [...new Set(all)].slice(0, MAX_SOURCES)
+}

@@ -1,0 +1,44 @@
+import { expect, it } from 'vitest'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { findGroups, readGroup } from '../../../src/console/views/groups.ts'
+import { deny } from '../../support/shown.ts'
+import { createRecorder, openVerified } from '../../support/verified.ts'
+
+const GROUP = { source: 'Web Shop', group: 'São Paulo/9' }
+
+async function openShop() {
+  const { handler } = createRecorder()
+  const shop = await openVerified({ shop: { handlers: [handler('pay')] } })
+  await shop.deliver({ ...GROUP, sequence: 1, data: 'zoe' })
+  return shop
+}
+
+it('the search finds a group by its name, with or without its source', async () => {
+  const { system } = await openShop()
+  for (const text of ['Web Shop São Paulo/9', 'São Paulo/9'])
+    expect(await findGroups(system, text)).toEqual({ groups: [GROUP] })
+  for (const text of ['', 'São', 'shop São Paulo/9', 'x'.repeat(3000), '\u0000'])
+    expect(await findGroups(system, text)).toEqual({ groups: [] })
+  const dynamo = deny(system.dynamo, (input) => input.includes('TotalSegments'))
+  expect(await findGroups({ ...system, dynamo }, GROUP.group)).toEqual({
+    groups: [],
+    unchecked: [expect.stringContaining('dynamodb:Scan')],
+  })
+})
+
+it('the pages of a group and of an event name a handler that has not started', async () => {
+  const shop = await openShop()
+  const lost = await shop.lose({ ...GROUP, sequence: 2, data: 'zoe' })
+  const pending = await shop.write({ ...GROUP, sequence: 3 })
+  const handlers = [{ name: 'shop/pay', state: 'not started' }]
+  const page = await readGroup(shop.system, { ...GROUP, after: '1', data: 'yes' }, undefined)
+  expect(page.events).toMatchObject([
+    { id: lost, handlers },
+    { id: pending, handlers },
+  ])
+  expect(JSON.stringify(page)).not.toContain('zoe')
+  const timelineOf = async (id: string) => (await readEventDetails(shop.system, { id }, undefined))?.timeline
+  expect(await timelineOf(lost)).toMatchObject([{ handled: 'not started', handlers }])
+  expect(await timelineOf(pending)).toMatchObject([{ state: 'pending', handlers }])
+  expect((await timelineOf(pending))?.[0]).not.toHaveProperty('handled')
+})
