@@ -1,9 +1,11 @@
+import { readMemory } from '../../ledger/dynamo-reads.ts'
+import { isDone } from '../../ledger/state.ts'
 import { isFifo } from '../../options.ts'
 import { scanItems } from '../dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { openCheck } from '../verify/check.ts'
+import { type Loss, openCheck } from '../verify/check.ts'
 import { checkRows } from '../verify/check-rows.ts'
 import { emptyTally } from '../verify/findings.ts'
 import { count, shellWord } from '../words.ts'
@@ -30,11 +32,9 @@ export async function findStuck(
     for (const { name, queueUrl, inFlight } of suspects) {
       const consumers = system.consumers.filter((one) => one.queueUrl === queueUrl)
       const check = await openCheck({ ...system, consumers }, { afterSeconds: STUCK_SECONDS })
-      const tally = emptyTally()
-      const [lost] = (await checkRows(check, page.slice(0, SAMPLE_ROWS)))(tally, { pk: '', blocked: [], owing: [] })
-      // A released consumer stores no manifest, and no row for a type that it ignores. Any handled event speaks for it.
-      const mayIgnore = lost?.recipient.current === undefined && tally.checked > tally.unaccounted + tally.waiting
-      if (lost === undefined || mayIgnore) continue
+      const counted = await checkRows(check, page.slice(0, SAMPLE_ROWS))
+      const lost = counted(emptyTally(), { pk: '', blocked: [], owing: [] }).find(isUnfinished)
+      if (lost === undefined || (await mayIgnore(lost))) continue
       const text = `${name} has ${count(inFlight, 'message')} in flight, and has not finished ${shellWord(lost.found.id)} within 20 minutes. If it cannot use its ledger, its log says "ledger unavailable"`
       concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor' })
     }
@@ -42,4 +42,12 @@ export async function findStuck(
   }
   const what = `whether ${suspects.map(({ name }) => name).join(', ')} can use the ledger: that needs dynamodb:Scan`
   return (await ifAllowed(look(), what, unchecked)) ?? []
+}
+
+/** If a handler has finished the event, the ledger was in use. Another one may only have been added since. */
+const isUnfinished = ({ traces }: Loss): boolean => !traces.some(({ row }) => isDone(row))
+
+/** A released consumer stores no manifest, and no row for a type that it ignores. Any row in its ledger speaks for it. */
+async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {
+  return current === undefined && (await readMemory(ledger.client, ledger.tableName)) !== undefined
 }
