@@ -30,7 +30,7 @@ describe('stuck messages of a standard queue', () => {
 
   it.each(CASES)('the alarm and `status` agree about %s', async (_, periods, isStuck) => {
     expect(goesOff(alarm, periods)).toBe(isStuck)
-    const now = Math.floor(Date.now() / 1000)
+    let now = Math.floor(Date.now() / 1000)
     const cloudWatch = createServer(async (request, response) => {
       const { MetricName, Statistics } = (await json(request)) as { MetricName: string; Statistics: [string] }
       const Datapoints = periods.flatMap((values, n) =>
@@ -44,8 +44,10 @@ describe('stuck messages of a standard queue', () => {
     onTestFinished(() => void [cloudWatch.close(), vi.unstubAllEnvs()])
     vi.stubEnv('AWS_ENDPOINT_URL_CLOUDWATCH', `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`)
     for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'test')
-    const ageMs = await askCloudWatch({ region: 'eu-west-1' }, process.env)('http://127.0.0.1/1/shop')
-    expect(ageMs).toBe(isStuck ? 1_200_000 : undefined)
+    const readAge = () => askCloudWatch({ region: 'eu-west-1' }, process.env)('http://127.0.0.1/1/shop')
+    expect(await readAge()).toBe(isStuck ? 1_200_000 : undefined)
+    now -= 3600
+    expect(await readAge(), 'metrics that ended an hour ago').toBeUndefined()
   })
 
   it('the alarm follows `oldestMessage`, up to the day that CloudWatch allows', () => {

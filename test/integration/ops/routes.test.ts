@@ -85,13 +85,16 @@ it('does not take old routes for the current ones after a rollback, a failed wri
 })
 
 it('has the routes of all Regions whose sweeper still runs', async () => {
-  const { sweep, to, wiring, skip } = await open()
+  const { sweep, to, wiring, skip, fault } = await open()
   await sweep([{ type: 'a', to }], 'eu-west-1')
   await sweep([{ type: 'b', to }], 'us-east-1')
   expect((await wiring()).routes).toMatchObject([{ type: ['a'] }, { type: ['b'] }])
   skip(60 * MINUTE)
   await sweep([{ type: 'b', to }], 'us-east-1')
   expect((await wiring()).routes).toMatchObject([{ type: ['b'] }])
+  fault.routes = true
+  await sweep([{ type: 'c', to }], 'eu-west-1')
+  expect((await wiring()).routes, 'those of one Region are not all').toBeUndefined()
 })
 
 it('finds the handled types that no route sends', async () => {
