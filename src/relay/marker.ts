@@ -1,4 +1,5 @@
 import type { Clock } from '../clock.ts'
+import { errorName } from '../errors.ts'
 import { createPool } from '../pool.ts'
 import { type ExpectedRow, expectedOf } from '../table/guard.ts'
 import type { PendingRow } from '../table/read-row.ts'
@@ -12,7 +13,7 @@ import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
 /** Refusals that the attribute may have caused: its syntax, the size of the row, or a policy that lists attributes. */
-const INVALID = /^(?:ValidationError|AccessDenied)/
+const INVALID = /^(?:Validation(?:Error|Exception)|AccessDenied)/
 const WITHOUT_SENT =
   'DynamoDB refused to store where events were sent; they are delivered, but `verify` cannot follow them'
 
@@ -82,9 +83,14 @@ export function createMarker(options: MarkerOptions): Marker {
     const expires = Math.floor(at / 1000) + keepSeconds
     const marks = rows.map(({ to, ...row }) => ({ ...row, expires, sent: { at, to } }))
     const reasons = new Map<number, string>()
-    const answers = [
-      ...(await budget.call((signal) => store.markRelayed(marks, signal, (n, reason) => void reasons.set(n, reason)))),
-    ]
+    // DynamoDB can refuse single statements, or the whole request.
+    const refuseAll = (error: unknown): readonly MarkAnswer[] => {
+      if (!INVALID.test(errorName(error))) throw error
+      for (const n of marks.keys()) reasons.set(n, errorName(error))
+      return marks.map(() => 'failed')
+    }
+    const first = budget.call((signal) => store.markRelayed(marks, signal, (n, reason) => void reasons.set(n, reason)))
+    const answers = [...(await first.catch(refuseAll))]
     const refused = marks.flatMap(({ sent: _, ...plain }, n) =>
       answers[n] === 'failed' && INVALID.test(reasons.get(n) ?? '') ? [{ plain, n }] : [],
     )

@@ -1,10 +1,11 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import { destinationHash, encodeSent, isSameQueue, MARK_BYTES, queueHash, readSent } from '../../../src/table/sent.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
 import { fastClient } from '../../support/fast-client.ts'
+import { awsError } from '../../support/faults.ts'
 import { keyOfRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 
@@ -53,6 +54,17 @@ describe('the mark of a relayed row', () => {
       expect(JSON.stringify(log)).not.toContain('secret')
     },
   )
+
+  it.each([
+    ['ValidationException', undefined],
+    ['AccessDeniedException', undefined],
+    ['TimeoutError', [queue]],
+  ])('after a %s for the whole request, it says %j', async (name, to) => {
+    const { relay, store } = setUp()
+    vi.spyOn(store, 'markRelayed').mockRejectedValueOnce(awsError(name))
+    const row = await relay('placed')
+    expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', to])
+  })
 
   it('fails with its reason if DynamoDB refuses the plain form too', async () => {
     const { relay, store, log } = setUp()
