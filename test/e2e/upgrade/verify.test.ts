@@ -1,7 +1,13 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { expect, it } from 'vitest'
+import { Stack } from 'aws-cdk-lib'
+import { Template } from 'aws-cdk-lib/assertions'
+import { User } from 'aws-cdk-lib/aws-iam'
+import { expect, it, vi } from 'vitest'
 import { type VerifyOptions, verify } from '../../../src/ops/index.ts'
+import { createApp, someFunction } from '../../support/cdk.ts'
 import { commandName } from '../../support/fast-client.ts'
+import { grantedTo, neededFor } from '../../support/policies.ts'
+import { load } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 async function open() {
@@ -57,4 +63,52 @@ it('verify names the ledger that a role may not read', async () => {
     unknownBecause: { denied: 1 },
     unchecked: [expect.stringContaining(ledgerTable)],
   })
+})
+
+it('with the roles that 1dce0ea synthesizes, a loss is found, repaired and accepted, and nothing is denied', async () => {
+  const { now, check, system, sqs, ledgerTable, finished } = await open()
+  const stack = new Stack(createApp(), 'Stack')
+  const outbox = new (await load('1dce0ea', 'cdk/index.ts')).TransactionalOutbox(stack, 'Outbox')
+  const consumer = outbox.addConsumer('Shop', { handler: someFunction(stack) })
+  const operator = new User(stack, 'Operator')
+  for (const part of [outbox, consumer]) part.grantOperate(operator)
+  outbox.grantEnqueue(new User(stack, 'Writer'))
+  const template = Template.fromStack(stack)
+
+  const ids = { [system.outboxTable]: 'OutboxTable', [ledgerTable]: 'OutboxShopLedger' }
+  const denied: string[] = []
+  let granted: readonly string[] = []
+  const send = system.dynamo.send.bind(system.dynamo)
+  const authorize = async (command: { readonly input: object }, ...rest: []) => {
+    const request = `dynamodb:${commandName(command).replace('Command', '')}`
+    const lacking = neededFor(request, command.input, (name) => ids[name] ?? name).filter(
+      (one) => !granted.includes(one),
+    )
+    denied.push(...lacking)
+    if (lacking.length > 0) throw Object.assign(new Error(lacking.join()), { name: 'AccessDeniedException' })
+    return send(command as never, ...rest)
+  }
+  const spy = vi.spyOn(system.dynamo, 'send').mockImplementation(authorize as never)
+  const as = <Result>(role: string, work: () => Promise<Result>): Promise<Result> => {
+    granted = grantedTo(template, role)
+    return work()
+  }
+  const relay = async (name: string): Promise<void> => {
+    await as('Writer', () => now.write(order(name)))
+    await as('OutboxSweeperRole', now.sweep)
+  }
+  const consume = () => as('HandlerServiceRole', () => now.consume())
+
+  await relay('a')
+  await consume()
+  await relay('b')
+  sqs.queue.purge()
+  expect(await as('Operator', () => check({ repair: { by: 'test' } }))).toMatchObject({ unaccounted: 1, repaired: 1 })
+  await consume()
+  await relay('c')
+  sqs.queue.purge()
+  const accepted = await as('Operator', () => check({ accept: { by: 'test', reason: 'test' } }))
+  spy.mockRestore()
+  expect(accepted).toMatchObject({ ok: true, checked: 3, accepted: 1, unknown: 0 })
+  expect([finished('ship'), denied]).toEqual([['a', 'b'], []])
 })
