@@ -28,7 +28,12 @@ export type Handling = LedgerKey &
     readonly letter: () => Letter | undefined
   }
 
-export type LedgerEvent = { readonly handlings: readonly Handling[]; readonly forgotten: boolean }
+export type LedgerEvent = {
+  readonly handlings: readonly Handling[]
+  readonly forgotten: boolean
+  /** When, in ms since 1970. A later life of a hashed id is not forgotten. */
+  readonly forgottenAt?: number
+}
 
 /** DynamoDB refuses a longer partition key. */
 const MAX_ID_BYTES = 2048
@@ -57,10 +62,11 @@ export async function readEvent(ledger: LedgerTable, id: string): Promise<Ledger
     }
   })
   // The `forget` of older versions leaves no tombstone. A later round may be another event with the same hashed id.
-  const wasCleared = [...rows.values()].some(({ history, round }) =>
-    history.some(({ action, at }) => action === 'forget' && at >= round),
+  const cleared = [...rows.values()].flatMap(({ history, round }) =>
+    history.filter(({ action, at }) => action === 'forget' && at >= round).map(({ at }) => at),
   )
-  return { handlings, forgotten: wasCleared || items.some(isTombstone) }
+  const times = [...cleared, ...items.filter(isTombstone).map((item) => Number(item['forgotten']))]
+  return { handlings, forgotten: times.length > 0, ...(times.length > 0 && { forgottenAt: Math.max(...times) }) }
 }
 
 export async function readHandling(ledger: LedgerTable, { id, name }: LedgerKey): Promise<Handling | undefined> {

@@ -14,6 +14,8 @@ export type Verified = {
   readonly at?: number
   /** The deliveries that this pass has checked. */
   readonly checked: number
+  /** Those that it could not follow, including deliveries to other destinations. `verify` says why. */
+  readonly unknown: number
   /** Losses of this and earlier passes that are not handled or accepted, also if their rows have expired. */
   readonly unaccounted: number
   /** The first 1,000 of these. */
@@ -42,6 +44,7 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   return {
     ...(last && { at: last.ended }),
     checked: last?.checked ?? 0,
+    unknown: last?.unknown ?? 0,
     unaccounted: totalOf(losses),
     events: losses.listed.map(eventOf),
     unchecked: last?.unchecked ?? [],

@@ -9,7 +9,8 @@ import { storedLetter } from '../dead-letters/stored-letters.ts'
 import { queueName } from '../sqs-queues.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { type Check, type Loss, tracesOf } from './check.ts'
-import { deliveriesOf } from './deliveries.ts'
+import { settleAtAGlance } from './check-rows.ts'
+import { deliveriesOf, type KeptEvent } from './deliveries.ts'
 import { addOvertaken, addUnaccounted, type Tally } from './findings.ts'
 import { judgeOpen, openHandlers } from './judge.ts'
 import { createReader, isAccepted, type Reader } from './look-up.ts'
@@ -41,15 +42,17 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
     const { status, handlers } = judgeOpen(open, recipient, check.times())
     // The index has an entry for each handler. The first one stands for the delivery.
     if (status !== 'unaccounted' || handlers[0] !== name) return NOTHING
-    if ((await isLeftToScan(check, recipient, id, event)) || (await check.isBehind(recipient, event))) return NOTHING
+    const kept = await findScanned(check, recipient, id, event)
+    const isLeftToScan = kept !== undefined && (await settleAtAGlance(recipient, [kept], check.times())).size === 0
+    if (isLeftToScan || (await check.isBehind(recipient, event))) return NOTHING
 
-    const accepted = await isAccepted(recipient, id, open)
+    const accepted = await isAccepted(recipient, { id }, open)
     const [{ handling } = {}] = tracesOf([name], traces)
     const letter = handling && storedLetter(check.system, handling)
     const isOvertaken = !accepted && letter !== undefined && (await checkOrder(letter.item, letter)) === 'yes'
     return (tally) => {
       const found = { id, consumer: recipient.name, handlers }
-      tally.checked += 1
+      if (kept === undefined) tally.checked += 1
       if (accepted) tally.accepted += 1
       else addUnaccounted(tally, found)
       if (isOvertaken && event?.group !== undefined)
@@ -69,12 +72,19 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
   }
 }
 
-async function isLeftToScan(check: Check, recipient: Recipient, id: string, names?: EventNames): Promise<boolean> {
+/** The event, if the scan of the outbox table is going to count its delivery. */
+async function findScanned(
+  check: Check,
+  recipient: Recipient,
+  id: string,
+  names?: EventNames,
+): Promise<KeptEvent | undefined> {
   const { dynamo: client, outboxTable: tableName, clock } = check.system
-  if (tableName === undefined || names === undefined) return false
+  if (tableName === undefined || names === undefined) return undefined
   const { source, group, sequence, key = names.id ?? id } = names
   const place = rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
   const [image] = await batchRead({ client, tableName, clock }, [itemKey(place)])
   const deliveries = image === undefined ? [] : deliveriesOf(image, check.system, check.recipients, check.times())
-  return deliveries.some((one) => one.status === 'due' && one.recipient === recipient && id.startsWith(one.event.id))
+  const due = deliveries.filter((one) => one.status === 'due')
+  return due.find((one) => one.recipient === recipient && id.startsWith(one.event.id))?.event
 }

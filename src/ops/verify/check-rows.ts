@@ -7,7 +7,7 @@ import { isDenied } from '../unchecked.ts'
 import { type Check, type Loss, tracesOf } from './check.ts'
 import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
 import { addOvertaken, addUnaccounted, addUnknown, type Tally } from './findings.ts'
-import { currentOf, judgeDelivery, type Times, takers } from './judge.ts'
+import { currentOf, judgeDelivery, type Times, type Trace, takers } from './judge.ts'
 import { createReader, glance, isAccepted, READS_AT_ONCE, type Reader, type ReadTrace } from './look-up.ts'
 import { deniedText, type Recipient } from './recipients.ts'
 
@@ -41,15 +41,11 @@ export async function checkRows(
   const looked = new Map<Delivery, Looked>()
   for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
     const reader = createReader(recipient)
-    const glanced = await glance(
-      recipient,
-      own.map(({ event }) => event),
-    )
+    const events = own.map(({ event }) => event)
+    const settled = await settleAtAGlance(recipient, events, times)
     await eachAtOnce(own, READS_AT_ONCE, async (delivery) => {
-      const traces = glanced.get(delivery.event)
-      const { status } = traces ? judgeDelivery(delivery.event, traces, recipient, times) : { status: undefined }
-      const isSettled = traces !== undefined && (status === 'finished' || status === 'ignored')
-      looked.set(delivery, isSettled ? { traces } : await lookClosely(check, reader, delivery, times))
+      const traces = settled.get(delivery.event)
+      looked.set(delivery, traces ? { traces } : await lookClosely(check, reader, delivery, times))
     })
   }
   return (tally, lane) =>
@@ -57,6 +53,19 @@ export async function checkRows(
       if (lane.pk !== key.pk) Object.assign(lane, { pk: key.pk, blocked: [], owing: [] })
       return deliveries.flatMap((one) => count({ check, times, tally, lane, key }, one, looked.get(one)) ?? [])
     })
+}
+
+/** The events that need no closer look. This sees only the rows of handlers that a manifest names. */
+export async function settleAtAGlance(
+  recipient: Recipient,
+  events: readonly KeptEvent[],
+  times: Times,
+): Promise<ReadonlyMap<KeptEvent, readonly Trace[]>> {
+  const isSettled = ([event, traces]: readonly [KeptEvent, readonly Trace[]]): boolean =>
+    // A version without manifests may have had further handlers.
+    (traces.length === 0 || traces.some(({ row }) => row?.version !== undefined)) &&
+    ['finished', 'ignored'].includes(judgeDelivery(event, traces, recipient, times).status)
+  return new Map([...(await glance(recipient, events))].filter(isSettled))
 }
 
 async function lookClosely(check: Check, reader: Reader, { recipient, event }: Due, times: Times): Promise<Looked> {
@@ -68,7 +77,7 @@ async function lookClosely(check: Check, reader: Reader, { recipient, event }: D
     return {
       traces,
       isBehind: await check.isBehind(recipient, event),
-      isAccepted: await isAccepted(recipient, event.id, tracesOf(handlers, traces)),
+      isAccepted: await isAccepted(recipient, event, tracesOf(handlers, traces)),
     }
   } catch (error) {
     if (!isDenied(error)) throw error

@@ -2,6 +2,7 @@ import { OutboxError } from '../../errors.ts'
 import { eachAtOnce } from '../../pool.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { ifAllowed } from '../unchecked.ts'
+import { count } from '../words.ts'
 import { acceptLoss } from './accept.ts'
 import type { Check, Loss } from './check.ts'
 import { readVerifierState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
@@ -24,6 +25,8 @@ export type EarlierLosses = {
   readonly note: (losses: readonly Loss[]) => void
   /** After a whole pass: those that it has not found, usually because their rows have expired. */
   readonly rest: () => Promise<KeptLosses>
+  /** A note for each consumer that has stored losses, and that the call leaves out. */
+  readonly notes: readonly string[]
   /** After a whole pass that has accepted its own losses: accepts the others, and removes all from the stored result. */
   readonly accept: (act: Omit<HistoryEntry, 'action'>) => Promise<void>
 }
@@ -38,7 +41,15 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
   if (state === undefined) return undefined
   const [found, again] = [noLosses(), new Set<KeptLoss>()]
   const isOwn = (loss: KeptLoss | CountedLosses): boolean => isInSight(check, state, loss)
+  const others = Map.groupBy(
+    [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss)),
+    ({ consumer }) => consumer,
+  )
   return {
+    notes: [...others].map(([consumer, some]) => {
+      const amount = some.reduce((sum, one) => sum + ('count' in one ? one.count : 1), 0)
+      return `The verifier has found ${count(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
+    }),
     note: collectLosses(check, state.losses, found, again),
     rest: async () => ({
       listed: await stillOpen(

@@ -1,12 +1,14 @@
+import { given } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
-import { stillLost } from './accept.ts'
+import { type EarlierLoss, stillLost } from './accept.ts'
 import type { Check, Loss } from './check.ts'
+import type { KeptEvent } from './deliveries.ts'
 import { MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { READS_AT_ONCE } from './look-up.ts'
 import type { Recipient } from './recipients.ts'
 
 /** A loss as the verifier remembers it. It has no key, group or data, so `forget` need not look here. */
-export type KeptLoss = UnaccountedEvent & {
+export type KeptLoss = EarlierLoss & {
   /** Tells apart consumers with the same name. */
   readonly ledgerTable: string
   /** The start of the hour in which its outbox row expires, in ms since 1970. Absent if no row expires with it. */
@@ -47,12 +49,25 @@ export function collectLosses(check: Check, before: KeptLosses, found: KeptLosse
   const known = Map.groupBy(before.listed, ({ id }) => id)
   return (losses: readonly Loss[]): void => {
     for (const { found: lost, recipient, event } of losses) {
-      const same = known.get(lost.id)?.find((one) => recipientOf(check, one) === recipient)
-      const expires = Math.floor((event?.expires ?? Number.NaN) / HOUR_MS) * HOUR_MS
+      const same = known.get(lost.id)?.find((one) => recipientOf(check, one) === recipient && mayBe(one, event))
       if (same !== undefined) again.add(same)
-      else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(Number.isFinite(expires) && { expires }) })
+      else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(event && keptOf(event, lost)) })
     }
   }
+}
+
+/** A loss that only a letter has shown is known by its id alone. */
+function mayBe({ source, life }: KeptLoss, event: KeptEvent | undefined): boolean {
+  return source === undefined || event === undefined || (source === event.source && life === event.life)
+}
+
+function keptOf({ source, life, type, first, expires }: KeptEvent, { handlers }: UnaccountedEvent): Partial<KeptLoss> {
+  return given({
+    source,
+    life,
+    expires: Number.isFinite(expires) ? Math.floor(expires / HOUR_MS) * HOUR_MS : undefined,
+    unowed: handlers.length === 0 ? { type, first } : undefined,
+  })
 }
 
 function addLoss({ listed, counted }: KeptLosses, loss: KeptLoss): void {
@@ -104,7 +119,7 @@ export async function stillOpen(check: Check, listed: readonly KeptLoss[]): Prom
   await eachAtOnce(listed.entries(), READS_AT_ONCE, async ([n, loss]) => {
     const recipient = recipientOf(check, loss)
     const recipients = { ...check.recipients, all: recipient === undefined ? [] : [recipient] }
-    const lost = await stillLost({ ...check, recipients }, eventOf(loss))
+    const lost = await stillLost({ ...check, recipients }, loss)
     open[n] = lost && { ...loss, ...lost }
   })
   return open.filter((loss) => loss !== undefined)

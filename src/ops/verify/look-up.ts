@@ -84,7 +84,8 @@ export function createReader({ ledger, owns }: Recipient): Reader {
     const found = await readEvent(ledger, id)
     const isTaken = source !== undefined && found.handlings.some((one) => (one.event?.source ?? source) !== source)
     const beside = isTaken ? await readEvent(ledger, sourcedId({ id: ownId, source })) : undefined
-    if ((beside ?? found).forgotten && event.life === undefined) return undefined
+    const { forgotten, forgottenAt = 0 } = beside ?? found
+    if (forgotten && forgottenAt >= (event.life ?? 0)) return undefined
     const all = [...found.handlings, ...(beside?.handlings ?? [])]
     return Promise.all(all.filter((one) => owns(one.name) && isOf(event, one.row ?? one)).map(traceOf))
   }
@@ -92,9 +93,17 @@ export function createReader({ ledger, owns }: Recipient): Reader {
 }
 
 /** Whether an operator has accepted the loss. That ends for a letter that is sent again, or whose turn comes later. */
-export async function isAccepted(recipient: Recipient, id: string, open: readonly Trace[]): Promise<boolean> {
+export async function isAccepted(
+  recipient: Recipient,
+  { id, life = 0 }: Identity,
+  open: readonly Trace[],
+): Promise<boolean> {
   const at = await readAcceptance(recipient.ledger, id, recipient.queueUrls.map(queueName))
-  return at !== undefined && open.every(({ sentAgainAt = 0, headSince = 0 }) => Math.max(sentAgainAt, headSince) <= at)
+  return (
+    at !== undefined &&
+    life <= at &&
+    open.every(({ sentAgainAt = 0, headSince = 0 }) => Math.max(sentAgainAt, headSince) <= at)
+  )
 }
 
 /** Whether an earlier event of its group waits in the consumer's queue. */

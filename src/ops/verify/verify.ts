@@ -10,7 +10,7 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts
 import { acceptLoss } from './accept.ts'
 import { AFTER_SECONDS, type CheckOptions, type Loss, openCheck } from './check.ts'
 import { openEarlierLosses } from './earlier-losses.ts'
-import { addUnchecked, type Findings, findingsOf, MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
+import { addNote, addUnchecked, type Findings, findingsOf, MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { eventOf, hasExpired, totalOf } from './kept-losses.ts'
 import { READS_AT_ONCE } from './look-up.ts'
 import { beginPass, continuePass } from './pass.ts'
@@ -119,6 +119,9 @@ export async function verify(outbox: OutboxSystem, options: VerifyOptions): Prom
     tally.checked += gone
     tally.unaccounted += totalOf(rest)
     tally.events.push(...events.slice(0, MOST_EVENTS - tally.events.length))
+    for (const note of earlier.notes) addNote(tally, note)
+    if (gone > 0 && !repair && !accept)
+      addNote(tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
     if (repair && gone > 0) unrepaired.gone = (unrepaired.gone ?? 0) + gone
     if (accept) {
       await earlier.accept(signature({ ...accept, at: system.clock.now() }))

@@ -9,7 +9,7 @@ const at = 1_800_000_000_000
 const HOUR = 3_600_000
 const NONE = { count: 0, capped: false }
 const STOPPED = [{ region: 'eu-west-1', at: at - HOUR, agoMs: HOUR }] as never
-const VERIFIED = { at, checked: 9, unaccounted: 0, events: [], unchecked: [], isLate: false }
+const VERIFIED = { at, checked: 9, unknown: 0, unaccounted: 0, events: [], unchecked: [], isLate: false }
 
 const handler = (name: string, counts: Partial<HandlerStatus>): HandlerStatus => ({
   ...{ name, retrying: 0, waiting: 0, dead: 0, parked: 0, overdue: 0, late: 0 },
