@@ -56,6 +56,13 @@ export async function send(page: Page, fields: Readonly<Record<string, string>>)
   await shows(page, 'Sent.')
 }
 
+/** Runs `verify` for events of any age, and waits for this text. */
+export async function checkAll(page: Page, text: string): Promise<void> {
+  await page.getByRole('combobox').selectOption('0')
+  await press(page, 'Check now')
+  await shows(page, text)
+}
+
 /** In both colour schemes, and as wide as a phone. */
 export async function examine(page: Page, name: string): Promise<void> {
   for (const colorScheme of ['dark', 'light'] as const) {

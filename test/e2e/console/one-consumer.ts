@@ -1,9 +1,24 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { DeleteItemCommand, DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import type { Page } from 'playwright-core'
 
-import { type Command, examine, open, press, ROOT, SAVE_ENV, savedEnv, say, send, shows, start, stop } from './kit.ts'
+import {
+  type Command,
+  checkAll,
+  examine,
+  open,
+  press,
+  ROOT,
+  SAVE_ENV,
+  savedEnv,
+  say,
+  send,
+  shows,
+  start,
+  stop,
+} from './kit.ts'
 
 /** README's handler, which cannot ship tea until it is fixed. */
 const handlerCode = (fixed: boolean): string => `
@@ -66,6 +81,37 @@ async function redriveInDev(page: Page): Promise<void> {
   say('a cause of dead letters is redriven, and its event handled')
 }
 
+/** Without their ledger rows, handled events look like lost ones. */
+async function settleInDev(page: Page, folder: string): Promise<void> {
+  const {
+    AWS_ENDPOINT_URL_DYNAMODB: endpoint,
+    AWS_REGION: region,
+    LEDGER_TABLE: TableName,
+    ...env
+  } = await savedEnv(folder)
+  const credentials = { accessKeyId: env.AWS_ACCESS_KEY_ID, secretAccessKey: env.AWS_SECRET_ACCESS_KEY }
+  const dynamo = new DynamoDBClient({ endpoint, region, credentials })
+  const lose = async (handler: string): Promise<void> => {
+    for (const { pk, sk } of (await dynamo.send(new ScanCommand({ TableName }))).Items ?? [])
+      if (pk && sk?.S === handler) await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
+    await checkAll(page, '2 deliveries unaccounted')
+  }
+  await open(page, 'Verify')
+  await lose('shop/ship')
+  await press(page, 'Accept …')
+  await page.getByLabel('Reason').fill('shipped by hand')
+  await press(page, 'Accept')
+  await shows(page, '2 deliveries accepted')
+  await lose('shop/invoice')
+  await press(page, 'Repair …')
+  await shows(page, '2 in shop/invoice')
+  await examine(page, 'repair')
+  await press(page, 'Repair')
+  await shows(page, '2 deliveries sent again')
+  dynamo.destroy()
+  say('lost events are accepted, and repaired')
+}
+
 /** The same outbox, as if it were deployed: the page only reads, and has the commands for the rest. */
 async function tryConsole(page: Page, folder: string): Promise<void> {
   const env = await savedEnv(folder)
@@ -107,6 +153,8 @@ export async function fixOneConsumer(page: Page, folder: string): Promise<void> 
     await tryConsole(page, folder)
     await page.goto(dev.url)
     await redriveInDev(page)
+    await settleInDev(page, folder)
+    await open(page, 'Overview')
   } finally {
     await stop(dev)
   }

@@ -7,6 +7,7 @@ import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
 
 import { DESK, ROOT, say } from './kit.ts'
+import { showManyConsumers } from './many-consumers.ts'
 import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
 import { followOneOrder } from './three-services.ts'
@@ -19,7 +20,7 @@ import { followOneOrder } from './three-services.ts'
 
 const BROWSER = process.env['CHROMIUM'] ?? '/usr/bin/chromium'
 const MAX_PAGE_BYTES = 40_000
-const SCENES = [followOneOrder, fixOneConsumer, showOddText]
+const SCENES = [followOneOrder, fixOneConsumer, showOddText, showManyConsumers]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shop-'))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { examine, open, press, ROOT, say, send, shows, start, stop } from './kit.ts'
+import { checkAll, examine, open, press, ROOT, say, send, shows, start, stop } from './kit.ts'
 
 const ORDER = JSON.stringify({ orderId: '17', email: 'customer@example.org', total: 12 }, undefined, 2)
 
@@ -44,6 +44,9 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     )
     assert.equal(await page.locator('[name=data]').inputValue(), ORDER)
     await examine(page, 'finished')
+    await open(page, 'Verify')
+    await checkAll(page, 'Every event is accounted for')
+    await shows(page, 'Checked 4 deliveries')
     say('an order fails in shipping with file and line, and its chain finishes after the fix')
   } finally {
     await stop(dev)

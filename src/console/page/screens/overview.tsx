@@ -18,6 +18,8 @@ export function OverviewScreen() {
     <>
       <Verdict />
       {status && <Figures status={status} />}
+      {/* The map of a deployed system can be long, and there the search is one line until you use it. */}
+      {!isDev && <Events />}
       <div class="columns">
         <section>
           <h2>Map</h2>
@@ -26,7 +28,7 @@ export function OverviewScreen() {
         </section>
         {isDev ? <SendEvent types={[...new Set(types)]} /> : <Findings />}
       </div>
-      <Events />
+      {isDev && <Events />}
     </>
   )
 }

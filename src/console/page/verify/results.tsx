@@ -61,7 +61,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
   const lines = [
     `Checked ${deliveries(checked)}. A delivery is one event for one consumer.`,
     waiting > 0 &&
-      `${waiting.toLocaleString('en')} ${COUNT_NAMES.excused}: ${young}paused, retrying, or behind such an event.`,
+      `Still ${COUNT_NAMES.excused}: ${waiting.toLocaleString('en')} (${young}retrying, waiting, paused, or behind such an event).`,
     accepted > 0 && `Accepted: ${accepted.toLocaleString('en')}.`,
     ...unknownTexts(result),
     ...notes,
