@@ -1,9 +1,8 @@
 import { COUNT_NAMES } from '../ops/state-names.ts'
-import type { UnknownReason } from '../ops/verify/deliveries.ts'
 import { MOST_EVENTS, MOST_GROUPS, type OvertakenGroup, type UnaccountedEvent } from '../ops/verify/findings.ts'
-import type { UnrepairedReason } from '../ops/verify/repair.ts'
 import type { VerifyResult } from '../ops/verify/verify.ts'
-import { count, duration, shellWord } from '../ops/words.ts'
+import { deliveries, restoreCommand, skippedTexts, unknownTexts, unrepairedTexts } from '../ops/verify/words.ts'
+import { count, duration } from '../ops/words.ts'
 import { renderLines, renderTable, renderUnchecked } from './render.ts'
 
 type Asked = {
@@ -12,25 +11,7 @@ type Asked = {
   readonly afterSeconds: number
 }
 
-const UNKNOWN = {
-  'other-destination': 'went to a bus, or to a queue of no known consumer',
-  'not-recorded': 'were sent by an older version, or are not sent to all destinations yet',
-  except: 'are for a consumer in --except',
-  denied: 'are in a ledger that you may not read',
-  'too-old': 'are older than the ledger remembers',
-  decoded: 'get their id and type from `decode`',
-  ignored: 'have a type that one version ignores and another one handles',
-} satisfies Record<UnknownReason, string>
-
-const UNREPAIRED = {
-  removed: 'the deployment no longer has the handler. Deploy it again, or accept the loss with --accept',
-  gone: 'the outbox table no longer has the event. Accept the loss with --accept',
-  refused: 'the queue did not accept the event, or an earlier one of its group',
-} satisfies Record<UnrepairedReason, string>
-
 const MOST_LISTED = 50
-
-const deliveries = (amount: number): string => count(amount, 'delivery', 'deliveries')
 
 export function renderVerified(result: VerifyResult, asked: Asked, width: number): string {
   const { unaccounted, events, noted, notes = [] } = result
@@ -58,25 +39,20 @@ function renderEvents(events: readonly UnaccountedEvent[], all: number, width: n
 }
 
 function countLines(result: VerifyResult, { afterSeconds }: Asked): readonly (string | false)[] {
-  const { checked, unaccounted, waiting, accepted = 0, unknownBecause = {}, skipped } = result
+  const { checked, unaccounted, waiting, accepted = 0 } = result
   const young = afterSeconds === 0 ? '' : `sent in the last ${duration(afterSeconds * 1000)}, `
   return [
     `Checked ${deliveries(checked)}: ${unaccounted.toLocaleString('en')} unaccounted.`,
     waiting > 0 &&
       `Still ${COUNT_NAMES.excused}: ${waiting.toLocaleString('en')} (${young}retrying, waiting, paused, or behind such an event).`,
     accepted > 0 && `Accepted: ${accepted.toLocaleString('en')}.`,
-    ...Object.entries(unknownBecause).map(
-      ([why, amount]) => `Cannot be followed: ${amount.toLocaleString('en')} (they ${UNKNOWN[why as UnknownReason]}).`,
-    ),
-    ...Object.entries(skipped).map(
-      ([handler, events]) =>
-        `${handler} did not get ${count(events, 'event')} that a version without it took. To send such events, use \`replay --missing --handler ${handler}\`.`,
-    ),
+    ...unknownTexts(result),
+    ...skippedTexts(result),
   ]
 }
 
 function verdictLines(result: VerifyResult, { action }: Asked): readonly (string | false)[] {
-  const { ok, unaccounted, waiting, unknown, repaired, unrepaired = {}, noted } = result
+  const { ok, unaccounted, waiting, unknown, repaired, noted } = result
   const isCut = (noted?.count ?? unaccounted) > MOST_EVENTS && action !== undefined
   const cut = isCut && 'The numbers for each handler below cover only the first 1,000.'
   if (noted !== undefined && noted.count > 0)
@@ -87,9 +63,7 @@ function verdictLines(result: VerifyResult, { action }: Asked): readonly (string
   if (repaired !== undefined)
     return [
       `${deliveries(repaired)} sent again. Run \`verify\` again when the handlers have run.`,
-      ...Object.entries(unrepaired).map(
-        ([why, amount]) => `${amount} not sent: ${UNREPAIRED[why as UnrepairedReason]}.`,
-      ),
+      ...unrepairedTexts(result),
       cut,
     ]
   const next = {
@@ -106,9 +80,5 @@ function renderOvertaken(groups: readonly OvertakenGroup[], { yes }: Asked, widt
   if (groups.length === 0) return ''
   const which = groups.length < MOST_GROUPS ? count(groups.length, 'group') : `${MOST_GROUPS} or more groups`
   const warning = `! In ${which}, later events ${yes ? 'run' : 'would run'} before the repaired ones. If a handler keeps only the latest state, restore it after the repair:`
-  const replay = ({ consumer, source, group, handlers }: OvertakenGroup): string => {
-    const into = handlers.every((name) => name.startsWith(`${consumer}/`)) ? '' : ` --into ${shellWord(consumer)}`
-    return `  dynamodb-outbox replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${handlers.join(' ')}${into} --again --yes\n`
-  }
-  return renderLines([warning], width) + groups.map(replay).join('')
+  return renderLines([warning], width) + groups.map((group) => `  dynamodb-outbox ${restoreCommand(group)}\n`).join('')
 }

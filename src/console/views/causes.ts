@@ -52,7 +52,7 @@ type Ranked = Cause & {
   readonly delays?: readonly string[]
 }
 
-type Kind = Exclude<Concern['kind'], 'retrying' | 'held' | 'paused'>
+type Kind = Exclude<Concern['kind'], 'retrying' | 'held' | 'paused'> | 'verifier'
 
 /** What several concerns of a kind are called together, and the next step for them. */
 const KINDS = {
@@ -66,6 +66,7 @@ const KINDS = {
   dead: ['places have dead letters', { screen: '/dead-letters' }],
   queue: ['consumers have old messages in their queues', { command: 'doctor' }],
   unread: ['things could not be read', { command: 'doctor' }],
+  verifier: ['things could not be checked by the verifier', { screen: '/verify' }],
 } as const satisfies Record<Kind, readonly [several: string, next: Cause['next']]>
 
 /** Turns a status into one line for each cause, the worst first. No concern is left out: it is a line, or part of one. */
@@ -79,8 +80,10 @@ export function findCauses(status: Status): readonly Cause[] {
     if (cause !== undefined) effects.set(cause, [...(effects.get(cause) ?? []), concern.text])
     return cause === undefined
   })
+  const isUnverified = (text: string): boolean =>
+    status.verified?.unchecked.some((what) => text.endsWith(what)) ?? false
   const byKind = Array.from(
-    Map.groupBy(rest, ({ kind }) => kind),
+    Map.groupBy(rest, ({ kind, text }): Kind => (isUnverified(text) ? 'verifier' : kind)),
     ([kind, some]) =>
       together(
         kind,

@@ -8,7 +8,8 @@ import type { VerifyResult } from './verify.ts'
 
 const UNKNOWN = {
   'other-destination': 'went to a bus, or to a queue of no known consumer',
-  'not-recorded': 'were sent by an older version, or are not sent to all destinations yet',
+  'not-recorded':
+    'are not sent to all destinations yet, or the relay has not stored where they went: it is an older one, or its log says why',
   except: 'are for a consumer in --except',
   denied: 'are in a ledger that you may not read',
   'too-old': 'are older than the ledger remembers',
@@ -29,6 +30,13 @@ export function deliveries(amount: number): string {
 export function unknownTexts({ unknownBecause = {} }: Findings): readonly string[] {
   return Object.entries(unknownBecause).map(
     ([why, amount]) => `Cannot be followed: ${amount.toLocaleString('en')} (they ${UNKNOWN[why as UnknownReason]}).`,
+  )
+}
+
+export function skippedTexts({ skipped }: Findings): readonly string[] {
+  return Object.entries(skipped).map(
+    ([handler, events]) =>
+      `${handler} did not get ${count(events, 'event')} that a version without it took. To send such events, use \`replay --missing --handler ${handler}\` with their --source.`,
   )
 }
 

@@ -145,3 +145,9 @@ it('several faults at once come worst first, each with its next step', () => {
     ].map((line) => expect.stringMatching(line)),
   )
 })
+
+it('what the verifier could not check leads to its result', () => {
+  expect(causesOf({ verified: { ...VERIFIED, unchecked: ['the events of mail'] } })).toMatchObject([
+    { mood: 'bad', text: expect.stringContaining('the events of mail'), next: { screen: '/verify' } },
+  ])
+})

@@ -2,10 +2,10 @@ import type { Verified } from '../../../ops/inspect/verified.ts'
 import { COUNT_NAMES } from '../../../ops/state-names.ts'
 import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
-import { deliveries, unknownTexts, unrepairedTexts } from '../../../ops/verify/words.ts'
-import { count, duration } from '../../../ops/words.ts'
+import { deliveries, skippedTexts, unknownTexts, unrepairedTexts } from '../../../ops/verify/words.ts'
+import { duration } from '../../../ops/words.ts'
 import type { VerifyRun } from '../../verify-runs.ts'
-import { Command, eventAddress, Failure, Table, Time, Unchecked } from '../parts.tsx'
+import { eventAddress, Failure, Table, Time, Unchecked } from '../parts.tsx'
 import { Overtaken, Settle } from './settle.tsx'
 
 const MOST_LISTED = 10
@@ -56,7 +56,7 @@ function judge({ ok, unaccounted, waiting, unknown }: VerifyResult): readonly [m
 }
 
 function Counts({ result, afterSeconds }: { readonly result: VerifyResult; readonly afterSeconds: number }) {
-  const { checked, waiting, accepted = 0, skipped, notes = [], unchecked } = result
+  const { checked, waiting, accepted = 0, notes = [], unchecked } = result
   const young = afterSeconds === 0 ? '' : `sent in the last ${duration(afterSeconds * 1000)}, `
   const lines = [
     `Checked ${deliveries(checked)}. A delivery is one event for one consumer.`,
@@ -64,19 +64,12 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
       `Still ${COUNT_NAMES.excused}: ${waiting.toLocaleString('en')} (${young}retrying, waiting, paused, or behind such an event).`,
     accepted > 0 && `Accepted: ${accepted.toLocaleString('en')}.`,
     ...unknownTexts(result),
+    ...skippedTexts(result),
     ...notes,
   ]
   return (
     <>
       {lines.map((line) => line && <p key={line}>{line}</p>)}
-      {Object.entries(skipped).map(([handler, events]) => (
-        <div key={handler}>
-          <p>
-            {handler} did not get {count(events, 'event')} that a version without it took. To send such events:
-          </p>
-          <Command args={['replay', '--missing', '--handler', handler]} />
-        </div>
-      ))}
       <Unchecked parts={unchecked} />
     </>
   )
@@ -84,7 +77,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
 
 /** What the verifier has stored. It has no counts but these. */
 export function StoredResult({ verified }: { readonly verified: Verified }) {
-  const { at, checked, unaccounted, unchecked, isLate } = verified
+  const { at, checked, unaccounted, unknown, unchecked, isLate } = verified
   const isWhole = at !== undefined && !isLate && unchecked.length === 0
   const found = at === undefined ? 'no pass has ended yet' : 'no loss was found'
   return (
@@ -104,6 +97,7 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
         </p>
       )}
       {at !== undefined && <p>Checked {deliveries(checked)}. A loss stays here until it is handled or accepted.</p>}
+      {unknown > 0 && <p>Cannot be followed: {unknown.toLocaleString('en')}. Check now to see why.</p>}
       <Unchecked parts={unchecked} />
       <Losses {...verified} />
       {unaccounted > 0 && <Settle />}
