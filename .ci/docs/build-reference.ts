@@ -86,7 +86,7 @@ function writeEntryPage(
     `# ${title}: ${quote(importName(main))}`,
     writeRows(['you most likely need', 'what it is for', 'guide'], rows),
     values.length === 0 ? '' : `Also on this page: ${values.map(linkTo).join(', ')}.`,
-    types === undefined ? '' : `The results are in [${types.title}](${types.file}).`,
+    types === undefined ? '' : `The other types are in [${types.title}](${types.file}).`,
     ...chapter(
       'Main names',
       here.filter(({ isFirst }) => isFirst),

@@ -37,6 +37,12 @@ export function placeSubjects(
   const targets = new Map<string, { name: string; url: string }>()
 
   const place = (id: string, from: EntryPage): void => {
+    // An entry can export its own form of a type under the same name. Users know only that one.
+    const twin = exported.find((one) => one.page === from && id.endsWith(`#${one.name}`))
+    if (twin !== undefined && !exported.some((one) => one.id === id)) {
+      if (!targets.has(twin.id)) place(twin.id, from)
+      return void targets.set(id, targets.get(twin.id) ?? { name: twin.name, url: from.file })
+    }
     const { entry, page = from, isFirst = false } = exported.find((one) => one.id === id) ?? {}
     const subject = types.read(id)
     const { name, kind } = subject

@@ -1,4 +1,4 @@
-import { SymbolFlags, type Symbol as TypeSymbol } from 'typescript/unstable/sync'
+import { SymbolFlags, type Type, type Symbol as TypeSymbol } from 'typescript/unstable/sync'
 import { idOf, isOwn, type Project } from './open-project.ts'
 import { casesOf, genericsOf, oneLine, typeNamesIn } from './print-code.ts'
 
@@ -100,6 +100,13 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
         return codeOf(write(takes, withoutLeftOut(oneLine(one?.type) || inferred(), symbol)), ...parameters, symbol)
       })
 
+  /** The texts of a type that is a choice of texts, in quotes. Otherwise none. */
+  const choicesOf = (type: Type | undefined): readonly string[] => {
+    const parts = (type?.isUnionType() ? (type.getTypes() ?? []) : []).map((part) => checker.typeToString(part))
+    const texts = parts.filter((part) => part !== 'undefined').map((part) => part.replaceAll('"', "'"))
+    return texts.every((text) => /^'[^']*'$/.test(text)) ? texts.filter((text) => text !== DEPRECATED_CHOICE) : []
+  }
+
   /** `readonly string[] | undefined` → `string[]` */
   const shortType = (symbol: TypeSymbol): string => {
     const type = checker.getTypeOfSymbol(symbol)
@@ -108,14 +115,8 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
     const declared = declaredType(symbol).replace(/^(?:Partial|Readonly)<(.*)>$/, '$1')
     const isParameter = /^\w+$/.test(declared) && (resolve(declared, symbol)?.flags ?? 0) & SymbolFlags.TypeParameter
     const text = isParameter ? inferredType(symbol) : declared
-    const parts = (type?.isUnionType() ? (type.getTypes() ?? []) : []).map((part) => checker.typeToString(part))
-    const choices = parts.filter((part) => part !== 'undefined')
-    const isChoice = choices.length > 1 && choices.every((part) => /^"[^"]*"$/.test(part))
-    if (isChoice && choices.length <= MAX_CHOICES && typeNamesIn(text).length > 0)
-      return choices
-        .map((part) => part.replaceAll('"', "'"))
-        .filter((part) => part !== DEPRECATED_CHOICE)
-        .join(' | ')
+    const choices = typeNamesIn(text).length > 0 ? choicesOf(type) : []
+    if (choices.length > 0 && choices.length <= MAX_CHOICES) return choices.join(' | ')
     return symbol.flags & SymbolFlags.Optional && !text.includes('=>') ? text.replace(/ \| undefined$/, '') : text
   }
 
@@ -173,10 +174,13 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
     const [one] = declarationsOf(symbol)
     if (one === undefined || tagOf(symbol, 'opaque') !== undefined) return { code: [], members: [] }
     const head = `type ${symbol.name}${genericsOf(one)}`
+    const type = checker.getDeclaredTypeOfSymbol(symbol)
     // A table would lose which members of a union go together.
-    const members = checker.getDeclaredTypeOfSymbol(symbol)?.isUnionType() ? [] : membersOf(symbol)
+    const members = type?.isUnionType() ? [] : membersOf(symbol)
     if (members.length > 0) return { code: one.typeParameters ? [codeOf(head, symbol)] : [], members }
-    return { code: [codeOf(`${head} =${casesOf(one) ?? ` ${declaredType(symbol)}`}`, symbol)], members }
+    const declared = declaredType(symbol)
+    const choices = typeNamesIn(declared).length > 0 ? choicesOf(type).join(' | ') : ''
+    return { code: [codeOf(`${head} =${casesOf(one) ?? ` ${choices || declared}`}`, symbol)], members }
   }
 
   const readSubject = (symbol: TypeSymbol): Subject => {

@@ -25,22 +25,18 @@ export function createWriter({ sections, targets }: Layout) {
       members.map(({ name, type, initial, about }) => [quote(name), writeType(type, file), initial, about]),
     )
 
-  /** Members of one type that need no comment share a row. */
+  /** Neighbors of one type that need no comment share a row. */
   const writeFields = (members: readonly Member[], file: string): string => {
-    const defaultOf = ({ initial }: Member) => (initial === '' || initial === 'required' ? '' : ` Default: ${initial}.`)
-    const rows = Map.groupBy(members, (one) => (one.about + defaultOf(one) === '' ? one.type.text : one))
-    return writeRows(
-      ['member', 'type', 'what it is'],
-      [...rows.values()].flatMap((same) =>
-        same
-          .slice(0, 1)
-          .map((one) => [
-            same.map(fieldName).map(quote).join(', '),
-            writeType(one.type, file),
-            `${one.about}${defaultOf(one)}`.trim(),
-          ]),
-      ),
-    )
+    const rows: [names: string, type: string, about: string][] = []
+    for (const member of members) {
+      const { initial } = member
+      const about =
+        initial === '' || initial === 'required' ? member.about : `${member.about} Default: ${initial}.`.trim()
+      const [name, type, last] = [quote(fieldName(member)), writeType(member.type, file), rows.at(-1)]
+      if (about === '' && last?.[2] === '' && last[1] === type) last[0] += `, ${name}`
+      else rows.push([name, type, about])
+    }
+    return writeRows(['member', 'type', 'what it is'], rows)
   }
 
   const writeSection = (section: Section, note: string): readonly string[] => {

@@ -10,23 +10,26 @@ import type { Thrown } from '../thrown.ts'
 export type LedgerRow = LedgerKey & {
   /**
    * `running`: claimed, while the process may run other handlers too. `alone`: claimed, and the process runs nothing
-   * else. So if it crashes, this handler was the cause. `failed`: waits for its next attempt, or goes to the dead-letter
-   * queue. `dead`, `done`: ended, until a later round.
+   * else. So if it crashes, this handler was the cause. `failed`: waits for its next attempt, or goes to the
+   * dead-letter queue. `dead`, `done`: ended, until a redrive or replay.
    */
   readonly status: 'running' | 'alone' | 'failed' | 'dead' | 'done'
-  /** Random, and new for each claim. Together with `status`, it identifies one version of the row. */
+  /** Random, and new for each claim. Together with `status`, it identifies one version of the row. @hidden */
   readonly token: string
   /** When the lease ends, in ms since 1970. Only used while the status is `running` or `alone`. */
   readonly lease: number
   /** Failed attempts, and crashes while the handler ran alone. A crash is stored by the next claim. */
   readonly attempts: number
-  /** How often the handler has run, in all rounds. */
+  /** How often the handler has run, also in redrives and replays. */
   readonly runs: number
-  /** When a `failed` row may be claimed again, in ms since 1970. {@link NEVER}: it goes to the dead-letter queue. */
+  /**
+   * When a `failed` row may be claimed again, in ms since 1970. `Number.MAX_SAFE_INTEGER`: never, because it goes to
+   * the dead-letter queue.
+   */
   readonly due: number
   /** When a process last changed the row, in ms since 1970. */
   readonly changed: number
-  /** The round of the event, in ms since 1970. 0: the first one. */
+  /** The round of the event, in ms since 1970. 0: the first one. @hidden */
   readonly round: number
   /** Why it last failed or had to wait: 1–512 bytes without control characters. The next claim keeps it. */
   readonly failure?: string
@@ -40,9 +43,9 @@ export type LedgerRow = LedgerKey & {
 /** What a row may have besides its state. A row that an older version wrote has none of it. */
 type RowDetails = {
   readonly event: EventNames
-  /** @deprecated Only rows of commit 1dce0ea have it. The manifests say which types a handler takes. */
+  /** @deprecated Only old rows have it. `verify` and `showEvent` say which handlers have to run an event. */
   readonly takes: string
-  /** The version of the consumer that created the row. The event is owed to all its handlers of that type. */
+  /** The version of the consumer that created the row. All its handlers of that type have to run the event. */
   readonly version: string
   /** The last failed attempts, oldest first. */
   readonly errors: readonly FailedAttempt[]
@@ -50,32 +53,39 @@ type RowDetails = {
   readonly since: number
   /** The last run gave the event back without using up an attempt. */
   readonly waits: true
-  /** The message is stored as a letter of so many parts. Then the row does not expire. */
+  /** The message is stored as a letter of so many parts. Then the row does not expire. @hidden */
   readonly letter: number
-  /** The name of the queue that the letter came from. */
+  /** The name of the queue that the letter came from. @hidden */
   readonly queue: string
-  /** How long its consumer keeps a row, in seconds. Only stored if a letter or a timer keeps this one longer. */
+  /**
+   * How long its consumer keeps a row, in seconds. Only stored if a letter or a timer keeps this one longer.
+   * @hidden
+   */
   readonly keep: number
-  /** The handler has set a timer, and `forget` finds it by this row. So it stays until then, in seconds since 1970. */
+  /**
+   * The handler has set a timer, and `forget` finds it by this row. So it stays until then, in seconds since 1970.
+   * @hidden
+   */
   readonly keepUntil: number
-  /** The hold that the event is in, and its position there. */
+  /** The hold that the event is in, and its position there. @hidden */
   readonly hold: string
+  /** @hidden */
   readonly position: number
-  /** A replay came while the event was in the hold. Once it is done, it is parked again here. */
+  /** A replay came while the event was in the hold. Once it is done, it is parked again here. @hidden */
   readonly again: { readonly position: number; readonly openKey: string }
   /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
-  /** The handler has finished this event in an earlier round. */
+  /** The handler had finished this event before a redrive or replay. */
   readonly finished: true
   /** The row is done, but not by its handler. `moved`: the event goes on under another id or name. */
   readonly closed: 'discarded' | 'forgotten' | 'moved'
   /** The handler's new name, if an operator has moved the event to it. */
   readonly movedTo: string
-  /** The sort key of the index `open`. */
+  /** The sort key of the index `open`. @hidden */
   readonly openKey: string
 }
 
-/** What leads from a ledger row to the event's row in the outbox table. */
+/** The names of an event. They lead from a ledger row to the event's row in the outbox table. */
 export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequence'> & {
   /** The event's own id, if it is not the id in the ledger. */
   readonly id?: string
@@ -85,7 +95,7 @@ export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequ
 
 export type WrittenEvent = EventNames & { readonly id: string }
 
-/** `at` is in ms since 1970. `attempt` counts from 1 in each round. */
+/** The error of one attempt. `at` is in ms since 1970. `attempt` counts from 1, and again after a redrive or replay. */
 export type FailedAttempt = Thrown & { readonly at: number; readonly attempt: number }
 
 const MAX_NAME_BYTES = 512

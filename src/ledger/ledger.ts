@@ -32,8 +32,11 @@ import { byOwner, expiry, toClaimed, toDead, toFailed, toHandled, toWaiting } fr
 import { type Unavailable, unavailable } from './unavailable.ts'
 
 /**
- * Decides who may run which handler for which event, and stores the results. Its functions never throw: in an outage,
- * they return `unavailable`. Only `fail`, and a crash while a handler ran alone, use up an attempt.
+ * Decides who may run which handler for which event, and stores the results. `createLedger` returns it.
+ *
+ * Its functions never throw: in an outage, they return `unavailable`. Only `fail`, and a crash while a handler ran
+ * alone, use up an attempt.
+ * @opaque
  */
 export type Ledger = {
   readonly tableName: string

@@ -58,9 +58,13 @@ export type TransactionInput = Omit<TransactWriteItemsInput, 'TransactItems'> & 
  */
 export type SendTransaction = (input: TransactionInput) => Promise<unknown>
 
-/** A value in this package's own rows: text, a number, a boolean, bytes or a set of text. Never undefined or empty. */
+/**
+ * A value in this package's own rows: text, a number, a boolean, bytes or a set of text. Never undefined or empty.
+ * @hidden
+ */
 export type InternalValue = string | number | boolean | Uint8Array | ReadonlySet<string>
 
+/** @hidden */
 export type InternalItem = Readonly<Record<string, InternalValue>>
 
 type Conditional = {
@@ -74,6 +78,7 @@ type Conditional = {
 /**
  * An action on a table of this package, with native values. A `documentClient` sends it as it is. For a `client`, the
  * values become AttributeValues.
+ * @hidden
  */
 export type InternalWrite =
   | { readonly Put: Conditional & { readonly Item: InternalItem; readonly ConditionExpression: string } }

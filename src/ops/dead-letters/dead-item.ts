@@ -62,7 +62,7 @@ export function failureKind(reason: string): string {
 const SAYS_STATUS =
   /(?:^|[:(=,]|\b(?:http|https|status|code|answer|answered|returned|response|responded|with|got))\s*$/i
 
-/** The `state` of an item, with `redriven` apart from `dead`. Rows and messages without a letter count as dead. */
+/** The `state` of a `DeadItem`, with `redriven` apart from `dead`. An item without a `state` counts as dead. */
 export type ItemState = NonNullable<DeadItem['state']> | 'redriven'
 
 export function itemState({ state = 'dead', redriven }: Pick<DeadItem, 'state' | 'redriven'>): ItemState {

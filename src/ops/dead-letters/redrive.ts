@@ -92,7 +92,9 @@ export type RedriveSummary = MaybeUnchecked &
     readonly spared?: HandlerCounts
     /** Held groups that go on after `discard`. */
     readonly woken?: number
-    /** Messages without a stored letter that SQS did not show. Some of them may match the selection. */
+    /**
+     * Messages that are only in a dead-letter queue, and that SQS did not show. Some of them may match the selection.
+     */
     readonly hidden: number
     /** Copies of resolved dead letters that are still in a dead-letter queue. */
     readonly leftover?: number

@@ -95,3 +95,8 @@ it('the page of permissions names each action that the constructs grant', async 
     .filter((action) => !action.startsWith('kms:'))
   expect(actions.filter((action) => !page.includes(`\`${action}\``))).toEqual([])
 })
+
+it("the reference names none of the package's inner types, and no commit", () => {
+  expect(renewed.match(/\b(?:Internal[A-Z]\w+|CommitRequest|ClaimRequest)\b/g)).toBeNull()
+  expect([...built.values()].join().match(/\bcommit `?[0-9a-f]{7}\b/g)).toBeNull()
+})
