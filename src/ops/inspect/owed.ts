@@ -5,7 +5,7 @@ import { given } from '../../options.ts'
 import { destinationHash } from '../../table/sent.ts'
 import { eventIn, firstDelivery } from '../replay/select-row.ts'
 import { type NameInHandler, nameInHandler } from '../state-names.ts'
-import type { CheckedSystem } from '../system.ts'
+import { type CheckedSystem, covers } from '../system.ts'
 import { ifAny, type Unchecked } from '../unchecked.ts'
 import { whyUnknown } from '../verify/deliveries.ts'
 import { currentOf, judgeDelivery, openHandlers, type Trace, takers, type Versions } from '../verify/judge.ts'
@@ -29,7 +29,7 @@ export type HandlerProgress = {
    * after a rollback, so only a replay runs it. `unknown`: only its stored message is left.
    */
   readonly state: NameInHandler | 'skipped' | 'unknown'
-  /** Why it last failed, had to wait, or was skipped. Absent once the event is handled or closed. */
+  /** Why it last failed, had to wait, or was skipped, or `paused`. Absent once the event is handled or closed. */
   readonly reason?: string
 }
 
@@ -140,15 +140,24 @@ function missingHandlers({ taker, first }: Way, found: Case, now: number): reado
   if (verdict.lacksManifest) unchecked.add(notStarted(taker, taker.current ? VERSION_UNKNOWN : NEVER_STORED))
   // The row of a worker's event names the finished handlers, because it can outlive their ledger rows.
   const isMissing = (name: string): boolean => !traces.some((one) => one.name === name) && !row?.accepted.includes(name)
-  const as = (state: HandlerProgress['state']) => (name: string) => ({ name, ledgerTable: taker.ledgerTable, state })
+  const { ledgerTable, pauseEnds } = taker
+  const isPaused = (name: string): boolean => pauseEnds.some((pause) => covers(pause.name, name) && now < pause.end)
   // While the event is still on its way, a version with that handler may get it.
   const skipped = verdict.handlers.length === 0 && first !== NOT_YET ? (verdict.skipped ?? []) : []
   return [
-    ...verdict.handlers.filter(isMissing).map(as('not started')),
-    ...skipped.map(as('skipped')).map((one) => ({ ...one, reason: 'a version without this handler took the event' })),
+    ...verdict.handlers.filter(isMissing).map(
+      (name): HandlerProgress => ({
+        name,
+        ledgerTable,
+        state: 'not started',
+        ...(isPaused(name) && { reason: 'paused' }),
+      }),
+    ),
+    ...skipped.map((name): HandlerProgress => ({ name, ledgerTable, state: 'skipped', reason: SKIPPED })),
   ]
 }
 
+const SKIPPED = 'a version without this handler took the event'
 const NEVER_STORED =
   'it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger'
 const VERSION_UNKNOWN = 'the version that took the event has not stored its handlers'

@@ -26,7 +26,7 @@ it('a customer asks what became of her orders', async () => {
   await order(3)
 
   expect((await drill.type('show shop --group customer-9')).words).toMatch(
-    /order\/17.* payments\/charge handled .*order\/18.* payments\/charge dead: .*card has expired.*order\/19.* mail\/confirm not started payments\/charge parked .*3 events/,
+    /order\/17.* payments\/charge handled .*order\/18.* payments\/charge dead: .*card has expired.*order\/19.* mail\/confirm not started: paused payments\/charge parked .*3 events/,
   )
   expect((await drill.type('show shop order/19')).words).toContain('owed by mail/confirm, payments/charge')
 

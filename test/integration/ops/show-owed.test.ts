@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { describeRunning } from '../../../src/consumer/manifest.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { type OutboxSystem, pause, showEvent } from '../../../src/ops/index.ts'
+import { type OutboxSystem, pause, resume, showEvent } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { DAY } from '../../support/on-call.ts'
 import { change, deny, storeRoutes } from '../../support/shown.ts'
@@ -49,6 +49,10 @@ it('a retrying and a paused handler owe the event, and one that has given up doe
   await shop.deliver({ key: 'slow' })
   expect(await shop.owed('slow')).toEqual(['shop/mail retrying', 'shop/pay not started'])
   expect(await shop.owed('bad')).toEqual([])
+  expect((await shop.show('slow'))?.owedBy[1]?.reason).toBe('paused')
+  await resume(shop.system, { name: 'shop/pay' })
+  shop.skip(1000)
+  expect((await shop.show('slow'))?.owedBy[1]).not.toHaveProperty('reason')
 })
 
 it('a new or renamed handler does not owe older events, and a rollback skips it', async () => {
