@@ -10,6 +10,7 @@ import { DESK, ROOT, say } from './kit.ts'
 import { showManyConsumers } from './many-consumers.ts'
 import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
+import { findOneCustomer } from './one-customer.ts'
 import { followOneOrder } from './three-services.ts'
 
 /**
@@ -20,7 +21,7 @@ import { followOneOrder } from './three-services.ts'
 
 const BROWSER = process.env['CHROMIUM'] ?? '/usr/bin/chromium'
 const MAX_PAGE_BYTES = 40_000
-const SCENES = [followOneOrder, fixOneConsumer, showOddText, showManyConsumers]
+const SCENES = [followOneOrder, fixOneConsumer, showOddText, showManyConsumers, findOneCustomer]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shop-'))
