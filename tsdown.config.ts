@@ -1,9 +1,6 @@
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineConfig } from 'tsdown'
 import { lateCdkImports } from './.ci/build/late-cdk-imports.ts'
-
-const { version } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')) as { version: string }
 
 export default defineConfig([
   /** The library: each entry as an ES module and as CommonJS, with types for both. */
@@ -42,7 +39,6 @@ export default defineConfig([
     clean: false,
     minify: true,
     deps: { alwaysBundle: [/.*/] },
-    define: { __VERSION__: JSON.stringify(version) },
     banner: {
       js: "#!/usr/bin/env node\nimport{createRequire as __r}from'node:module';const require=__r(import.meta.url);",
     },

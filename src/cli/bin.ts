@@ -1,9 +1,6 @@
-import { readFileSync } from 'node:fs'
 import { setFlagsFromString } from 'node:v8'
+import { PACKAGE_VERSION } from '../version.ts'
 import { runCli } from './run-cli.ts'
-
-/** The build replaces this. */
-declare const __VERSION__: string | undefined
 
 // Each request leaves garbage. In a long command, V8 would let it grow to several times the memory that is in use.
 setFlagsFromString('--semi-space-growth-factor=1')
@@ -31,10 +28,5 @@ process.exitCode = await runCli(
     columns: process.stdout.columns || 80,
     signal: interrupted.signal,
   },
-  version(),
+  PACKAGE_VERSION,
 )
-
-function version(): string {
-  if (typeof __VERSION__ === 'string') return __VERSION__
-  return JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version
-}

@@ -3,6 +3,7 @@ import { marshalItem } from '../aws/marshal.ts'
 import { type ConsumerOutline, parseOutline } from '../declaration.ts'
 import { sha256 } from '../event/event.ts'
 import { given, isText } from '../options.ts'
+import { PACKAGE_VERSION } from '../version.ts'
 import { readPartition } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, manifestKey } from './items.ts'
 
@@ -17,6 +18,8 @@ export type Manifest = ConsumerOutline & {
   readonly firstSeen: number
   /** It may have run for up to {@link MANIFEST_EVERY_MS} longer. */
   readonly lastSeen: number
+  /** When it was last seen with each version of this package. */
+  readonly packageVersions?: Readonly<Record<string, number>>
 }
 
 export type Running = Pick<Manifest, 'version' | 'queueUrl'> & { readonly outline: ConsumerOutline }
@@ -28,7 +31,14 @@ export const MANIFEST_EVERY_MS = 3_600_000
 /** A consumer that seldom gets an event must still be known when its queue is purged. */
 const MIN_KEEP_SECONDS = 400 * 86_400
 
-export function createManifests({ client, tableName, clock }: LedgerTable, keepSeconds: number): NoteManifest {
+/** Each version of the package has its own attribute, so two that run side by side do not overwrite each other. */
+const SEEN_WITH = 'v:'
+
+export function createManifests(
+  { client, tableName, clock }: LedgerTable,
+  keepSeconds: number,
+  packageVersion = PACKAGE_VERSION,
+): NoteManifest {
   const noted = new Map<string, number>()
   return async ({ outline, version, queueUrl = '' }) => {
     const name = `${version} ${queueUrl}`
@@ -42,8 +52,11 @@ export function createManifests({ client, tableName, clock }: LedgerTable, keepS
         TableName: tableName,
         // A change of `keepDays` gets an item of its own, because rows with the former time are still there.
         Key: marshalItem(manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))),
-        UpdateExpression: `SET ${fields.map((field) => `#${field} = :${field}`).join(', ')}, firstSeen = if_not_exists(firstSeen, :lastSeen)`,
-        ExpressionAttributeNames: Object.fromEntries(fields.map((field) => [`#${field}`, field])),
+        UpdateExpression: `SET ${fields.map((field) => `#${field} = :${field}`).join(', ')}, #package = :lastSeen, firstSeen = if_not_exists(firstSeen, :lastSeen)`,
+        ExpressionAttributeNames: {
+          ...Object.fromEntries(fields.map((field) => [`#${field}`, field])),
+          '#package': SEEN_WITH + packageVersion,
+        },
         ExpressionAttributeValues: marshalItem(
           Object.fromEntries(Object.entries(set).map(([field, value]) => [`:${field}`, value])),
         ),
@@ -64,12 +77,14 @@ function parseManifest(item: Item): Manifest | undefined {
   const outline = parseOutline(item['outline'])
   if (outline === undefined || !isText(version) || ![keepSeconds, firstSeen, lastSeen].every(Number.isFinite))
     return undefined
+  const seen = Object.entries(item).filter(([name, at]) => name.startsWith(SEEN_WITH) && Number.isFinite(at))
   return {
     ...outline,
     version,
     keepSeconds,
     firstSeen,
     lastSeen,
+    packageVersions: Object.fromEntries(seen.map(([name, at]) => [name.slice(SEEN_WITH.length), Number(at)])),
     ...given({ queueUrl: URL.canParse(queueUrl ?? '') ? queueUrl : undefined }),
   }
 }

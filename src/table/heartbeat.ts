@@ -26,6 +26,8 @@ export type Heartbeat = {
   readonly keepSeconds?: number
   /** Names the stored routes of that run. Absent if it has not stored them, as in older versions. @hidden */
   readonly routesHash?: string
+  /** The version of this package in that run. Absent before 0.2.0. */
+  readonly packageVersion?: string
 }
 
 /**
@@ -33,13 +35,14 @@ export type Heartbeat = {
  * until the next count.
  */
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
-  const { routesHash, ...numbers } = beat
+  const { routesHash, packageVersion, ...numbers } = beat
   const fields: (readonly [string, AttributeValue])[] = Object.entries(given(numbers)).map(([name, value]) => [
     name,
     { N: String(value) },
   ])
-  // After a rollback, an older sweeper renews `at` and leaves this attribute. Then the time no longer fits.
-  if (routesHash !== undefined) fields.push(['routes', { S: `${beat.at} ${routesHash}` }])
+  // After a rollback, an older sweeper renews `at` and leaves these attributes. Then their time no longer fits.
+  for (const [name, text] of Object.entries(given({ routes: routesHash, package: packageVersion })))
+    fields.push([name, { S: `${beat.at} ${text}` }])
   return {
     TableName: tableName,
     Key: itemKey(heartbeatKey(region)),
@@ -57,7 +60,10 @@ export function heartbeatKey(region: string): RowKey {
 export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined {
   const at = numberOf(item?.['at'])
   if (item === undefined || at === undefined) return undefined
-  const [routesAt, routesHash] = textOf(item['routes'])?.split(' ') ?? []
+  const ofThisRun = (name: string): string | undefined => {
+    const [time, text] = textOf(item[name])?.split(' ') ?? []
+    return Number(time) === at ? text : undefined
+  }
   return {
     at,
     pending: numberOf(item['pending']) ?? 0,
@@ -66,7 +72,8 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
       dead: numberOf(item['dead']),
       deadCountedAt: numberOf(item['deadCountedAt']),
       keepSeconds: numberOf(item['keepSeconds']),
-      routesHash: Number(routesAt) === at ? routesHash : undefined,
+      routesHash: ofThisRun('routes'),
+      packageVersion: ofThisRun('package'),
     }),
   }
 }

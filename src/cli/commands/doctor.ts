@@ -3,6 +3,7 @@ import type { DeployedOutbox } from '../../deployed-names.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
 import { upgradeAdvice } from '../../ops/doctor/check-tables.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
+import { readVersions } from '../../ops/doctor/versions.ts'
 import { checkRoutes } from '../../ops/inspect/wiring-notes.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
@@ -10,6 +11,7 @@ import { DEV_VARIABLE } from '../../settings.ts'
 import { systemCommand } from '../command.ts'
 import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
+import { mixNotes, renderVersions } from '../doctor/render-versions.ts'
 import { EXIT, type Io, printJson, usageError } from '../io.ts'
 import { renderLines, wrap } from '../render.ts'
 import { createTally, renderTarget, withTarget } from '../target.ts'
@@ -34,17 +36,21 @@ export function doctorCommand(io: Io): Command {
       if (advice !== undefined) io.err(`${wrap(advice, io.columns)}\n`)
       const findings = checkDeployment(deployment)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
-      const { notes, skipped } = await checkRoutes(checkSystem('doctor', system))
-      io.err(renderLines([describeScope(entry), skipped], io.columns))
+      const checked = checkSystem('doctor', system)
+      const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
+      const notes = [...routes.notes, ...mixNotes(versions)]
+      io.err(renderLines([describeScope(entry), routes.skipped], io.columns))
       const result = {
         findings,
         fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })),
+        versions,
         ...(notes.length > 0 && { notes }),
       }
       if (options.json) printJson(io, options.fix ? withTarget(result, target, createTally()) : result)
       else
         io.out(
           (options.fix ? renderTarget(target, createTally(), io.columns) : '') +
+            renderVersions(versions, checked.clock.now(), io.columns) +
             renderFindings(findings, io.columns) +
             renderFixes(fixes, io.columns) +
             nextStep(findings, options, io.columns) +

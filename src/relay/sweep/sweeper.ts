@@ -5,6 +5,7 @@ import type { IndexEntry } from '../../table/queries.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
 import { routesHash } from '../../table/stored-routes.ts'
+import { PACKAGE_VERSION } from '../../version.ts'
 import { ACTIVE_MS, mayRead, relayGroup } from '../groups/relay-group.ts'
 import { openLane, relayRows } from '../relay-rows.ts'
 import { createRowPages } from '../row-pages.ts'
@@ -205,9 +206,8 @@ async function beat(
     const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run) : undefined
     const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
     const routes = given({ routesHash: await storeRoutes(run, last?.routesHash) })
-    await run.ask((store, signal) =>
-      store.writeHeartbeat(region, { at, keepSeconds: run.keepSeconds, ...gauges, ...counted, ...routes }, signal),
-    )
+    const own = { keepSeconds: run.keepSeconds, packageVersion: PACKAGE_VERSION, ...routes }
+    await run.ask((store, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
     return dead
   } catch (error) {
     run.logger.warn('heartbeat could not be written', { reason: errorName(error) })

@@ -1,13 +1,17 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
 import { queueName } from '../../../src/ops/sqs-queues.ts'
 import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { PACKAGE_VERSION } from '../../../src/version.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { serveParameters } from '../../support/commanded.ts'
 import { type Operated, openOperated } from '../../support/operated.ts'
@@ -144,6 +148,43 @@ it('prints a forgotten route as a note, which changes no exit code', async () =>
   const note = expect.stringContaining('c0 handles order.paid, but no route')
   expect(await doctor()).toEqual({ code: before.code, out: note, err: expect.not.stringContaining('Routes were') })
   expect(JSON.parse((await doctor('--json')).out).notes).toEqual([note])
+})
+
+it('shows the versions, and a mix of them is a note that changes no exit code', async () => {
+  const { dynamo: client, outboxTable, clock } = world.aws
+  await deploy(1, { 'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper' } })
+  const beat = async (more: Partial<Heartbeat>) => {
+    const heartbeat = { at: clock.now(), pending: 0, oldestPendingMs: 0, ...more }
+    await client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, await client.config.region(), heartbeat)))
+    const { code, out } = await doctor('--json')
+    return { code, ...JSON.parse(out) }
+  }
+  const same = await beat({ packageVersion: PACKAGE_VERSION })
+  expect(String(same.notes)).not.toContain('versions')
+  expect((await doctor()).out).toMatch(
+    new RegExp(`^Versions of dynamodb-outbox:\\n +${PACKAGE_VERSION} +this command, sweeper`),
+  )
+  const mixed = await beat({ packageVersion: '9.0.0' })
+  expect(mixed).toMatchObject({ code: same.code, findings: same.findings })
+  expect(mixed.versions).toContainEqual(expect.objectContaining({ part: 'sweeper', version: '9.0.0' }))
+  expect(mixed.notes).toContainEqual(expect.stringContaining(`were seen: ${PACKAGE_VERSION}, 9.0.0.`))
+})
+
+it('passes --strict beside a consumer of another version', async () => {
+  const { consumers } = await deploy(1)
+  const { queueUrl, deadLetterQueueUrl } = consumers[0] ?? expect.fail()
+  const Dimensions = [{ Value: queueName(deadLetterQueueUrl) }]
+  const MetricAlarms = [
+    { AlarmName: 'Dead', AlarmActions: ['page'], MetricName: 'ApproximateNumberOfMessagesVisible', Dimensions },
+  ]
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  const { dynamo: client, ledgerTable: tableName, clock } = world.aws
+  const outline = { name: 'c0', handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
+  await createManifests({ client, tableName, clock }, 86_400, '9.0.0')({ outline, version: 'canary', queueUrl })
+  expect(await doctor('--strict')).toMatchObject({
+    code: EXIT.ok,
+    out: expect.stringMatching(/9\.0\.0 +consumer c0.*No problems found.*Several versions/s),
+  })
 })
 
 it('checks 25 consumers under the rate of Lambda', async () => {

@@ -1,0 +1,39 @@
+import { FIRST_RECORDED, isMixed, type PartVersion, RECENT_MS } from '../../ops/doctor/versions.ts'
+import { duration } from '../../ops/words.ts'
+import { type Field, renderFields, renderLines } from '../render.ts'
+
+const UNKNOWN = { older: `older than ${FIRST_RECORDED}`, 'no-record': 'no record', unread: 'not read' } as const
+
+/** One line for each version, with the parts that run it. Then what this cannot tell. */
+export function renderVersions(versions: readonly PartVersion[], now: number, width: number): string {
+  const isOld = ({ lastSeen = now }: PartVersion): boolean => now - lastSeen >= RECENT_MS
+  const partText = (one: PartVersion): string => {
+    const { part, name, reason, lastSeen = now } = one
+    const hasTwo = versions.some((other) => other !== one && other.part === part && other.name === name)
+    const detail = isOld(one) || hasTwo ? `seen ${duration(now - lastSeen)} ago` : reason
+    const what = part === 'command' ? 'this command' : [part, name].filter(Boolean).join(' ')
+    return detail === undefined ? what : `${what} (${detail})`
+  }
+  const groups = Map.groupBy(versions, ({ version, unknown = 'no-record' }) => version ?? UNKNOWN[unknown])
+  const fields = Array.from(groups, ([version, parts]): Field => [`  ${version}`, parts.map(partText).join(', ')])
+  const consumers = versions.filter(({ part }) => part === 'consumer')
+  const limits = [
+    consumers.some(({ unknown }) => unknown === 'no-record') &&
+      `A consumer without a record is older than ${FIRST_RECORDED}, or has not had an event yet.`,
+    consumers.some(isOld) &&
+      'A consumer records its version only when it gets events. It may have been deployed or rolled back since it was seen.',
+    'Code that only writes events records no version.',
+  ]
+  return `Versions of dynamodb-outbox:\n${renderFields(fields, width)}${renderLines([limits.filter(Boolean).join(' ')], width)}`
+}
+
+/** A mix is allowed, so it is a note and never a finding. */
+export function mixNotes(versions: readonly PartVersion[]): readonly string[] {
+  if (!isMixed(versions)) return []
+  const names = new Set(
+    versions.flatMap(({ version, unknown }) => version ?? (unknown === 'older' ? UNKNOWN.older : [])),
+  )
+  return [
+    `Several versions of dynamodb-outbox were seen: ${[...names].join(', ')}. That is normal during an upgrade, and for two hours after it. Use new features only when no older version is left: see docs/operate/upgrading.md.`,
+  ]
+}

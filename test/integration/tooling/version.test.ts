@@ -1,0 +1,35 @@
+import { glob, readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { build } from 'esbuild'
+import { expect, it } from 'vitest'
+import { PACKAGE_VERSION } from '../../../src/version.ts'
+
+const ROOT = join(import.meta.dirname, '../../..')
+const readJson = async (path: string) => JSON.parse(await readFile(join(ROOT, path), 'utf8'))
+
+it('src/version.ts, package.json and the lock file have the same version', async () => {
+  const [{ version }, lock] = await Promise.all([readJson('package.json'), readJson('package-lock.json')])
+  expect([PACKAGE_VERSION, lock.version, lock.packages[''].version]).toEqual([version, version, version])
+})
+
+it('each example installs the tarball of this version', async () => {
+  const files = await Array.fromAsync(glob('examples/*/package.json', { cwd: ROOT }))
+  expect(files).not.toEqual([])
+  for (const file of files)
+    expect((await readJson(file)).dependencies['dynamodb-outbox'], file).toBe(
+      `file:../../dynamodb-outbox-${PACKAGE_VERSION}.tgz`,
+    )
+})
+
+it('the bundle of a consumer has the version in its code', async () => {
+  const { outputFiles } = await build({
+    stdin: { contents: "export { createConsumer } from './src/consumer/index.ts'", resolveDir: ROOT },
+    bundle: true,
+    minify: true,
+    packages: 'external',
+    platform: 'node',
+    write: false,
+  })
+  const code = outputFiles[0]?.text ?? ''
+  expect([code.includes(`"${PACKAGE_VERSION}"`), code.includes('package.json')]).toEqual([true, false])
+})
