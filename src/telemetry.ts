@@ -98,7 +98,7 @@ export const METRICS = {
   deadLettered: { name: 'DeadLettered', unit: 'Count' },
   /** Deliveries that were skipped because the event is dead for this handler. */
   deadSuppressed: { name: 'DeadSuppressed', unit: 'Count' },
-  /** Handlers that threw after their commit was written. The event is done all the same. */
+  /** Handlers that threw after their commit was written. The event is handled all the same. */
   thrownAfterCommit: { name: 'ThrownAfterCommit', unit: 'Count' },
   /** Events whose type has no handler. */
   unhandledType: { name: 'UnhandledType', unit: 'Count' },

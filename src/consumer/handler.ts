@@ -104,7 +104,7 @@ async function validated(schema: StandardSchema, data: unknown): Promise<unknown
 
 /**
  * Wraps each call of a handler, for example in a span. It must call `next` and await it. If the handler throws, the
- * event has failed, even if this function catches the error. If this function throws, the event has failed too.
+ * attempt has failed, even if this function catches the error. If this function throws, the attempt has failed too.
  */
 export type Around = (event: Event, context: HandlerContext, next: () => Promise<void>) => unknown
 

@@ -77,7 +77,7 @@ const OPTIONS = {
 } satisfies Record<keyof ProcessOnceOptions, true>
 
 export type OnceOutcome<Result> =
-  /** Your function has run, and the event is done. */
+  /** Your function has run, and the event is handled. */
   | { readonly status: 'handled'; readonly result: Result | undefined }
   /** The event was handled before. */
   | { readonly status: 'duplicate' }

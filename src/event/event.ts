@@ -36,7 +36,7 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
    */
   readonly deliverAt?: Date | string | number | undefined
   /**
-   * Names a timer of this source, such as `unpaid/17`. The event replaces the one that waits under this name, so you can
+   * Names a timer of this source, such as `unpaid/17`. The event replaces the one that is scheduled under this name, so you can
    * move a deadline. Needs `deliverAt`. The same characters as in `key`. Default: none.
    */
   readonly timer?: string | undefined
@@ -48,7 +48,7 @@ export type EventKey = { readonly source: string; readonly key: string }
 /** Identifies a named timer. */
 export type TimerKey = { readonly source: string; readonly timer: string }
 
-/** An event to take back: the one with this key, or the one that waits under this timer. */
+/** An event to take back: the one with this key, or the one that is scheduled under this timer. */
 export type Cancel = EventKey | TimerKey
 
 /** What a handler gets: the event, read from its CloudEvents JSON. */

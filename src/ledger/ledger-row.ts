@@ -10,8 +10,8 @@ import type { Thrown } from '../thrown.ts'
 export type LedgerRow = LedgerKey & {
   /**
    * `running`: claimed, while the process may run other handlers too. `alone`: claimed, and the process runs nothing
-   * else. So if it crashes, this handler was the cause. `failed`: waits for its next attempt, or goes to the
-   * dead-letter queue. `dead`, `done`: ended, until a redrive or replay.
+   * else. So if it crashes, this handler was the cause. `failed`: retrying, waiting or parked, or on its way to the
+   * dead-letter queue. `dead`: dead or redriven. `done`: handled, unless `closed` says otherwise.
    */
   readonly status: 'running' | 'alone' | 'failed' | 'dead' | 'done'
   /** Random, and new for each claim. Together with `status`, it identifies one version of the row. @hidden */
@@ -71,13 +71,13 @@ type RowDetails = {
   readonly hold: string
   /** @hidden */
   readonly position: number
-  /** A replay came while the event was in the hold. Once it is done, it is parked again here. @hidden */
+  /** A replay came while the event was in the hold. Once it has ended, it is parked again here. @hidden */
   readonly again: { readonly position: number; readonly openKey: string }
   /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
   /** The handler had finished this event before a redrive or replay. */
   readonly finished: true
-  /** The row is done, but not by its handler. `moved`: the event goes on under another id or name. */
+  /** It has ended, but not by its handler. `moved`: the event goes on under another id or name. */
   readonly closed: 'discarded' | 'forgotten' | 'moved'
   /** The handler's new name, if an operator has moved the event to it. */
   readonly movedTo: string

@@ -46,7 +46,7 @@ export type Ledger = {
   readonly claim: (request: ClaimRequest) => Promise<ClaimOutcome>
   /** Extends the lease of a claim until `lease`, in ms since 1970. */
   readonly renew: (claim: Claim, lease: number) => Promise<LedgerWriteOutcome>
-  /** Marks the event as done for this handler. */
+  /** Marks the event as handled for this handler. */
   readonly complete: (claim: Claim) => Promise<LedgerWriteOutcome>
   /** Gives the event back after a failed attempt. */
   readonly fail: (claim: Claim, failure: Failure) => Promise<LedgerWriteOutcome>

@@ -13,7 +13,7 @@ import { ifAllowed, ifAny, type Unchecked } from './unchecked.ts'
 export type PauseState = Pause & {
   readonly ledgerTable: string
   /**
-   * When SQS would delete the oldest waiting event, in ms since 1970. Without `readOldestMessage`, it counts from the
+   * When SQS would delete the oldest of its events, in ms since 1970. Without `readOldestMessage`, it counts from the
    * start of the pause or the oldest open failure, and an older message goes earlier. Absent for workers.
    */
   readonly deadline?: number
@@ -45,7 +45,7 @@ export type PauseReport = KnownNames & {
 
 /**
  * Pauses a handler or a consumer. Within 10 seconds, it starts no more events. They wait in their queue, in order, and
- * use up no attempts. The pause is stored in the ledger, so it survives deployments. Waiting messages count as in flight, and
+ * use up no attempts. The pause is stored in the ledger, so it survives deployments. Their messages count as in flight, and
  * at 120,000 the queue delivers nothing more: `warnings` says so once it has half as many.
  *
  * Throws `INVALID_SETTING`, also for an unknown handler of a consumer whose `handlers` are declared, and errors of the

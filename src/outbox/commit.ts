@@ -51,12 +51,12 @@ export type EnqueuedEvent = {
   /** The number of the event in its group. */
   readonly sequence?: number
   /**
-   * The state of the stored event. Only a `pending` or `waiting` one is still to be sent. `stored`: a duplicate in a
-   * group, whose row was not read. `skipped`: the call was a duplicate or a replay. `superseded`: a handler set
-   * its own timer, which was moved or cleared after it fired.
+   * The state of the stored event. Only a `pending` or `waiting` (scheduled) one is still to be sent. `stored`: a
+   * duplicate in a group, whose row was not read. `skipped`: the call was a duplicate or a replay. `superseded`: a
+   * handler set its own timer, which was moved or cleared after it fired.
    */
   readonly state?: 'pending' | 'waiting' | 'relayed' | 'dead' | 'canceled' | 'stored' | 'skipped' | 'superseded'
-  /** The stored time of a `waiting` event, as RFC 3339 text. For a duplicate, this is the time of the first call. */
+  /** The stored time of a scheduled event, as RFC 3339 text. For a duplicate, this is the time of the first call. */
   readonly deliverAt?: string
   /** Only if a timer was set: what has become of its previous event. `unknown`: there was none. */
   readonly previous?: Exclude<CancelResult['status'], 'skipped'>

@@ -70,7 +70,7 @@ export type LocalAws = AsyncDisposable &
     readonly queue: (urlOrName: string) => LocalQueue
     /**
      * All events that were written to the outbox table so far, the oldest first, as a handler would get them. It includes
-     * events for later, also canceled ones. It needs no relay and no consumer.
+     * scheduled events, also canceled ones. It needs no relay and no consumer.
      */
     readonly events: () => Promise<readonly Event[]>
     /** While true, SQS answers every request with 503, and consumers get no messages. */

@@ -88,7 +88,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         .finally(progress.end)
         .catch((error: unknown) => reportPart(io, error, outcomes, done))
       if (summary === undefined) return EXIT.incomplete
-      const left = name === 'redrive' && !isNarrowed ? 'failed again, and came back' : 'not selected'
+      const left = name === 'redrive' && !isNarrowed ? 'dead again' : 'not selected'
       // Ids are looked up, so the other dead letters were not counted.
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
       const hints = [
@@ -98,7 +98,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
           !retrying &&
           !summary.spared &&
           summary.missing &&
-          'For an event that is still being retried, add --retrying.',
+          'For an event that is retrying or waiting, add --retrying.',
         ...sparedNotes(summary.spared, ids !== undefined),
         summary.woken !== undefined && `${count(summary.woken, 'held group goes', 'held groups go')} on.`,
         ...(name === 'redrive'
@@ -139,7 +139,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
     .option('--scan', SCAN_HELP)
   if (name === 'discard') {
     command
-      .option('--retrying', 'also events that are being retried, or were redriven')
+      .option('--retrying', 'also events that are running, retrying, waiting or redriven')
       .option('--parked', 'also events that are parked in a held group')
     return addActOptions(command)
   }
@@ -208,7 +208,7 @@ function renderWarnings(outcomes: readonly RedriveOutcome[], repair: Repair, wid
     `! Parked events do not run before ${shellWord(id)}. Redrive or discard that one.`
   const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
   const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
-    `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which waits in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
+    `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
   return (
     renderFirst([...blocked.values()], (first) => renderLines(first.map(behindWaiting), width), NAMED_GROUPS) +
     renderFirst(

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { ScanEstimate } from '../../ops/inspect/list-rows.ts'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/replay-options.ts'
+import { nameInCounts } from '../../ops/state-names.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { count, scanText, time } from '../../ops/words.ts'
 import { given } from '../../options.ts'
@@ -160,7 +161,7 @@ function summaryText(summary: ReplaySummary, asked: Asked, width: number): strin
   } = summary
   if (ended !== undefined)
     return `${wrap(`The same replay ended at ${time(ended)}. Add --again to repeat it.`, width)}\n`
-  const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${reason}`)
+  const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameInCounts('outbox', reason)}`)
   const parts = [
     `${count(replayed, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
     ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),

@@ -23,7 +23,7 @@ type Options = NameFlags & {
 }
 
 const LIMIT = '50'
-const TIMER_ENDED = 'No event waits under this timer. Its last event has expired.'
+const TIMER_ENDED = 'No event is scheduled under this timer. Its last event has expired.'
 
 export function showCommand(io: Io): Command {
   const about = {

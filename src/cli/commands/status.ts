@@ -5,6 +5,7 @@ import { type OutboxStatus, type RowCount, readStatus } from '../../ops/inspect/
 import type { Verified } from '../../ops/inspect/verified.ts'
 import { splitNote } from '../../ops/replay/unfinished.ts'
 import type { QueueDepth } from '../../ops/sqs-queues.ts'
+import { COUNT_NAMES, nameInOutbox } from '../../ops/state-names.ts'
 import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { DEV_VARIABLE } from '../../settings.ts'
 import { systemCommand } from '../command.ts'
@@ -16,7 +17,7 @@ export function statusCommand(io: Io): Command {
   return systemCommand<{ readonly watch?: string | true }>(
     {
       name: 'status',
-      summary: 'show what waits, is retried, paused or dead',
+      summary: 'show what is pending, retrying, waiting, paused or dead',
       examples: ['status', 'status --watch', 'status --json'],
     },
     io,
@@ -55,8 +56,8 @@ export function renderStatus(status: OutboxStatus, outboxTable: string | undefin
     ['pending', rows(pending)],
     ...(waiting.nextAt === undefined
       ? []
-      : [['for later', `${rows(waiting)}, the next at ${time(waiting.nextAt)}`] as const]),
-    ...workers.map(({ source, ...waiting }): [string, string] => [`workers ${source}`, rows(waiting)]),
+      : [[nameInOutbox({ state: 'waiting' }), `${rows(waiting)}, the next at ${time(waiting.nextAt)}`] as const]),
+    ...workers.map(({ source, ...open }): [string, string] => [`workers ${source}`, rows(open)]),
     ['dead', rows(dead)],
     ...sweepers.map(({ region, agoMs, pending: seen }): [string, string] => [
       `sweeper ${region}`,
@@ -72,7 +73,7 @@ export function renderStatus(status: OutboxStatus, outboxTable: string | undefin
   ])
   const columns = [
     { head: 'consumer', wide: true as const },
-    ...['waiting', 'in flight', 'dead-letter queue'].map((head) => ({ head, right: true as const })),
+    ...[COUNT_NAMES.visible, 'in flight', 'dead-letter queue'].map((head) => ({ head, right: true as const })),
   ]
   const tables = (queues.length === 0 ? '' : renderTable(columns, queues, width)) + renderHandlers(status, width)
   return renderFields(fields, width) + tables + renderVerdict(status, width)
@@ -83,9 +84,10 @@ function rows({ count: amount, capped, oldestMs }: RowCount): string {
   return oldestMs === undefined ? many : `${many}, the oldest ${duration(oldestMs)} old`
 }
 
-function lastPass({ at, checked, unaccounted }: Verified, now: number): string {
+function lastPass({ at, checked, unaccounted, unknown }: Verified, now: number): string {
   if (at === undefined) return 'has had no whole pass yet'
-  return `checked ${count(checked, 'delivery', 'deliveries')} ${duration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted`
+  const rest = unknown > 0 ? `, ${unknown.toLocaleString('en')} cannot be followed` : ''
+  return `checked ${count(checked, 'delivery', 'deliveries')} ${duration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted${rest}`
 }
 
 function depth({ visible, inFlight, unread }: QueueDepth): string[] {
@@ -105,7 +107,7 @@ function renderVerdict(status: OutboxStatus, width: number): string {
   const { concerns, notes, handlers, unchecked } = status
   const calm =
     handlers.length > 0
-      ? 'Events are being retried. None is overdue yet.'
+      ? 'Events are retrying or waiting. None is overdue yet.'
       : unchecked
         ? 'Nothing that was checked needs attention.'
         : 'Nothing needs attention.'

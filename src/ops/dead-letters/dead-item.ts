@@ -25,7 +25,7 @@ export type DeadItem = Names & {
   readonly queueUrl?: string
   /**
    * Only if the ledger stores the message. `parked`: it waits behind a dead letter of its group. `retrying`, `waiting`,
-   * `running`: it was sent again, and is not done yet. `unknown`: its ledger row is gone, so it may have been handled.
+   * `running`: it was sent again, and is not handled yet. `unknown`: its ledger row is gone, so it may have been handled.
    */
   readonly state?: OpenState | 'unknown'
   /** It was sent again, and no consumer has claimed it since. */

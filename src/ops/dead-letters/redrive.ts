@@ -58,7 +58,7 @@ type RenameOptions = {
 }
 
 type DiscardOptions = {
-  /** Also gives up selected events that are still being retried, or were redriven. Default: false. */
+  /** Also gives up selected events that are running, retrying, waiting or redriven. Default: false. */
   readonly retrying?: boolean
   /** Also gives up selected events that are parked. Default: false. */
   readonly parked?: boolean
@@ -108,7 +108,7 @@ export type RedriveSummary = MaybeUnchecked &
 
 /**
  * Sends the selected dead letters and parked events again, each group in order. Only handlers that have not finished
- * run again. A stored dead letter stays listed, with `redriven`, until its handler is done. With `as`, a held group moves
+ * run again. A stored dead letter stays listed, with `redriven`, until it is handled. With `as`, a held group moves
  * as a whole.
  *
  * You can stop it at any time, run it again for the rest, and run it twice at the same time. A message is deleted from

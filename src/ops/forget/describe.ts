@@ -9,7 +9,7 @@ import { isUndelivered } from './erase.ts'
 /** An event as it was before the call. */
 export type NamedEvent = Names & {
   readonly id: string
-  /** Of its row in the outbox, if it has one. */
+  /** Of its row in the outbox, if it has one: `waiting` means scheduled. */
   readonly state?: RowState
   /** Its state in each handler, as `consumer/handler`. `unknown`: a letter without a ledger row. */
   readonly handlers?: readonly { readonly name: string; readonly state: HandlerStateName }[]

@@ -17,7 +17,7 @@ export type ChainEvent = Names &
     /** The event whose handler wrote this one, and that handler. */
     readonly cause?: string
     readonly writtenBy?: string
-    /** Of its row. Absent if the row has expired, or is in another outbox. */
+    /** Of its row: `waiting` means scheduled. Absent if the row has expired, or is in another outbox. */
     readonly state?: RowState
     /** In ms since 1970. */
     readonly created?: number

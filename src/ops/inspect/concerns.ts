@@ -111,7 +111,7 @@ function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'o
           },
         ]
   yield* overdue(pending, 'a pending event', 'pending')
-  yield* overdue(waiting, 'an event for later', 'waiting')
+  yield* overdue(waiting, 'a scheduled event', 'scheduled')
   for (const rows of workers)
     yield* overdue(
       rows,
@@ -139,10 +139,11 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
   }
   for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
     const command = `list --state retrying --handler ${shellWord(name)}`
+    const open = [retrying > 0 && count(retrying, 'retrying event'), waiting > 0 && count(waiting, 'waiting event')]
     if (overdue > 0)
       yield {
         kind: 'retrying',
-        text: `${name} is retrying ${count(retrying + waiting, 'event')}, the oldest for ${duration(at - since)}`,
+        text: `${name} has ${open.filter(Boolean).join(' and ')}, the oldest for ${duration(at - since)}`,
         since,
         command,
       }

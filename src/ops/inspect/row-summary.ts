@@ -10,6 +10,7 @@ export type RowSummary = RowKey &
   PulledRow & {
     /** The event's id. For a row of another program: the id in its message. */
     readonly id: string
+    /** `waiting`: scheduled. `worker`: pending for workers. */
     readonly state: RowState
     readonly source?: string
     /** The event's key, or its id if it has none. For an event in a group: "group sequence". */

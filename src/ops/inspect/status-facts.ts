@@ -30,7 +30,7 @@ export type Pulse = {
 export type StatusFacts = Pulse &
   Failures & {
     readonly pending: RowCount
-    /** Rows whose `deliverAt` is in the future. `nextAt`: the earliest one, in ms since 1970. */
+    /** Scheduled rows: their `deliverAt` has not come. `nextAt`: the earliest one, in ms since 1970. */
     readonly waiting: Omit<RowCount, 'oldestMs'> & { readonly nextAt?: number }
     /** @deprecated Use `workers`. */
     readonly pull?: readonly (RowCount & { readonly source: string })[]

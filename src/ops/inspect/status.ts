@@ -26,7 +26,7 @@ const OVERDUE_MS = 90_000
 const SHARDS_AT_ONCE = 16
 
 /**
- * Counts pending, waiting and dead rows, the open failures of each handler, and the messages in each queue
+ * Counts pending, scheduled and dead rows, the open failures of each handler, and the messages in each queue
  * (approximately, as SQS does). `concerns` says what needs attention. It waits a second for a dead-letter queue that SQS
  * counts as empty, because that count can be a minute old.
  *

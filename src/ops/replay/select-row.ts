@@ -9,7 +9,7 @@ import type { ReplayOptions } from './replay-options.ts'
 
 /**
  * Why a selected event was not sent. `pending`: it is not delivered yet, or comes after such an event in its group.
- * `waiting`: its `deliverAt` has not come. `expired`: later events of its group may be deleted already. `refused`: its row
+ * `waiting`: it is scheduled. `expired`: later events of its group may be deleted already. `refused`: its row
  * cannot be read, or the queue refused it.
  */
 export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'

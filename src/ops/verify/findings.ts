@@ -23,13 +23,16 @@ export type OvertakenGroup = {
 export type Findings = MaybeUnchecked & {
   /** Nothing is unaccounted or unchecked. */
   readonly ok: boolean
-  /** Deliveries to a consumer of the system, including those that are unaccounted, waiting or unknown. */
+  /** Deliveries to a consumer of the system, including those that are unaccounted, on the way or unknown. */
   readonly checked: number
-  /** A handler that owes the event is not done, closed, dead or parked. A long backlog looks the same as a loss. */
+  /**
+   * A handler that owes the event has not handled it, and it is not discarded, forgotten, moved, dead or parked there. A
+   * long backlog looks the same as a loss.
+   */
   readonly unaccounted: number
   /** The first 1,000 of these. */
   readonly events: readonly UnaccountedEvent[]
-  /** Sent within `afterSeconds`, paused, retrying on time, or behind such an event in a FIFO group. */
+  /** Still on the way: sent within `afterSeconds`, paused, retrying or waiting on time, or behind such an event in a FIFO group. */
   readonly waiting: number
   /** Cannot be followed. It also counts deliveries to other destinations. */
   readonly unknown: number

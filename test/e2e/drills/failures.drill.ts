@@ -21,7 +21,7 @@ it('the payment provider answers 503 for five minutes', async () => {
   await drill.run(5 * MINUTE)
   const next = await drill.read('operate/runbook.md#a-service-is-down')
   expect((await next('status', 1)).words).toMatch(
-    /shop\/pay 31 0 0 0 .* answered 503 .* retrying 31 events, the oldest for \d+ min/,
+    /shop\/pay 31 0 0 0 .* answered 503 .* has 31 retrying events, the oldest for \d+ min/,
   )
   expect((await next('list')).words).toMatch(/order\/17 .* 31 events are retrying/)
   expect((await drill.type('show shop order/33')).words).toMatch(
@@ -40,7 +40,7 @@ it('events are pending for three days', async () => {
   await drill.system.dynamo.send(new PutItemCommand({ TableName: drill.system.outboxTable, Item }))
   drill.skip(3 * DAY)
   expect((await drill.type('status', 1)).words).toMatch(
-    /pending event is overdue by 2 d.*for later is overdue.*workers of jobs is overdue/,
+    /pending event is overdue by 2 d.*scheduled event is overdue.*workers of jobs is overdue/,
   )
   const next = await drill.read('operate/runbook.md#oldestpending')
   expect((await next('list')).words).toContain(second)

@@ -26,7 +26,7 @@ it('says what discard leaves alone and how to take it, and warns of a redrive be
   await world.run()
 
   expect(await type('redrive --handler c/pay --yes')).toMatch(
-    new RegExp(`! ${dead} goes to the end of its group, behind ${waiting}, which waits in c/pay.*exit 0`),
+    new RegExp(`! ${dead} goes to the end of its group, behind ${waiting}, which is waiting in c/pay.*exit 0`),
   )
   expect(await type('dead-letters --each')).toMatch(/ redriven .*1 was redriven, and has not run yet/)
   expect(await type(`show ${dead}`)).toMatch(/handler c\/pay status redriven since /)

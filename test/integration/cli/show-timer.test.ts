@@ -34,5 +34,5 @@ it.each([undefined, 'k'])('show finds the event of a timer after its row has exp
   await transact({ cancels: [{ source: 'shop', timer: 'unpaid' }] })
   if (key === undefined) expect(JSON.parse((await show()).out)).toMatchObject(handled)
   await remove(aws.ledgerTable, { pk: id, sk: 'shop/note' })
-  expect((await show()).err).toContain('No event waits under this timer')
+  expect((await show()).err).toContain('No event is scheduled under this timer')
 })

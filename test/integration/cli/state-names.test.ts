@@ -61,6 +61,9 @@ it('command and console call each state by the same name', { timeout: 30_000 }, 
   for (const name of ['retrying', 'waiting'] as const)
     expect(retries).toMatch(new RegExp(`${ids[name]} \\S+ \\S+ \\d+ shop/pay, ${name}, next try`))
   expect(retries).toContain('1 event is retrying, 1 event is waiting.')
+  const status = (await type('status')).out
+  expect(status).toMatch(/pending 1 row.* scheduled 1 row.* consumer queued in flight/)
+  expect(status).toContain('handler retrying waiting dead parked shop/pay 1 1 2 1')
   const letters = (await type('dead-letters --each')).out
   for (const name of ['dead', 'parked', 'redriven'] as const)
     expect(letters).toMatch(new RegExp(`${ids[name]} \\S+ \\S+ ${name} `))

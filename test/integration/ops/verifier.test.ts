@@ -175,6 +175,8 @@ describe('a stored loss', () => {
     const status = await world.status()
     expect(status).toMatchObject({ verified: { events }, concerns: [{ kind: 'unaccounted', command: 'verify' }] })
     expect(renderStatus(status, 'outbox', 200)).toMatch(new RegExp(`verifier .*1 unaccounted[^]*such as ${id} in shop`))
+    const blind = { ...status, verified: { ...(status.verified ?? expect.fail()), unknown: 7 } }
+    expect(renderStatus(blind, 'outbox', 200)).toContain('1 unaccounted, 7 cannot be followed')
     expect(await world.check()).toMatchObject({ ok: false, unaccounted: 1, events })
     expect(await world.check({ repair: ANN })).toMatchObject({ repaired: 0, unrepaired: { gone: 1 } })
 

@@ -1,4 +1,5 @@
-import { glob, readFile } from 'node:fs/promises'
+import { globSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { expect, it } from 'vitest'
@@ -13,7 +14,7 @@ it('src/version.ts, package.json and the lock file have the same version', async
 })
 
 it('each example installs the tarball of this version', async () => {
-  const files = await Array.fromAsync(glob('examples/*/package.json', { cwd: ROOT }))
+  const files = globSync('examples/*/package.json', { cwd: ROOT })
   expect(files).not.toEqual([])
   for (const file of files)
     expect((await readJson(file)).dependencies['dynamodb-outbox'], file).toBe(
