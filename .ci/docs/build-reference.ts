@@ -50,7 +50,7 @@ function readSources() {
     return {
       errors: types.readConstant('src/errors.ts', 'RETRYABLE'),
       metrics: types.readConstant('src/telemetry.ts', 'METRICS'),
-      layout: placeSubjects(types, files, { Rerun: 'message.md', Finding: 'ops-types.md' }),
+      layout: placeSubjects(types, files, { Rerun: 'message.md' }),
       deprecated: new Map(Object.entries(files).map(([entry, file]) => [entry, readDeprecated(project, file)])),
     }
   } finally {

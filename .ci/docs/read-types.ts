@@ -175,12 +175,18 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
     if (one === undefined || tagOf(symbol, 'opaque') !== undefined) return { code: [], members: [] }
     const head = `type ${symbol.name}${genericsOf(one)}`
     const type = checker.getDeclaredTypeOfSymbol(symbol)
+    const all = membersOf(symbol)
+    const described = all.filter(({ about, initial }) => about !== '' || !['', 'required'].includes(initial))
     // A table would lose which members of a union go together.
-    const members = type?.isUnionType() ? [] : membersOf(symbol)
-    if (members.length > 0) return { code: one.typeParameters ? [codeOf(head, symbol)] : [], members }
+    if (all.length > 0 && !type?.isUnionType()) {
+      if (described.length > 0) return { code: one.typeParameters ? [codeOf(head, symbol)] : [], members: all }
+      const fields = all.map(({ name, initial, type }) => `${name}${initial === '' ? '?' : ''}: ${type.text}`)
+      const uses = all.flatMap(({ type }) => type.uses)
+      return { code: [{ text: `${head} = { ${fields.join('; ')} }`, uses }], members: [] }
+    }
     const declared = declaredType(symbol)
     const choices = typeNamesIn(declared).length > 0 ? choicesOf(type).join(' | ') : ''
-    return { code: [codeOf(`${head} =${casesOf(one) ?? ` ${choices || declared}`}`, symbol)], members }
+    return { code: [codeOf(`${head} =${casesOf(one) ?? ` ${choices || declared}`}`, symbol)], members: described }
   }
 
   const readSubject = (symbol: TypeSymbol): Subject => {

@@ -145,7 +145,7 @@ export class OutboxConsumer extends Construct {
   /** The variables that the function needs. */
   readonly environment: Readonly<Record<string, string>>
   readonly consumerName: string | undefined
-  /** The handlers of `consumer`, as plain data. */
+  /** The handlers of `consumer`, as plain data. @hidden */
   readonly outline: ConsumerOutline | undefined
 
   constructor(scope: Construct, id: string, props: OutboxConsumerProps) {

@@ -88,7 +88,7 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
     return this.metric('oldestPendingMs', options)
   }
 
-  /** Number of pending rows. Counts at most 500 per shard. Updated every minute. */
+  /** Number of pending rows. Counts at most 500 in each partition of the index. Updated every minute. */
   metricPending(options?: MetricOptions): Metric {
     return this.metric('pendingRows', options)
   }

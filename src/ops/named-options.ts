@@ -16,8 +16,9 @@ type OneName<Options, Names extends keyof Options> = {
 type OneSelection<Options> = { [Key in keyof Options]: Key extends 'select' ? Selection : Options[Key] }
 
 /**
- * Selects the dead letters that match all of these. Set at least one. In this type, each name is one `string`.
- * `listDeadLetters` and `redrive` also take lists, which select each of their values. A comma is part of a name.
+ * Selects the dead letters that match all of these. Set at least one. `listDeadLetters` and `redrive` take lists, which
+ * select each of their values. `discard`, and a variable of this type, take a list only for `ids`. A comma is part of a
+ * name.
  */
 export type Selection = OneName<selections.Selection, 'handler' | 'failure' | 'source' | 'group'>
 

@@ -2,7 +2,10 @@ import { checkOptions } from '../options.ts'
 import { inMemory, type ServiceFault } from './fake-client.ts'
 import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda/lambda-events.ts'
 
-/** An entry of `PutEvents`. It is not the SDK's type, so that other tests do not need the package of that client. */
+/**
+ * An entry of `PutEvents`. It is not the SDK's type, so that other tests do not need the package of that client.
+ * @opaque
+ */
 type Entry = {
   readonly Source?: string | undefined
   readonly DetailType?: string | undefined
@@ -12,7 +15,7 @@ type Entry = {
   readonly Resources?: readonly string[] | undefined
 }
 
-/** The input of `PutEvents` or `DescribeEventBus`. */
+/** The input of `PutEvents` or `DescribeEventBus`. @opaque */
 export type EventBridgeInput = { readonly Entries?: readonly Entry[]; readonly Name?: string }
 
 export type FakeEventBridgeOptions = {
@@ -29,7 +32,7 @@ export type FakeEventBridgeOptions = {
   readonly target?: (event: BusEvent) => unknown
 }
 
-/** An event as the target of a rule gets it. */
+/** An event as the target of a rule gets it. @opaque */
 export type BusEvent = {
   readonly version: '0'
   readonly id: string

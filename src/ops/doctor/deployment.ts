@@ -111,10 +111,7 @@ export type TopicFacts = { readonly arn: string } & (
   | { readonly error: string }
 )
 
-/**
- * One of the `findings` of `doctor --json`: a difference between a deployment and what this version needs. `resource`
- * and `wrong` together are a sentence.
- */
+/** A difference between a deployment and what this version needs. `resource` and `wrong` together are a sentence. */
 export type Finding = {
   /**
    * `error`: events are late, handled wrongly, or not delivered. `warning`: everything works, but not well or not for
@@ -163,7 +160,6 @@ export type Fix =
   | { readonly kind: 'mapping'; readonly id: string; readonly change: MappingChange }
   | { readonly kind: 'queue'; readonly url: string; readonly attributes: Readonly<Record<string, string>> }
 
-/** Settings of an event source mapping, as `UpdateEventSourceMapping` takes them. @opaque */
 export type MappingChange = {
   readonly Enabled?: boolean
   readonly BatchSize?: number

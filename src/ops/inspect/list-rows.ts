@@ -48,9 +48,9 @@ const DEFAULT_LIMIT = 1000
 
 /**
  * Lists the rows of one state, without their data. Pending, scheduled and dead rows come from the index, the longest due
- * first. That takes one query per shard and one read per 100 rows. Rows of workers come from there too, if
- * `workerSources` names their sources. Any other state needs a scan of the whole table, and `onEstimate` must agree to
- * it.
+ * first. That takes one query for each partition of the index, and one read per 100 rows. Rows of workers come from
+ * there too, if `workerSources` names their sources. Any other state needs a scan of the whole table, and `onEstimate`
+ * must agree to it.
  *
  * Throws `INVALID_SETTING`, `INVALID_USE` if it needs a scan and `onEstimate` is missing, and errors of the AWS SDK
  * unchanged.

@@ -24,11 +24,11 @@ export type ScheduleConnection = FunctionOptions & {
 }
 
 export type Connections = {
-  /** Connects a function to the stream of a table, by default the outbox table. */
+  /** Connects a function to the stream of a table, by default the outbox table. @hidden */
   readonly connectStream: (connection: StreamConnection) => Promise<StreamSource>
-  /** Connects a function to a queue. */
+  /** Connects a function to a queue. @hidden */
   readonly connectQueue: (connection: QueueConnection) => QueueSource
-  /** Invokes a function at a fixed interval. */
+  /** Invokes a function at a fixed interval. @hidden */
   readonly schedule: (connection: ScheduleConnection) => Schedule
 }
 

@@ -11,7 +11,11 @@ import type { InvokeOutcome, LocalFunction } from './function.ts'
 import { LOCAL_REGION, type SqsEvent, type SqsMessageAttribute, type SqsRecord } from './lambda-events.ts'
 import { failureItems } from './stream-batches.ts'
 
-/** The settings of an event source mapping for a queue. The defaults are those of Lambda. */
+/**
+ * The settings of an event source mapping for a queue, such as `batchSize`, `maxConcurrency` and `filter`. The defaults
+ * are those of Lambda.
+ * @opaque
+ */
 export type QueueSettings = {
   /** 1–10. Default: 10. */
   readonly batchSize?: number
@@ -30,6 +34,7 @@ export type QueueSettings = {
   readonly filter?: FilterPattern | readonly FilterPattern[]
 }
 
+/** A running consumer. `stop()` ends it, and waits for its invocations. @opaque */
 export type QueueSource = Source & { readonly function: LocalFunction<SqsEvent> }
 
 type QueueSourceDependencies = {

@@ -5,6 +5,7 @@ import type { InvokeOutcome, LocalFunction } from './function.ts'
 /** The event of a schedule, with the most important fields of EventBridge Scheduler. */
 export type ScheduledEvent = { readonly source: 'aws.scheduler'; readonly time: string }
 
+/** A running schedule. `run()` invokes its function now, and `stop()` ends it. @opaque */
 export type Schedule = Source & {
   readonly function: LocalFunction<ScheduledEvent>
   /** Invokes the function now. The schedule does not change. */

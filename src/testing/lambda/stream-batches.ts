@@ -3,7 +3,11 @@ import type { FilterPattern } from './event-filter.ts'
 import type { InvokeOutcome, LocalFunction } from './function.ts'
 import type { StreamEvent, StreamRecord } from './lambda-events.ts'
 
-/** The settings of an event source mapping for a stream. The defaults are those of Lambda. */
+/**
+ * The settings of an event source mapping for a stream, such as `batchSize`, `maxRetries` and `bisect`. The defaults
+ * are those of Lambda. With `faults`, a test can drop, repeat or shuffle records.
+ * @opaque
+ */
 export type StreamSettings = {
   /** 1–10,000. Default: 100. */
   readonly batchSize?: number

@@ -8,6 +8,7 @@ import type { LocalFunction } from './function.ts'
 import { LOCAL_REGION, type StreamEvent, type StreamImage, type StreamRecord, streamRecord } from './lambda-events.ts'
 import { createStreamLane, type StreamLane, type StreamSettings } from './stream-batches.ts'
 
+/** A running relay, or another function on a stream. `stop()` ends it, and waits for its invocations. @opaque */
 export type StreamSource = Source & { readonly function: LocalFunction<StreamEvent> }
 
 type StreamSourceDependencies = {
