@@ -6,7 +6,11 @@ import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './
 import { type Letter, unpackLetter } from './letter.ts'
 import { redrivenAt } from './state.ts'
 
-/** What a handler has done with an event, and what operators have done. */
+/**
+ * The ledger row of one handler and event, as it is stored. It has the handler's `name`, its `attempts`, the last
+ * `failure`, the last `errors` with their stack frames, and the `history` of what operators have done.
+ * @opaque
+ */
 export type HandlerState = LedgerRow & {
   readonly history: readonly HistoryEntry[]
   /** @deprecated Use `round`. */

@@ -14,7 +14,7 @@ export type LedgerRow = LedgerKey & {
    * dead-letter queue. `dead`: dead or redriven. `done`: handled, unless `closed` says otherwise.
    */
   readonly status: 'running' | 'alone' | 'failed' | 'dead' | 'done'
-  /** Random, and new for each claim. Together with `status`, it identifies one version of the row. @hidden */
+  /** Random, and new for each claim. Together with `status`, it identifies one version of the row. */
   readonly token: string
   /** When the lease ends, in ms since 1970. Only used while the status is `running` or `alone`. */
   readonly lease: number
@@ -29,7 +29,7 @@ export type LedgerRow = LedgerKey & {
   readonly due: number
   /** When a process last changed the row, in ms since 1970. */
   readonly changed: number
-  /** The round of the event, in ms since 1970. 0: the first one. @hidden */
+  /** The round of the event, in ms since 1970. 0: the first one. */
   readonly round: number
   /** Why it last failed or had to wait: 1–512 bytes without control characters. The next claim keeps it. */
   readonly failure?: string
@@ -53,25 +53,18 @@ type RowDetails = {
   readonly since: number
   /** The last run gave the event back without using up an attempt. */
   readonly waits: true
-  /** The message is stored as a letter of so many parts. Then the row does not expire. @hidden */
+  /** The message is stored as a letter of so many parts. Then the row does not expire. */
   readonly letter: number
-  /** The name of the queue that the letter came from. @hidden */
+  /** The name of the queue that the letter came from. */
   readonly queue: string
-  /**
-   * How long its consumer keeps a row, in seconds. Only stored if a letter or a timer keeps this one longer.
-   * @hidden
-   */
+  /** How long its consumer keeps a row, in seconds. Only stored if a letter or a timer keeps this one longer. */
   readonly keep: number
-  /**
-   * The handler has set a timer, and `forget` finds it by this row. So it stays until then, in seconds since 1970.
-   * @hidden
-   */
+  /** The handler has set a timer, and `forget` finds it by this row. So it stays until then, in seconds since 1970. */
   readonly keepUntil: number
-  /** The hold that the event is in, and its position there. @hidden */
+  /** The hold that the event is in, and its position there. */
   readonly hold: string
-  /** @hidden */
   readonly position: number
-  /** A replay came while the event was in the hold. Once it has ended, it is parked again here. @hidden */
+  /** A replay came while the event was in the hold. Once it has ended, it is parked again here. */
   readonly again: { readonly position: number; readonly openKey: string }
   /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
@@ -81,7 +74,7 @@ type RowDetails = {
   readonly closed: 'discarded' | 'forgotten' | 'moved'
   /** The handler's new name, if an operator has moved the event to it. */
   readonly movedTo: string
-  /** The sort key of the index `open`. @hidden */
+  /** The sort key of the index `open`. */
   readonly openKey: string
 }
 

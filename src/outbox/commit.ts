@@ -120,8 +120,10 @@ export type CommitOutcome =
   | ({ readonly status: 'unknown'; readonly advice: string; readonly cause: unknown } & Unproven)
 
 /**
- * An outbox from `createOutbox`, as other parts of this package use it. Its `commit` throws only if the request is
- * wrong (`INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING`, `INVALID_USE`). Then nothing was written.
+ * An outbox from `createOutbox`, as a consumer or worker takes it.
+ *
+ * Its `commit` throws only if the request is wrong (`INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING`,
+ * `INVALID_USE`). Then nothing was written.
  * @opaque
  */
 export type Committer = {

@@ -10,7 +10,9 @@ import { itemKey, type RowKey } from './row.ts'
 export const HEARTBEAT_PK = 'H#sweeper'
 
 /**
- * What the sweeper found in its last whole run. It is stored in the outbox table, outside the index, and never expires.
+ * What the sweeper found in its last whole run, when that ended (`at`), and its `packageVersion`. It is stored in the
+ * outbox table, outside the index, and never expires.
+ * @opaque
  */
 export type Heartbeat = {
   /** When that run ended, in ms. */

@@ -11,7 +11,7 @@ export type NamedEvent = Names & {
   readonly id: string
   /** Of its row in the outbox, if it has one: `waiting` means scheduled. */
   readonly state?: RowState
-  /** Its state in each handler, as `consumer/handler`. `unknown`: a letter without a ledger row. */
+  /** Its state in each handler, as `consumer/handler`. `unknown`: only its stored message is left. */
   readonly handlers?: readonly { readonly name: string; readonly state: HandlerStateName }[]
   /** It was not sent yet, or a handler is still going to run. */
   readonly undelivered?: true

@@ -63,7 +63,7 @@ const OVERDUE_MS = 10_000
  */
 const COUNT_DEAD_EVERY_MS = 14.5 * 60_000
 
-/** What one run found and did. At most 500 pending rows of each shard are counted. */
+/** What one run found and did. At most 500 pending rows are counted in each partition of the index. */
 export type SweepReport = {
   /** Rows that were pending when the run started. */
   readonly pending: number
