@@ -54,7 +54,7 @@ export type DevTools = {
   /** The events that no consumer has got. */
   readonly unhandled: () => readonly { readonly id: string; readonly type: string }[]
   readonly send: (event: NewEvent) => Promise<CommitResult>
-  /** Retries a failed event now, not at its next time. */
+  /** Runs a retrying or waiting event now, not at its next time. */
   readonly retry: (id: string) => Promise<void>
 }
 
@@ -64,7 +64,7 @@ export type EventLine = Names & {
   /** Of its row. */
   readonly state: string
   readonly created?: number
-  /** When an event for later is sent. */
+  /** When a scheduled event is sent. */
   readonly due?: number
   readonly timer?: string
   /** The worst state of its handlers, if it is known. */

@@ -51,6 +51,9 @@ it('command and console call each state by the same name', { timeout: 30_000 }, 
     const isInOutbox = name === 'scheduled' || name === 'pending'
     const which = name === 'pending' ? 'shop fresh' : id
     expect((await type(`forget ${which}`)).out, name).toContain(`${isInOutbox ? 'outbox' : 'shop/pay'}: 1 ${name}`)
+    expect((await type(`show ${which}`)).out, name).toContain(
+      isInOutbox ? ` state ${name} ` : `shop/pay status ${name} since`,
+    )
     const [story] = (await readEventDetails(system, { id }, undefined))?.timeline ?? []
     expect(isInOutbox ? story?.state : story?.handlers[0]?.state, name).toBe(name)
     if (name === 'handled' || name === 'discarded') continue
