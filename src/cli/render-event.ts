@@ -8,7 +8,7 @@ import { type HandlerProgress, progressText, withoutRow } from '../ops/inspect/o
 import type { HistoryEntry, RowSummary } from '../ops/inspect/row-summary.ts'
 import type { EventView } from '../ops/inspect/show-event.ts'
 import type { Blocker } from '../ops/inspect/waits-behind.ts'
-import { nameInHandler, nameInOutbox } from '../ops/state-names.ts'
+import { nameInCounts, nameInHandler, nameInOutbox } from '../ops/state-names.ts'
 import { count, shellWord, time } from '../ops/words.ts'
 import { rowNames } from '../table/row.ts'
 import { type Field, renderFields, renderLines, renderUnchecked } from './render.ts'
@@ -85,7 +85,8 @@ function rowFields({
 }
 
 function blockerText(blocker: Blocker): string {
-  const { id, handler, state, reason } = blocker
+  const { id, handler, reason } = blocker
+  const state = blocker.redriven ? nameInHandler('redriven') : nameInCounts(handler, blocker.state)
   return `${shellWord(id)} (${namesText(blocker)}), ${state} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
 }
 
@@ -180,7 +181,7 @@ function renderChain({ events, page, more, earlier }: Chain, own: string, width:
       [
         events.length === 0 && 'The chain ends before this page.',
         troubled.length > 0 &&
-          `! This chain is not finished: ${count(troubled.length, 'event has', 'events have')} failed or must wait.`,
+          `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead.`,
         more && `There are more events. Add --page ${page + 1}.`,
       ],
       width,

@@ -1,5 +1,5 @@
 import { firstInHold } from '../../ledger/dynamo-reads.ts'
-import { isDone, openState } from '../../ledger/state.ts'
+import { isDone, openState, stateOf } from '../../ledger/state.ts'
 import { given, isFifo } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
@@ -16,6 +16,8 @@ export type Blocker = Names & {
   /** `consumer/handler`. If the earlier event is still in the outbox: `relay` or `worker`. */
   readonly handler: string
   readonly state: string
+  /** It is a dead letter that was sent again, and has not run yet. */
+  readonly redriven?: true
   readonly reason?: string
 }
 
@@ -44,6 +46,7 @@ async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Pro
       id: first.id,
       handler,
       state: row === undefined ? 'unknown' : openState(row),
+      ...(stateOf(row) === 'redriven' && { redriven: true }),
       ...namesOf(row?.event),
       ...given({ reason: row?.failure }),
     })

@@ -70,6 +70,9 @@ it('command and console call each state by the same name', { timeout: 30_000 }, 
   const letters = (await type('dead-letters --each')).out
   for (const name of ['dead', 'parked', 'redriven'] as const)
     expect(letters).toMatch(new RegExp(`${ids[name]} \\S+ \\S+ ${name} `))
+  expect((await type(`show ${ids.parked}`)).out).toMatch(/waits behind [^)]*\), dead in shop\/pay/)
+  await type(`redrive ${ids.dead} --yes`)
+  expect((await type(`show ${ids.parked}`)).out).toMatch(/waits behind [^)]*\), redriven in shop\/pay/)
 })
 
 it('the older name `waiting` lists the same rows as `scheduled`, and JSON keeps it', async () => {

@@ -1,6 +1,7 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
 import type { DeadGroup } from '../../../ops/dead-letters/list-dead-letters.ts'
+import { nameInListing } from '../../../ops/state-names.ts'
 import { count } from '../../../ops/words.ts'
 import { Act, EventLink, eventAddress, Failure, NextPage, nameOf, State, Table, Time, Unchecked } from '../parts.tsx'
 import { Resolve } from '../resolve.tsx'
@@ -49,7 +50,7 @@ export function DeadLettersScreen() {
             Type: EventLink,
             Key: nameOf,
             Handler: ({ handler }) => handler,
-            State: ({ state = 'dead', redriven }) => <State name={redriven ? 'redriven' : state} />,
+            State: (item) => <State name={nameInListing(item)} />,
             Since: ({ since }) => <Time at={since} />,
           }}
         />
