@@ -12,7 +12,7 @@ export function warnIfMappingMoves(mapping: Construct, ...kept: readonly IConstr
       if (kept.every(isRenamed) && !isRenamed(mapping))
         Annotations.of(mapping).addWarningV2(
           'dynamodb-outbox:moved-mapping',
-          `The source of this event source mapping has a logical id that you have set, but the mapping does not. If you have moved the construct, Lambda refuses the deployment. Also call stack.renameLogicalId('${logicalIds(mapping)?.used}', '<its deployed id>'). See "Upgrades" in docs/guides/deploy.md.`,
+          `The source of this event source mapping has a logical id that you have set, but the mapping does not. If you have moved the construct, Lambda refuses the deployment. Also call stack.renameLogicalId('${logicalIds(mapping)?.used}', '<its deployed id>'). See "Renames and moves" in docs/reference/deployment.md.`,
         )
       return []
     },

@@ -13,10 +13,11 @@ export type EntryPage = {
 const WRITE = '[Write events](../guides/write-events.md)'
 const HANDLE = '[Handle events](../guides/handle-events.md)'
 const DEPLOY = '[Deploy](../guides/deploy.md)'
+const ROUTES = '[Destinations](../guides/destinations.md)'
 const TEST = '[Test your app](../guides/testing.md)'
-const OWN = '[Create the resources yourself](../guides/own-resources.md)'
+const OWN = '[Create the resources yourself](own-resources.md)'
 const WORKERS = '[Workers](../guides/workers.md)'
-const OPERATE = '[Commands](../operate/commands.md)'
+const OPERATE = '[Commands](../operate/status.md)'
 
 /** A type that several entries use stands on the first page that exports it. */
 export const ENTRY_PAGES: readonly EntryPage[] = [
@@ -52,7 +53,7 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       ['TransactionalOutbox', 'deploys the outbox. Then call `addProducer` and `addConsumer`', DEPLOY],
       ['AddConsumerProps', 'the options of `addConsumer`', DEPLOY],
       ['OutboxConsumer', 'deploys a consumer in another stack', '[Several stacks](../guides/several-stacks.md)'],
-      ['OutboxRoute', 'sends events to a queue or an event bus of your own', DEPLOY],
+      ['OutboxRoute', 'sends events to a queue or an event bus of your own', ROUTES],
     ],
   },
   {
@@ -63,8 +64,8 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       ['createRelay', 'sends new events, if you deploy without the constructs or the template', OWN],
       ['createSweeper', 'sends the events that this relay has missed', OWN],
       ['createSqsPublisher', 'a queue as a destination of this relay', OWN],
-      ['createPublisher', 'a destination with your own code', DEPLOY],
-      ['createFunctions', 'adds such a destination to the relay of the construct', DEPLOY],
+      ['createPublisher', 'a destination with your own code', ROUTES],
+      ['createFunctions', 'adds such a destination to the relay of the construct', ROUTES],
     ],
   },
   {

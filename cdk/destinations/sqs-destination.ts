@@ -45,7 +45,7 @@ function connectByName(queue: IQueue, sender: IFunction): string {
   if (name === undefined)
     throw invalidSetting(
       queue.node.path,
-      'needs a fixed name, because its stack uses the outbox too. Create the consumer with outbox.addConsumer, or set queueName. Both replace a queue that is already deployed: see "Upgrades" in docs/guides/deploy.md',
+      'needs a fixed name, because its stack uses the outbox too. Create the consumer with outbox.addConsumer, or set queueName. Both replace a queue that is already deployed: see "Renames and moves" in docs/reference/deployment.md',
     )
   const stack = Stack.of(sender)
   allow(sender, ACTIONS.send, stack.formatArn({ service: 'sqs', resource: name }))

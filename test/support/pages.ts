@@ -37,7 +37,7 @@ export type Block =
 type Time = 'before' | 'after'
 
 /**
- * The code and the commands of a page or of one section, such as `docs/operate/commands.md#delete-personal-data`, in order. A block of
+ * The code and the commands of a page or of one section, such as `docs/operate/status.md#follow-an-event`, in order. A block of
  * code begins with the name of its file. Each command is one line, without its comment.
  */
 export async function readBlocks(page: string, time: Time = 'after'): Promise<readonly Block[]> {

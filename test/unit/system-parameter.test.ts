@@ -63,8 +63,8 @@ describe('readDeployedOutboxes', () => {
     expect(only?.consumers[0]).not.toHaveProperty('untied')
   })
 
-  it('takes the parameters that docs/guides/without-cdk.md shows', async () => {
-    const [, ...shown] = await readJson('docs/guides/without-cdk.md')
+  it('takes the parameters that docs/reference/deployment.md shows', async () => {
+    const shown = await readJson('docs/reference/deployment.md')
     const parameters = shown.map((value, n) => parameter(`Shop/${n}`, JSON.stringify(value)))
     expect(consumersOf(...parameters)).toEqual([['Shop/0', ['shipping']]])
   })

@@ -33,7 +33,7 @@ function checkQueue(
   const { without, unread } = EFFECTS[setting]
   const variable = VARIABLES[setting]
   const resource = `queue for ${name}`
-  const command = `deploy the stack with hints. Or create a ${fifo ? 'FIFO' : 'standard'} queue that invokes the relay, and set ${variable} of relay and sweeper: see docs/guides/own-resources.md`
+  const command = `deploy the stack with hints. Or create a ${fifo ? 'FIFO' : 'standard'} queue that invokes the relay, and set ${variable} of relay and sweeper: see docs/reference/own-resources.md`
   const found = (severity: Finding['severity'], wrong: string, effect: string): readonly Finding[] => [
     { severity, ...(severity === 'warning' && { advice: true }), resource, wrong, effect, property: PROPERTY, command },
   ]

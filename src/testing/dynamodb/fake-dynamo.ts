@@ -80,7 +80,7 @@ export type FakeDynamo = {
 /**
  * Creates a DynamoDB in memory, without a server. It has keys, indexes, conditions, updates, transactions and PartiQL
  * writes, and refuses what DynamoDB refuses. With `luck`, it also does what a local engine never does: transactions
- * conflict or are visible in part, and indexes lag. docs/guides/testing.md lists what it cannot parse.
+ * conflict or are visible in part, and indexes lag. docs/reference/local-aws.md lists what it cannot parse.
  */
 export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   checkOptions('createFakeDynamo', options, OPTIONS)

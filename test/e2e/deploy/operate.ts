@@ -38,11 +38,22 @@ export async function dieAHundredTimes(): Promise<void> {
   await deleteShopItem('BLOCKED#bulk')
 }
 
-/** The consumer stands still, and somebody purges its queue. Then docs/operate/commands.md helps. */
+/** The queue is purged twice. `verify` repairs the first loss, and `replay --missing` the second. */
 export async function repairPurgedQueue(shop: string): Promise<void> {
+  const repaired = 'MAIL 1, MAIL 1, MAIL 1'
+  await purgeMails('lost')
+  await follow('docs/operate/lost-events.md#after-a-queue-was-purged', shop)
+  await expectEffects({ ...mailsAsked(2), lost: repaired })
+  await purgeMails('purged')
+  await follow('docs/operate/lost-events.md#events-that-verify-cannot-follow', shop)
+  await expectEffects({ ...mailsAsked(2), lost: repaired, purged: repaired })
+}
+
+/** The consumer stands still, and somebody purges its queue with three mails of this order. */
+async function purgeMails(order: string): Promise<void> {
   const [UUID, QueueUrl] = [await resourceId('OrdersMapping'), await output('OrdersQueue')]
   await enableMapping(UUID, false)
-  await requestMails('purged', ['purged-1', 'purged-2', 'purged-3'])
+  await requestMails(order, [`${order}-1`, `${order}-2`, `${order}-3`])
   await eventually('the events to be relayed', async () => {
     const { pending, consumers } = (await outbox<OutboxStatus>('status')).json
     return pending.count === 0 && consumers.some(({ queue }) => queue.visible === 3)
@@ -50,8 +61,6 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
   await new SQSClient().send(new PurgeQueueCommand({ QueueUrl }))
   await untilQueueHasChanged()
   await enableMapping(UUID, true)
-  await follow('docs/operate/commands.md#after-a-queue-was-purged', shop)
-  await expectEffects({ ...mailsAsked(2), purged: 'MAIL 1, MAIL 1, MAIL 1' })
 }
 
 /** A redrive reads much before it changes anything. So these kills are at its first two sends. */

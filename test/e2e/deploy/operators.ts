@@ -22,7 +22,7 @@ export async function followPagesForOperators(shop: string): Promise<void> {
   const [table, ledger, relay] = [await output('OutboxTable'), await output('OrdersLedger'), await output('Relay')]
   const names = { '<relay>': relay, '<outbox table>': table, '<ledger table>': ledger, '<table>': 'outbox' }
   // These create the tables `outbox` and `ledger`. The runbook deletes the first one.
-  await follow('docs/guides/own-resources.md', `${shop}/own-resources`)
+  await follow('docs/reference/own-resources.md', `${shop}/own-resources`)
   await follow('docs/guides/workers.md', `${shop}/workers`)
   await follow('docs/guides/several-stacks.md', `${shop}/several-stacks`, {
     'eu-central-1': process.env['AWS_REGION'] ?? '',
@@ -32,8 +32,11 @@ export async function followPagesForOperators(shop: string): Promise<void> {
   await follow('docs/operate/runbook.md', shop, names)
   await tableNamed('ledger').remove()
 
+  await follow('docs/operate/status.md', shop)
+  await follow('docs/operate/dead-letters.md', shop)
+  await follow('docs/operate/replay.md', shop)
   const queues = [await output('OrdersQueue'), await output('OrdersDeadLetterQueue')]
-  await follow('docs/operate/commands.md', shop, {
+  await follow('docs/reference/commands.md', shop, {
     'shop-ledger,shop.fifo,shop-dead.fifo': [ledger, ...queues.map((url) => url.split('/').at(-1))].join(),
     'shop-handlers': await output('ShopHandlers'),
     '--outbox-table outbox --relay outbox-relay': `--outbox-table ${table} --relay ${relay}`,
@@ -56,7 +59,7 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
   await requestMails('order/18', ['order/18'])
   await expectDead(2)
   await deleteShopItem('BLOCKED#order/18')
-  await follow('docs/operate/commands.md#retry-failed-events', shop)
+  await follow('docs/operate/dead-letters.md#retry-failed-events', shop)
   await expectEffects({ 'order/18': 'MAIL 1' })
   await expectDead(1)
   await follow('docs/operate/runbook.md#newdeadletters-deadletters', shop)
@@ -65,7 +68,7 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
     const { consumers } = (await outbox<OutboxStatus>('status')).json
     return consumers.every(({ queue }) => queue.visible + queue.inFlight === 0)
   })
-  await follow('docs/operate/commands.md#delete-personal-data', shop)
+  await follow('docs/operate/forget.md', shop)
 }
 
 /** The queue refuses a long event, until it takes messages of any length again. */

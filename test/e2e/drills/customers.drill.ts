@@ -23,7 +23,7 @@ it('an event is forgotten between two attempts', async () => {
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   await drill.write({ key: 'order/17', data: ADDRESS })
   await drill.run(MINUTE)
-  const next = await drill.read('operate/commands.md#delete-personal-data')
+  const next = await drill.read('operate/forget.md')
   expect((await next('forget', 2)).words).toContain('--undelivered')
   expect((await drill.type('forget shop order/17 --undelivered --yes', 1)).words).toMatch(
     /may remain in queue shop.fifo, until 2/,
@@ -62,7 +62,7 @@ async function openChain() {
 
 it('where is order 17?', async () => {
   const drill = await openChain()
-  const { words } = await (await drill.read('operate/commands.md#follow-an-event'))('show')
+  const { words } = await (await drill.read('operate/status.md#follow-an-event'))('show')
   expect(words).toMatch(
     /order\.placed shop order\/17 \(this event\).*charge done .*order\.paid .*pack done .*book dead: .*503.*mail\/send done ! This chain/,
   )
@@ -76,7 +76,7 @@ it('where is order 17?', async () => {
 
 it('forget this customer', async () => {
   const drill = await openChain()
-  const next = await drill.read('operate/commands.md#delete-personal-data')
+  const next = await drill.read('operate/forget.md')
   expect((await next('forget')).words).toMatch(
     /Add --related .* parcel\.packed pack \(dead letter\) .* order\.paid .* mail\.requested/,
   )

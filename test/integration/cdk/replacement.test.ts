@@ -52,6 +52,6 @@ it('an upgrade replaces no resource', () => {
   const ours = resources.filter(([id]) => id.startsWith('Outbox'))
   const now = Object.fromEntries(ours.flatMap(([id, resource]) => identityOf(resource).map((is) => [id, is])))
   // A difference here means that deployed stacks lose events or deliver them again. If it is necessary, release a major
-  // version, and describe the steps in docs/guides/deploy.md, "Upgrades".
+  // version, and describe the steps in docs/operate/upgrading.md.
   expect(now).toEqual(JSON.parse(readFileSync('test/integration/cdk/replaced-properties.json', 'utf8')))
 })

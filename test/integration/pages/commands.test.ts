@@ -4,7 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
 it('a dead letter is sent again to the handler that the code names', async () => {
-  const { aws, open, text } = await openPage('docs/operate/commands.md')
+  const { aws, open, text } = await openPage('docs/reference/commands.md')
   const [, name = '', handler = ''] = /handler: '([\w-]+)\/([\w-]+)'/.exec(text) ?? []
   const queue = await aws.createQueue('shop', { deadLetter: true })
   vi.stubEnv('QUEUE_URL', queue.url)

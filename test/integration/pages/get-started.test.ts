@@ -1,12 +1,14 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { environmentOf } from '../cdk/kit.ts'
 import { openPage } from './open-page.ts'
 import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/start/get-started.md'
 
-it('an order that is placed twice is shipped once', async () => {
+it('an order that is placed twice is shipped once, and the second service hears of that', async () => {
   const { aws, open, read } = await openPage(PAGE, { shop: ['pk'] })
-  await aws.deliverTo((await open('ship-order.ts')).handler)
+  const log = vi.spyOn(console, 'log').mockReturnValue()
+  await aws.deliverTo((await open('ship-order.ts')).handler, (await open('send-mail.ts')).handler)
   const { handler: placeOrder } = await open('place-order.ts')
   const order = { orderId: 'order-1', customerId: 'customer-1', item: 'tea' }
   expect(await placeOrder(order)).toMatchObject({ duplicate: false })
@@ -15,8 +17,11 @@ it('an order that is placed twice is shipped once', async () => {
   const items = await read('shop')
   expect(items).toHaveLength(2)
   expect(items).toContainEqual({ pk: 'shipment/order-1', item: 'tea' })
+  expect(log.mock.calls).toEqual([['Order order-1 is on its way', expect.stringMatching(/^[0-9a-f]{64}$/)]])
 })
 
-it('the app sends the events of one function to the other', { timeout: 60_000 }, async () => {
-  expectShop((await synthesizeApp(PAGE, 'app.ts'))('Shop'))
+it('the app sends the events of each function to the next', { timeout: 60_000 }, async () => {
+  const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
+  expectShop(template, 'OutboxMailQueue.Arn → SendMail')
+  expect(environmentOf(template, 'ShipOrder')['OUTBOX_TABLE']).toBe('OutboxTable')
 })

@@ -4,7 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
 it('the relay sends new events to a queue and a bus, and the sweeper sends what it missed', async () => {
-  const { aws, open, text } = await openPage('docs/guides/own-resources.md')
+  const { aws, open, text } = await openPage('docs/reference/own-resources.md')
   const queue = await aws.createQueue('stock')
   vi.stubEnv('QUEUE_URL', queue.url)
   const accepted = { FailedEntryCount: 0, Entries: [{ EventId: 'e-1' }] }

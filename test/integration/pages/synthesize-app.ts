@@ -36,8 +36,8 @@ export async function synthesizeApp(page: string, app: string, more: Readonly<Re
     Template.fromJSON(JSON.parse(readFileSync(join(folder, `cdk.out/${stack}.template.json`), 'utf8')))
 }
 
-/** Several pages have the same shop: the events of `PlaceOrder` go to `ShipOrder`. */
-export function expectShop(template: Template): void {
+/** Several pages have the same shop: the events of `PlaceOrder` go to `ShipOrder`. `more`: the page's other triggers. */
+export function expectShop(template: Template, ...more: string[]): void {
   expect(environmentOf(template, 'PlaceOrder')['OUTBOX_TABLE']).toBe('OutboxTable')
   expect(relayMay(template)).toContain('Allow sqs:SendMessage on OutboxShippingQueue.Arn')
   expect(triggersOf(template)).toEqual([
@@ -45,5 +45,6 @@ export function expectShop(template: Template): void {
     'OutboxRelayHandOvers.Arn → OutboxRelay',
     'OutboxTable.StreamArn → OutboxRelay',
     'OutboxShippingQueue.Arn → ShipOrder',
+    ...more,
   ])
 }

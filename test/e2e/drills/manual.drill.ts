@@ -1,0 +1,106 @@
+import { expect, it } from 'vitest'
+import { systemClock } from '../../../src/clock.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/on-call.ts'
+import { readPages } from '../../support/pages.ts'
+import { openDrill } from './drill.ts'
+import { openPrinted, PRINTED } from './printed.ts'
+
+/* The output that the manual shows is that of the command. Each page has a scene in one small shop. */
+
+/** The id that the pages print. */
+const ID = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
+
+async function openShop() {
+  const mail = { refused: new Set<string | undefined>() }
+  const runs: string[] = []
+  const sendConfirmation = ({ key }: { readonly key?: string }) => {
+    if (mail.refused.has(key)) throw new Error('The mail service answered 503')
+    runs.push(`mail ${key}`)
+  }
+  const reserveStock = on('order.placed', 'reserve-stock', ({ key }, ctx) =>
+    ctx.commit([], { events: [{ source: 'stock', type: 'stock.reserved', key, data: {} }] }),
+  )
+  const drill = await openDrill({
+    shop: { handlers: [reserveStock, on('order.placed', 'send-confirmation', sendConfirmation, { maxAttempts: 2 })] },
+    shipping: {
+      handlers: [on(['stock.reserved', 'order.paid'], 'prepare-parcel', ({ key }) => void runs.push(`parcel ${key}`))],
+    },
+  })
+  const order = async (n: number, group = 'customer-9') => {
+    if (n === 17) Object.assign(drill.clock, { id: () => ID })
+    await drill.write({ key: `order/${n}`, group })
+    Object.assign(drill.clock, { id: systemClock.id })
+  }
+  const pay = (n: number) => drill.write({ type: 'order.paid', key: `paid/${n}`, group: 'customer-9' })
+  return { ...drill, ...mail, runs, order, pay }
+}
+
+type Scene = (
+  shop: Awaited<ReturnType<typeof openShop>>,
+  next: Awaited<ReturnType<typeof openPrinted>>['next'],
+) => Promise<void>
+
+const SCENES: Record<string, Scene> = {
+  'docs/operate/status.md': async (shop, next) => {
+    shop.refused.add('order/17')
+    await shop.order(16)
+    await shop.pay(16)
+    await shop.order(17)
+    await shop.run(5 * MINUTE)
+    await next('status', 1)
+    await next('show shop order/17')
+    await next('show shop --group')
+    await next('pause')
+  },
+  'docs/operate/dead-letters.md': async (shop, next) => {
+    for (const n of [17, 18, 19]) {
+      shop.refused.add(`order/${n}`)
+      await shop.order(n, `customer-${n}`)
+      await shop.run(MINUTE)
+    }
+    await next('dead-letters', 1)
+    shop.refused.delete('order/18')
+    shop.refused.delete('order/19')
+    await next('redrive')
+    await shop.run(MINUTE)
+    await next('discard')
+    await shop.type('dead-letters')
+  },
+  'docs/operate/lost-events.md': async (shop, next) => {
+    await shop.order(16)
+    await shop.run(MINUTE)
+    await shop.order(17)
+    await shop.relayPending()
+    shop.queue.purge()
+    await shop.run(MINUTE)
+    await next('verify', 1)
+    await next('verify .* --repair', 1)
+    await shop.run(MINUTE)
+    await next('verify')
+    expect(shop.runs).toEqual(['mail order/16', 'parcel order/16', 'mail order/17', 'parcel order/17'])
+  },
+  'docs/operate/replay.md': async (shop, next) => {
+    for (const n of [16, 17, 18]) await shop.pay(n)
+    await shop.run(MINUTE)
+    await next('replay .* --scan')
+    await next('replay .* --yes')
+    await shop.run(MINUTE)
+    expect(shop.runs).toHaveLength(6)
+  },
+  'docs/operate/forget.md': async (shop, next) => {
+    for (const n of [17, 18]) await shop.order(n)
+    await shop.run(10 * MINUTE)
+    await next('forget shop order/17')
+    await next('forget shop --group')
+  },
+}
+
+const PAGES = [...(await readPages())].filter(([, text]) => text.search(PRINTED) >= 0).map(([page]) => page)
+
+it.each([...new Set([...PAGES, ...Object.keys(SCENES)])])('%s shows what the commands print', async (page) => {
+  const shop = await openShop()
+  const { next, left } = await openPrinted(page, shop.type)
+  await SCENES[page]?.(shop, next)
+  expect(left()).toEqual([])
+})

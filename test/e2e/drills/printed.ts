@@ -1,0 +1,48 @@
+import { readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect } from 'vitest'
+
+const ROOT = join(import.meta.dirname, '../../..')
+
+/** A block with one command, and right after it the block with its output. */
+export const PRINTED = /^(```sh\nnpx dynamodb-outbox (.*)\n```\n\n```text\n)([^`]*(?:`(?!``)[^`]*)*)```$/gm
+
+const UUID = '[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}'
+
+/** What a deployed system has in the place of the drill's tables and files. */
+function asDeployed(out: string): string {
+  const files = new RegExp(`(?:file://)?${import.meta.dirname}/manual\\.drill\\.ts:\\d+:\\d+`, 'g')
+  return out.replace(new RegExp(`outbox-${UUID}`, 'g'), 'shop-outbox').replace(files, '/var/task/index.js:12:11')
+}
+
+/** Leaves out what differs in each run: ids, times, and the widths that follow from them. */
+function steady(text: string): string {
+  return text
+    .replace(new RegExp(`${UUID}|\\b[0-9a-f]{8}\\b`, 'g'), '<id>')
+    .replace(/\d{4}-\d\d-\d\d(?:[T\s]\d\d:\d\d[\d:.]*Z?)?|\b\d+(?:\.\d+)?\sm?s\b/g, '<time>')
+    .replace(/[\s─]+/g, ' ')
+    .trim()
+}
+
+/**
+ * Opens a page that shows commands with their output. `next` types its next such command, and compares the output with the page.
+ * `DRILL_RENEW=1 npm run drills -- manual` writes it into the page instead.
+ */
+export async function openPrinted(page: string, type: (line: string, code: number) => Promise<{ out: string }>) {
+  const file = join(ROOT, page)
+  const blocks = Array.from((await readFile(file, 'utf8')).matchAll(PRINTED))
+  let typed = 0
+  return {
+    left: () => blocks.slice(typed).map(([, , line]) => line),
+    next: async (start: string, code = 0): Promise<void> => {
+      const at = typed++
+      const [, , line = '', printed = ''] = blocks[at] ?? []
+      expect(line, `the next command of ${page}`).toMatch(new RegExp(`^${start}`))
+      const out = `${asDeployed((await type(line, code)).out).trimEnd()}\n`
+      if (!process.env['DRILL_RENEW']) return expect(steady(printed), `${page}: ${line}`).toBe(steady(out))
+      let n = 0
+      const renew = (block: string, head: string) => (n++ === at ? `${head}${out}\`\`\`` : block)
+      await writeFile(file, (await readFile(file, 'utf8')).replace(PRINTED, renew))
+    },
+  }
+}

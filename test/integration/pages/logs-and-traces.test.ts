@@ -1,0 +1,71 @@
+import { join } from 'node:path'
+import { context, propagation, trace } from '@opentelemetry/api'
+import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+import { expect, it, onTestFinished } from 'vitest'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
+import { bodyFor } from '../../support/identity.ts'
+import { openPage, writePage } from './open-page.ts'
+
+const PAGE = 'docs/guides/logs-and-traces.md'
+
+function startTracing(): InMemorySpanExporter {
+  const exporter = new InMemorySpanExporter()
+  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
+  onTestFinished(() => {
+    for (const api of [context, propagation, trace]) api.disable()
+  })
+  return exporter
+}
+
+it("each run of a handler has a span in the writer's trace, linked to that of its invocation", async () => {
+  const exporter = startTracing()
+  const { around, traceparent } = await import(join(await writePage(PAGE), 'tracing.ts'))
+  const writer = trace.getTracer('test').startSpan('place order')
+  const invocation = trace.getTracer('test').startSpan('invoke')
+  const headers = { traceparent: context.with(trace.setSpan(context.active(), writer), traceparent) as string }
+  let within: string | undefined
+  const handler = on('order.placed', 'ship', (_, { attempt }) => {
+    within = trace.getActiveSpan()?.spanContext().spanId
+    if (attempt === 1) throw new Error('no carrier')
+  })
+  const kit = createConsumerKit({ handlers: [handler], consumer: { around } })
+  kit.sqs.queue.accept({ MessageBody: bodyFor(rowNames({ n: 1 }), { headers }), MessageGroupId: 'a' })
+  await context.with(trace.setSpan(context.active(), invocation), () => kit.drain())
+  const spans = exporter.getFinishedSpans()
+  expect(spans.map(({ name, status }) => [name, status.code])).toEqual([
+    ['handle order.placed', 2],
+    ['handle order.placed', 0],
+  ])
+  const { traceId, spanId } = writer.spanContext()
+  expect(spans[1]?.parentSpanContext).toMatchObject({ traceId, spanId })
+  expect(spans[1]?.links).toMatchObject([{ context: invocation.spanContext() }])
+  expect(within).toBe(spans[1]?.spanContext().spanId)
+})
+
+it.each([true, false])('one trace spans three services (their outboxes have traceparent: %s)', async (isTraced) => {
+  const exporter = startTracing()
+  const { aws, open } = await openPage(PAGE)
+  const { around, traceparent } = await open('tracing.ts')
+  const service = (name: string, type: string, ...next: string[]) => {
+    const events = next.map((type) => ({ source: name, type, data: {} }))
+    const handlers = [on(type, 'run', (_, { commit }) => commit([], { events }))]
+    return createConsumer({ name, handlers, around, ...(isTraced && { outbox: createOutbox({ traceparent }) }) })
+  }
+  await aws.deliverTo(service('billing', 'placed', 'paid'), service('depot', 'paid', 'sent'), service('mail', 'sent'))
+  await trace.getTracer('test').startActiveSpan('place order', async (span) => {
+    await createOutbox({ traceparent }).transact({ events: [{ source: 'shop', type: 'placed', data: {} }] })
+    span.end()
+  })
+  await aws.idle()
+  const spans = exporter.getFinishedSpans()
+  expect(new Set(spans.map((span) => span.spanContext().traceId)).size).toBe(1)
+  const nameOf = (id?: string) => spans.find((span) => span.spanContext().spanId === id)?.name
+  expect(Object.fromEntries(spans.map((span) => [span.name, nameOf(span.parentSpanContext?.spanId)]))).toEqual({
+    'place order': undefined,
+    'handle placed': 'place order',
+    'handle paid': isTraced ? 'handle placed' : 'place order',
+    'handle sent': isTraced ? 'handle paid' : 'place order',
+  })
+})
