@@ -71,7 +71,7 @@ export type FakeDynamo = {
   readonly createTable: (input: CreateTableInput) => FakeTable
   /** Throws if the table does not exist. */
   readonly table: (name: string) => FakeTable
-  /** Executes a request, such as `GetItem`, without the client. Rejects with the same errors. */
+  /** Executes a request, such as `GetItem`, without the client. Rejects with the same errors. @hidden */
   readonly execute: (action: string, input: object, failPart?: FailPart) => Promise<object>
   /** All requests of the client, in order. */
   readonly requests: readonly { readonly action: string; readonly input: object }[]

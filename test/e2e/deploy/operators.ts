@@ -59,7 +59,7 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
   await requestMails('order/18', ['order/18'])
   await expectDead(2)
   await deleteShopItem('BLOCKED#order/18')
-  await follow('docs/operate/dead-letters.md#retry-failed-events', shop)
+  await follow('docs/operate/dead-letters.md#redrive-dead-letters', shop)
   await expectEffects({ 'order/18': 'MAIL 1' })
   await expectDead(1)
   await follow('docs/operate/runbook.md#newdeadletters-deadletters', shop)

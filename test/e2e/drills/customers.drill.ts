@@ -64,7 +64,7 @@ it('where is order 17?', async () => {
   const drill = await openChain()
   const { words } = await (await drill.read('operate/status.md#follow-an-event'))('show')
   expect(words).toMatch(
-    /order\.placed shop order\/17 \(this event\).*charge done .*order\.paid .*pack done .*book dead: .*503.*mail\/send done ! This chain/,
+    /order\.placed shop order\/17 \(this event\).*charge handled .*order\.paid .*pack handled .*book dead: .*503.*mail\/send handled ! This chain/,
   )
   const requests = addFaults(drill.system.dynamo)
   const { chain } =

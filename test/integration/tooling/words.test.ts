@@ -1,0 +1,49 @@
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { STATE_NAMES } from '../../../src/ops/state-names.ts'
+import { readPages } from '../../support/pages.ts'
+
+const ROOT = join(import.meta.dirname, '../../..')
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+
+/** The lines that users may read: the pages without the targets of their links, and the source without its comments. */
+async function shownLines(): Promise<readonly string[]> {
+  const pages = [
+    ...(await readPages()).keys(),
+    ...globSync('examples/**/README.md', { cwd: ROOT, exclude: ['**/node_modules'] }),
+  ]
+  const linesOf = (path: string, hidden: RegExp): readonly string[] =>
+    read(path)
+      .replace(hidden, '')
+      .split('\n')
+      .map((line) => `${path}: ${line}`)
+  return [
+    ...pages.flatMap((page) => linesOf(page, /\]\([^)\s]*\)/g)),
+    ...globSync('{src,functions,cdk}/**/*.{ts,tsx}', { cwd: ROOT }).flatMap((file) =>
+      linesOf(file, /^\s*(\/\/|\/?\*).*/gm),
+    ),
+  ]
+}
+
+it('docs/concepts.md explains exactly the states that command and console print', () => {
+  const [, section = ''] = read('docs/concepts.md').split('## The states of an event')
+  const explained = Array.from(section.matchAll(/^\| ([a-z ]+) \|/gm), ([, name]) => name).slice(1)
+  expect(explained.toSorted()).toEqual([...new Set([...STATE_NAMES.outbox, ...STATE_NAMES.handler])].sort())
+})
+
+it('no page and no message has a former name of a state', async () => {
+  const former = /\b(events? for later|failed events?|waiting (rows?|timers?))\b/i
+  expect((await shownLines()).filter((line) => former.test(line))).toEqual([])
+})
+
+it('only the upgrade page names commits', async () => {
+  // Seven hex digits with a letter and a digit. The first part of an event's id has eight.
+  const commit = /(?<![\w#-])(?=[0-9a-f]*\d)(?=\d*[a-f])[0-9a-f]{7}(?![\w-])/
+  const naming = (await shownLines()).filter((line) => commit.test(line))
+  const [allowed, others] = [true, false].map((is) =>
+    naming.filter((line) => line.startsWith('docs/operate/upgrading.md') === is),
+  )
+  expect(allowed).not.toEqual([])
+  expect(others).toEqual([])
+})
