@@ -11,11 +11,15 @@ import { openPrinted, PRINTED } from './printed.ts'
 /** The id that the pages print. */
 const ID = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
 
+const REFUSAL = 'The mail service answered 503'
+/** As in a deployed function. */
+const STACK = `Error: ${REFUSAL}\n    at sendConfirmation (/var/task/index.js:18:11)`
+
 async function openShop() {
   const mail = { refused: new Set<string | undefined>() }
   const runs: string[] = []
   const sendConfirmation = ({ key }: { readonly key?: string }) => {
-    if (mail.refused.has(key)) throw new Error('The mail service answered 503')
+    if (mail.refused.has(key)) throw Object.assign(new Error(REFUSAL), { stack: STACK })
     runs.push(`mail ${key}`)
   }
   const reserveStock = on('order.placed', 'reserve-stock', ({ key }, ctx) =>
@@ -27,6 +31,7 @@ async function openShop() {
       handlers: [on(['stock.reserved', 'order.paid'], 'prepare-parcel', ({ key }) => void runs.push(`parcel ${key}`))],
     },
   })
+  drill.env['DYNAMODB_OUTBOX_BY'] = 'on-call'
   const order = async (n: number, group = 'customer-9') => {
     if (n === 17) Object.assign(drill.clock, { id: () => ID })
     await drill.write({ key: `order/${n}`, group })

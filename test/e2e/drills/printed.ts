@@ -9,17 +9,15 @@ export const PRINTED = /^(```sh\nnpx dynamodb-outbox (.*)\n```\n\n```text\n)([^`
 
 const UUID = '[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}'
 
-/** What a deployed system has in the place of the drill's tables and files. */
-function asDeployed(out: string): string {
-  const files = new RegExp(`(?:file://)?${import.meta.dirname}/manual\\.drill\\.ts:\\d+:\\d+`, 'g')
-  return out.replace(new RegExp(`outbox-${UUID}`, 'g'), 'shop-outbox').replace(files, '/var/task/index.js:12:11')
-}
+/** The drill's table has a random name. */
+const asDeployed = (out: string): string => out.replace(new RegExp(`outbox-${UUID}`, 'g'), 'shop-outbox')
 
-/** Leaves out what differs in each run: ids, times, and the widths that follow from them. */
+/** Leaves out what differs in each run: ids, times, sequences, and the widths that follow from them. */
 function steady(text: string): string {
   return text
     .replace(new RegExp(`${UUID}|\\b[0-9a-f]{8}\\b`, 'g'), '<id>')
-    .replace(/\d{4}-\d\d-\d\d(?:[T\s]\d\d:\d\d[\d:.]*Z?)?|\b\d+(?:\.\d+)?\sm?s\b/g, '<time>')
+    .replace(/\d{4}-\d\d-\d\d(?:[T\s]\d\d:\d\d[\d:.]*Z?)?|\b\d+\smin(?:\s\d+\ss)?\b|\b\d+\ss\b/g, '<time>')
+    .replace(/\b\d{14}\b/g, '<sequence>')
     .replace(/[\s─]+/g, ' ')
     .trim()
 }
