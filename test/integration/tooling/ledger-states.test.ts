@@ -59,7 +59,9 @@ it('docs/internals/ledger.md draws each state that stateOf names, and says what 
   const page = await readFile(join(ROOT, 'docs/internals/ledger.md'), 'utf8')
   const named = [...source.matchAll(/^ {2}\| '(\w+)'$/gm)].map(([, state]) => state)
   expect(new Set([...drawnEdges()].flatMap((edge) => edge.split(' -> ')))).toEqual(new Set(named))
-  const table = page.slice(page.indexOf('| state | `redrive`')).split('\n\n', 1)[0] ?? ''
-  const firstColumn = table.replace(/^\|(.*?)\|.*$/gm, '$1')
-  expect(named.filter((state) => !firstColumn.includes(`\`${state}\``))).toEqual([])
+  for (const command of ['redrive', 'replay']) {
+    const table = page.slice(page.indexOf(`| state | \`${command}\``)).split('\n\n', 1)[0] ?? ''
+    const firstColumn = table.replace(/^\|(.*?)\|.*$/gm, '$1')
+    expect(named.filter((state) => !firstColumn.includes(`\`${state}\``))).toEqual([])
+  }
 })
