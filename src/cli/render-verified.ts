@@ -9,6 +9,8 @@ type Asked = {
   readonly action: 'repair' | 'accept' | undefined
   readonly yes: boolean
   readonly afterSeconds: number
+  /** The command with the flags that decide what is checked. Without them, the next step would see other events. */
+  readonly command: string
 }
 
 const MOST_LISTED = 50
@@ -51,7 +53,7 @@ function countLines(result: VerifyResult, { afterSeconds }: Asked): readonly (st
   ]
 }
 
-function verdictLines(result: VerifyResult, { action }: Asked): readonly (string | false)[] {
+function verdictLines(result: VerifyResult, { action, command }: Asked): readonly (string | false)[] {
   const { ok, unaccounted, waiting, unknown, repaired, noted } = result
   const isCut = (noted?.count ?? unaccounted) > MOST_EVENTS && action !== undefined
   const cut = isCut && 'The numbers for each handler below cover only the first 1,000.'
@@ -62,14 +64,14 @@ function verdictLines(result: VerifyResult, { action }: Asked): readonly (string
   if (unaccounted === 0) return ['No loss was found, but not everything could be checked.']
   if (repaired !== undefined)
     return [
-      `${deliveries(repaired)} sent again. Run \`verify\` again when the handlers have run.`,
+      `${deliveries(repaired)} sent again. Run \`${command}\` again when the handlers have run.`,
       ...unrepairedTexts(result),
       cut,
     ]
   const next = {
     repair: `${deliveries(unaccounted)} would be sent again. Add --yes to do it.`,
     accept: `${deliveries(unaccounted)} would be accepted. Add --yes to do it.`,
-    none: 'To send them again, run `verify --repair`. To stop reporting them, `verify --accept --reason <text>`.',
+    none: `To send them again, run \`${command} --repair\`. To stop reporting them, \`${command} --accept --reason <text>\`.`,
   }
   const doubt = 'That is no proof of a loss: a long backlog looks the same. `status` shows the queues.'
   return [doubt, next[action ?? 'none'], cut]

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { checkSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
+import { shellWord } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { collect, perSecondOf, wholeNumber } from '../flags.ts'
@@ -54,7 +55,7 @@ export function verifyCommand(io: Io): Command {
     if (options.json) printJson(io, action === undefined ? result : withTarget(result, target, tally))
     else
       io.out(
-        renderVerified(result, { action, yes, afterSeconds }, io.columns) +
+        renderVerified(result, { action, yes, afterSeconds, command: commandOf(request) }, io.columns) +
           (action === undefined ? '' : renderTarget(target, tally, io.columns)),
       )
     return result.ok ? EXIT.ok : EXIT.incomplete
@@ -73,6 +74,11 @@ function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept'
   if (yes && !repair && !accept) throw usageError('--yes needs --repair or --accept. `verify` alone changes nothing.')
   if (repair) return 'repair'
   return accept ? 'accept' : undefined
+}
+
+function commandOf({ afterSeconds, except = [] }: VerifyOptions): string {
+  const after = afterSeconds === undefined ? [] : [`--after-seconds ${afterSeconds}`]
+  return ['verify', ...after, ...except.map((name) => `--except ${shellWord(name)}`)].join(' ')
 }
 
 function settingsOf({ afterSeconds, except, perSecond }: Options): VerifyOptions {

@@ -48,6 +48,20 @@ it('names a loss, repairs it only with --yes, and then exits with 0', async () =
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Every event is accounted for.') })
 })
 
+it('suggests next steps that check the same events', async () => {
+  const { handler } = createRecorder()
+  const services = { shop: { handlers: [handler('pay')] }, audit: { handlers: [handler('log')] } }
+  const world = await openCommanded(engine.client, services)
+  await world.write({ key: '1' })
+  await world.relayPending()
+  const same = 'verify --after-seconds 0 --except audit'
+  const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out.replace(/\s+/g, ' ')
+  const found = await type(same)
+  expect(found).toContain(`run \`${same} --repair\``)
+  expect(found).toContain(`\`${same} --accept --reason <text>\``)
+  expect(await type(`${same} --repair --yes`)).toContain(`1 delivery sent again. Run \`${same}\` again`)
+})
+
 it('accepts a loss only with --reason and --yes', async () => {
   const { type, id } = await open()
   expect(await type('--accept', '--reason', 'test data')).toMatchObject({ code: 1 })
