@@ -17,7 +17,8 @@ const ROUTES = '[Destinations](../guides/destinations.md)'
 const TEST = '[Test your app](../guides/testing.md)'
 const OWN = '[Create the resources yourself](own-resources.md)'
 const WORKERS = '[Workers](../guides/workers.md)'
-const OPERATE = '[Commands](../operate/status.md)'
+const OPERATE = '[Status and search](../operate/status.md)'
+const DEAD = '[Dead letters](../operate/dead-letters.md)'
 
 /** A type that several entries use stands on the first page that exports it. */
 export const ENTRY_PAGES: readonly EntryPage[] = [
@@ -82,12 +83,16 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
     title: 'Operations',
     entries: ['ops'],
     first: [
-      ['OutboxSystem', 'names your tables and queues. It is the first argument of each function', OPERATE],
+      [
+        'OutboxSystem',
+        'names your tables and queues. It is the first argument of each function',
+        '[From your own code](commands.md#from-your-own-code)',
+      ],
       ['readStatus', 'says what needs attention', OPERATE],
       ['showEvent', 'says what has happened to one event', OPERATE],
-      ['listDeadLetters', 'lists the events that were given up', OPERATE],
-      ['redrive', 'sends dead letters again', OPERATE],
-      ['verify', 'checks that each event has reached its handlers', OPERATE],
+      ['listDeadLetters', 'lists the events that were given up', DEAD],
+      ['redrive', 'sends dead letters again', DEAD],
+      ['verify', 'checks that each event has reached its handlers', '[Lost events](../operate/lost-events.md)'],
     ],
     types: { file: 'ops-types.md', title: 'Types of operations' },
   },

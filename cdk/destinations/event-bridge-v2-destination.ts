@@ -35,7 +35,7 @@ export class EventBridgeV2Destination implements OutboxDestination {
     this.name = name
   }
 
-  /** Grants a function the permission to send. */
+  /** Grants a function the permission to send. @hidden */
   bind(sender: IFunction): DestinationSetting {
     allow(sender, ['events:PutRawEvents'], this.busArn)
     useBundle(sender, KIND)

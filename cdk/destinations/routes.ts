@@ -43,7 +43,7 @@ export abstract class ResourceDestination<Resource extends IResource> implements
     this.name = props.name ?? resource.node.id
   }
 
-  /** Grants a function the permissions to send. */
+  /** Grants a function the permissions to send. @hidden */
   bind(sender: IFunction): DestinationSetting {
     checkRegion(this.resource, sender)
     const { kind, ...options } = this.connect(this.resource, sender)

@@ -61,7 +61,7 @@ export class TransactionalOutbox extends OutboxBase {
   private readonly routesVariable = new RoutesVariable(this, this.routes, () => [this.relay, this.sweeper])
 
   /**
-   * Imports an outbox that is already deployed, to write events to it or to read it. `table` can be imported by its
+   * Static. Imports an outbox that is already deployed, to write events to it or to read it. `table` can be imported by its
    * name or ARN. If it has a customer-managed key, import the table with its `encryptionKey`.
    */
   static fromOutboxAttributes(scope: Construct, id: string, attributes: { readonly table: ITable }): OutboxBase {

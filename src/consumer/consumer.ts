@@ -91,7 +91,7 @@ export const CONSUMER_OPTIONS = {
   logErrorMessages: true,
 } satisfies Record<keyof ConsumerOptions, true>
 
-/** A Lambda handler for an SQS mapping with `ReportBatchItemFailures`. */
+/** A Lambda handler for an SQS mapping with `ReportBatchItemFailures`. @opaque */
 export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<BatchResponse>
 
 /**

@@ -15,7 +15,7 @@ import {
 /** The longest time of one run, in ms. Outside Lambda, each run has this time. */
 const LONGEST_RUN_MS = 120_000
 
-/** A Lambda handler for the stream of the outbox table. The event source mapping needs `ReportBatchItemFailures`. */
+/** A Lambda handler for the stream of the outbox table. The event source mapping needs `ReportBatchItemFailures`. @opaque */
 export type Relay = (event: StreamEvent, context?: InvocationContext) => Promise<StreamResponse>
 
 /**

@@ -29,7 +29,7 @@ import { sweepTimers } from './sweep-timers.ts'
  */
 const DEFAULT_RUN_MS = 75_000
 
-/** A Lambda handler that runs every minute. */
+/** A Lambda handler that runs every minute. It returns how many rows it has found and sent. @opaque */
 export type Sweeper = (event?: unknown, context?: InvocationContext) => Promise<SweepReport>
 
 /**

@@ -11,7 +11,7 @@ import { createSchedule, type Schedule, type ScheduledEvent } from './schedule.t
 import type { StreamSettings } from './stream-batches.ts'
 import { createStreamSource, openStream, type StreamSource } from './stream-source.ts'
 
-/** A handler that runs in this process, or in child processes. */
+/** A Lambda handler, `async (event, context) => …`, or the result of `processFunction`. @opaque */
 export type FunctionCode<Event> = LambdaHandler<Event> | ProcessFunction
 
 export type StreamConnection = StreamSettings &
