@@ -122,6 +122,15 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
   })
 
+  it('sends all types to a consumer without a manifest', async () => {
+    const { order, write, relayPending, queue, system, dropFromLedger } = await open()
+    await order('1')
+    await dropFromLedger(isManifest)
+    await write({ key: 'lost' }).then(relayPending)
+    queue.purge()
+    expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
+  })
+
   it('takes the types of the declared version, even if a canary ran last', async () => {
     const { order, write, relayPending, queue, deploy, skip, declaring } = await open()
     await order('1')
@@ -216,6 +225,16 @@ describe('forget names the queue, while another event is in flight, for an event
     await system.dynamo.send(
       new UpdateItemCommand({ TableName: system.outboxTable, Key, UpdateExpression: 'REMOVE sent' }),
     )
+    expect(await queuesOf(system)).toEqual(['shop.fifo'])
+  })
+
+  it('that a relay may have sent before it was forgotten', async () => {
+    const { system, write, send, relayPending, skip } = await open()
+    await write({ key: '1' })
+    send('the message of a relay that died before its mark')
+    await forget(system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true })
+    await relayPending()
+    skip(10 * MINUTE)
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
