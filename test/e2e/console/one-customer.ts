@@ -10,7 +10,7 @@ const GROUP = '<img src=x> zoë/../9 ?a=b&c'
 const CODE = `
 import { createConsumer, on } from 'dynamodb-outbox/consumer'
 
-const order = (group, n) => ({ source: 'shop', type: 'order.placed', key: 'order/' + n, group, sequence: n, data: {} })
+const order = (group, n) => ({ source: 'shop', type: 'order.placed', group, sequence: n, data: {} })
 const ship = ({ sequence }) => {
   if (sequence === 2) throw new Error('The truck is full')
 }
@@ -26,26 +26,27 @@ export const handler = createConsumer({
 export async function findOneCustomer(page: Page, folder: string): Promise<void> {
   await writeFile(join(folder, 'shop.js'), CODE)
   const dev = await start(['dev', 'shop.js'], folder)
-  const row = (key: string) => page.getByRole('row').filter({ has: page.getByText(key, { exact: true }) })
+  const row = (sequence: number) =>
+    page.getByRole('row').filter({ has: page.getByRole('cell', { name: String(sequence), exact: true }) })
   try {
     await page.goto(dev.url)
     await send(page, { source: 'shop', type: 'cart.sent', data: JSON.stringify(GROUP) })
-    await dev.says('The truck is full')
+    await page.locator('td .retrying').first().waitFor()
     await page.getByRole('searchbox').fill(GROUP)
     await press(page, 'Search')
     await page.getByRole('link', { name: `All events of group ${GROUP} of shop` }).click()
-    await row('order/1').getByText('shop/ship handled').waitFor()
-    await row('order/2').getByText('shop/ship retrying Error: The truck is full').waitFor()
+    await row(1).getByText('shop/ship handled').waitFor()
+    await row(2).getByText('shop/ship retrying Error: The truck is full').waitFor()
     assert.equal(await page.locator('img').count(), 0)
 
     await open(page, 'Next page')
-    await row('order/51').getByText('shop/ship not started').waitFor()
+    await row(51).getByText('shop/ship not started').waitFor()
     assert.equal(await page.locator('tbody tr').count(), 1)
     await examine(page, 'group')
-    await row('order/51').getByRole('link').click()
+    await row(51).getByRole('link').click()
     await shows(page, 'owed by')
     await page.getByRole('link', { name: GROUP, exact: true }).click()
-    await row('order/1').waitFor()
+    await row(1).waitFor()
     say('a customer’s events are found by her name, with the handlers that still owe them')
   } finally {
     await stop(dev)
