@@ -110,7 +110,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       ]
       const tally = tallyOf(outcomes)
       const text = [
-        renderFirst(outcomes, (first) => renderOutcomes(first, io.columns)),
+        renderFirst(outcomes, (first) => renderOutcomes(first, done, io.columns)),
         name === 'redrive'
           ? renderWarnings(outcomes, { as, consumers: system.consumers, flags: sameSystem(options) }, io.columns)
           : '',
@@ -178,9 +178,9 @@ function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string
   )
 }
 
-function renderOutcomes(outcomes: readonly RedriveOutcome[], width: number): string {
+function renderOutcomes(outcomes: readonly RedriveOutcome[], done: string, width: number): string {
   const entries = outcomes.map(({ id, handler, reason, outcome, note }) => ({
-    cells: [shellWord(id), handler, outcome],
+    cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
     text: note ?? reason,
   }))
   return renderEntries(['event', 'handler', 'outcome'], entries, width)

@@ -36,5 +36,7 @@ it('says what discard leaves alone and how to take it, and warns of a redrive be
   expect(plan).toContain('Left alone in c/pay: 1 redriven event. To discard it too, add --retrying.')
   expect(await type('discard --handler c/pay --retrying --reason test')).toContain('c/pay: 1 redriven, 1 waiting')
   expect(await type('discard --all --reason test --yes')).toContain('1 held group goes on.')
-  expect(await type('discard --all --parked --reason test --yes')).toMatch(/c\/hold: 2 parked .*exit 0/)
+  expect(await type('discard --all --parked --reason test --yes')).toMatch(
+    /c\/hold │ discarded │.*c\/hold: 2 parked .*exit 0/,
+  )
 })
