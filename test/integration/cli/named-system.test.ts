@@ -87,6 +87,16 @@ describe('two stages in one account', () => {
     expect(await world.dead()).toEqual(['green/run'])
   })
 
+  it('verify is not ok if it has left out such a consumer, and says which', async () => {
+    await openAccount()
+    const { code, out } = await type(`verify --repair ${BLUE} ${WITH_BLUE} --json`)
+    expect([code, JSON.parse(out)]).toMatchObject([
+      EXIT.incomplete,
+      { ok: false, unaccounted: 0, unchecked: [expect.stringContaining(WITH_GREEN)] },
+    ])
+    expect((await type(`verify ${BLUE}`)).code).toBe(EXIT.ok)
+  })
+
   it('no other command changes such a consumer, or reports success if you asked for it', async () => {
     const world = await openAccount()
     const green = world.system.consumers[2] ?? expect.fail()

@@ -76,6 +76,17 @@ describe('a hashed id whose key is used again', () => {
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
+  it('is owed to the version that has taken this life', async () => {
+    const world = await openWatched()
+    const [pay, mail] = [world.handler('pay'), world.handler('mail')]
+    world.deploy({ handlers: [pay, mail] })
+    await end(world, await live(world, false))
+    world.deploy({ handlers: [pay] })
+    await live(world, false)
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ ok: true, checked: 2 })
+  })
+
   it('ends as a stored loss when this life is forgotten', async () => {
     const world = await openWatched()
     await live(world, true)
