@@ -53,15 +53,19 @@ function countLines(result: VerifyResult, { afterSeconds }: Asked): readonly (st
   ]
 }
 
-function verdictLines(result: VerifyResult, { action, command }: Asked): readonly (string | false)[] {
+function verdictLines(result: VerifyResult, { action, afterSeconds, command }: Asked): readonly (string | false)[] {
   const { ok, unaccounted, waiting, unknown, repaired, noted } = result
   const isCut = (noted?.count ?? unaccounted) > MOST_EVENTS && action !== undefined
   const cut = isCut && 'The numbers for each handler below cover only the first 1,000.'
   if (noted !== undefined && noted.count > 0)
     return [`${deliveries(noted.count)} accepted. An event that is still in its queue runs as usual.`, cut]
   if (ok && waiting + unknown === 0) return ['Every event is accounted for.']
-  if (ok) return ['No event is unaccounted, among those that were looked up.']
-  if (unaccounted === 0) return ['No loss was found, but not everything could be checked.']
+  const young =
+    waiting > 0 &&
+    afterSeconds > 0 &&
+    `Events of the last ${duration(afterSeconds * 1000)} were not looked up. To check them too, as after a purge, use --after-seconds 0.`
+  if (ok) return ['No event is unaccounted, among those that were looked up.', young]
+  if (unaccounted === 0) return ['No loss was found, but not everything could be checked.', young]
   if (repaired !== undefined)
     return [
       `${deliveries(repaired)} sent again. Run \`${command}\` again when the handlers have run.`,
@@ -74,7 +78,7 @@ function verdictLines(result: VerifyResult, { action, command }: Asked): readonl
     none: `To send them again, run \`${command} --repair\`. To stop reporting them, \`${command} --accept --reason <text>\`.`,
   }
   const doubt = 'That is no proof of a loss: a long backlog looks the same. `status` shows the queues.'
-  return [doubt, next[action ?? 'none'], cut]
+  return [doubt, next[action ?? 'none'], cut, young]
 }
 
 /** The commands are not wrapped, so that you can copy them. */

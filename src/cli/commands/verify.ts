@@ -5,6 +5,7 @@ import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify
 import { shellWord } from '../../ops/words.ts'
 import { given } from '../../options.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { sameSystem } from '../find-system.ts'
 import { collect, perSecondOf, wholeNumber } from '../flags.ts'
 import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
@@ -55,8 +56,11 @@ export function verifyCommand(io: Io): Command {
     if (options.json) printJson(io, action === undefined ? result : withTarget(result, target, tally))
     else
       io.out(
-        renderVerified(result, { action, yes, afterSeconds, command: commandOf(request) }, io.columns) +
-          (action === undefined ? '' : renderTarget(target, tally, io.columns)),
+        renderVerified(
+          result,
+          { action, yes, afterSeconds, command: commandOf(request) + sameSystem(options) },
+          io.columns,
+        ) + (action === undefined ? '' : renderTarget(target, tally, io.columns)),
       )
     return result.ok ? EXIT.ok : EXIT.incomplete
   })

@@ -97,6 +97,15 @@ describe('two stages in one account', () => {
     expect((await type(`verify ${BLUE}`)).code).toBe(EXIT.ok)
   })
 
+  it('verify repeats the flags in its next step', async () => {
+    const { write, relayPending, queue } = await openAccount()
+    await write({ key: 'lost' })
+    await relayPending()
+    queue.purge()
+    const { out } = await type(`verify --after-seconds 0 ${BLUE}`)
+    expect(out.replace(/\s+/g, ' ')).toContain(`\`verify --after-seconds 0 ${BLUE} --repair\``)
+  })
+
   it('no other command changes such a consumer, or reports success if you asked for it', async () => {
     const world = await openAccount()
     const green = world.system.consumers[2] ?? expect.fail()

@@ -31,6 +31,7 @@ it('names a loss, repairs it only with --yes, and then exits with 0', async () =
   const young = await runCommand(['verify', ...where])
   expect(young).toMatchObject({ code: 0, out: expect.stringContaining('Still on the way: 2 (sent in the last 6 h') })
   expect(young.out).not.toContain('Every event')
+  expect(young.out.replace(/\s+/g, ' ')).toMatch(/last 6 h.* were not looked up\. .* --after-seconds 0/)
   const found = await type()
   expect(found).toMatchObject({ code: 1, words: expect.stringContaining(`${id} shop shop/pay`) })
   expect(found.words).toContain('a long backlog looks the same')
