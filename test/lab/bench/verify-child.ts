@@ -19,11 +19,14 @@ dynamo.middlewareStack.add(
 
 const consumers = [{ name: 'shop', ledgerTable: 'ledger', queueUrl, deadLetterQueueUrl: `${queueUrl}-dead.fifo` }]
 const begun = performance.now()
+const usedBefore = process.cpuUsage()
 const { checked, unaccounted } = await verify(
   { dynamo, sqs, outboxTable: 'outbox', consumers },
   { onEstimate: () => true },
 )
 const seconds = (performance.now() - begun) / 1000
-const measured: Measured = { checked, unaccounted, requests, items, seconds, megabytes: peakKilobytes() / 1024 }
+const { user, system } = process.cpuUsage(usedBefore)
+const [cpuSeconds, megabytes] = [(user + system) / 1e6, peakKilobytes() / 1024]
+const measured: Measured = { checked, unaccounted, requests, items, seconds, cpuSeconds, megabytes }
 process.stdout.write(JSON.stringify(measured))
 dynamo.destroy()

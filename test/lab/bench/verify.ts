@@ -13,15 +13,18 @@ import { type Item, identities, pendingRow, REGION, relayedRow, SOURCE, TYPE } f
 import type { Figure, Part } from './figure.ts'
 
 const CHILD = join(import.meta.dirname, 'verify-child.ts')
-/** As in `memory.ts`. Without a limit, Node.js sizes its heap by the machine, and collects garbage late. */
-const HEAP = '--max-old-space-size=160'
+/**
+ * Without a limit, Node.js sizes its heap by the machine, and collects garbage late. This one covers the young generation
+ * too, which alone grows to over 100 MB in a long run.
+ */
+const HEAP = '--max-heap-size=160'
 const RUNNING = describeRunning({ name: 'shop', handlers: [{ name: 'ship', types: [TYPE] }] })
 /** One event in so many is lost. */
 const LOST = 100
 const DAY = 86_400_000
 
 export type Measured = Readonly<
-  Record<'checked' | 'unaccounted' | 'requests' | 'items' | 'seconds' | 'megabytes', number>
+  Record<'checked' | 'unaccounted' | 'requests' | 'items' | 'seconds' | 'cpuSeconds' | 'megabytes', number>
 >
 
 /** Runs `verify` in a process of its own, on 10,000 and on 100,000 events of almost 1 KB, half of them in groups. */
@@ -42,10 +45,12 @@ export const measureVerify: Part = async (say) => {
   return [
     ...growth('requests', 'Requests', 10.5),
     ...growth('items', 'Items', 10.5),
-    ...growth('seconds', 'Seconds', 15),
+    ...growth('cpuSeconds', 'CpuSeconds', 15),
+    // This has no bound. The local engine needs time for all remaining rows in each page of a scan, so its share is quadratic.
+    { key: 'verifySeconds', label: "verify 100,000 events: seconds, with the engine's", value: large.seconds },
     {
       key: 'rssVerifyMb',
-      label: 'verify 100,000 events: memory (RSS), MB',
+      label: 'verify 100,000 events: memory (RSS) with a heap of 160 MB, MB',
       value: large.megabytes,
       bound: { atMost: 256 },
     },
