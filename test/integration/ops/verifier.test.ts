@@ -257,6 +257,18 @@ describe('losses beyond the first 1,000', { timeout: 60_000 }, () => {
     expect((await world.status()).concerns).toEqual([])
   })
 
+  it('stay if the pass loses its access before it comes to them', async () => {
+    const world = await openWatched()
+    const { ids, system } = await loseMany(world)
+    const dynamo = through(system.dynamo, ({ name, input }, send) =>
+      name === 'Query' && ids.slice(-2).some((id) => JSON.stringify(input).includes(id))
+        ? Promise.reject(awsError('AccessDeniedException'))
+        : send(),
+    )
+    world.skip(DAY)
+    expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
+  })
+
   it('end on the same day if they are resolved', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)

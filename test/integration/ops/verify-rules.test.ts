@@ -42,6 +42,18 @@ describe('manifests', () => {
     for (const { expires } of stored) expect(Number(expires?.N) * 1000).toBeGreaterThan(world.clock.now() + 365 * DAY)
   })
 
+  it('a row keeps its version when another one retries it', async () => {
+    const world = await openWatched()
+    world.retrying.add('pay 1')
+    const id = await world.deliver({ key: '1' })
+    const rowOf = async () => (await world.scan(world.ledger.tableName)).find(({ pk }) => pk?.S === id)
+    const version = (await rowOf())?.['version']?.S ?? 'none'
+    world.retrying.clear()
+    world.deploy({ handlers: [world.handler('pay'), world.handler('track', 'parcel.lost')] })
+    await world.run(LATER)
+    expect(await rowOf()).toMatchObject({ status: { S: 'done' }, version: { S: version } })
+  })
+
   it('an event without rows is owed to the declared version, not to a canary that ran later', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
@@ -99,6 +111,17 @@ describe('what does not account for an event', () => {
     world.skip(LATER)
     await redrive(world.system, ALL)
     expect(await world.check()).toMatchObject({ waiting: 1, events: [lost(id, 'shop/pay')] })
+  })
+
+  it('a paused event of another group', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    await world.deliver({})
+    await pause(world.system, { name: 'shop/pay', ...ANN })
+    for (const group of ['g', 'h'])
+      for (const type of ['parcel.lost', 'order.placed']) await world.lose({ group, type })
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 2 })
   })
 
   it('an acceptance from before its turn in a hold', async () => {
@@ -250,4 +273,12 @@ it('a repair does not send another event that has taken the key of a lost one', 
   }
   const result = await world.check({ repair: ANN, onProgress }, { ...world.system, dynamo })
   expect(result).toMatchObject({ repaired: 0, unrepaired: { gone: 1 } })
+})
+
+it('SQS does not take a second repair for a duplicate', async () => {
+  const world = await openWatched()
+  await world.lose({})
+  world.skip(LATER)
+  for (const _ of [1, 2]) await world.check({ repair: ANN })
+  expect(world.queue.depth().visible).toBe(2)
 })
