@@ -77,8 +77,8 @@ export async function examine(page: Page, name: string): Promise<void> {
     }
     const found = violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
     assert.deepEqual(found, [], `${name}, ${colorScheme}`)
+    await takePicture(page, process.env['SCREENSHOTS'], `${name}-narrow-${colorScheme}`)
   }
-  await takePicture(page, process.env['SCREENSHOTS'], `${name}-narrow`)
   await page.setViewportSize(DESK)
   await page.evaluate('scrollTo(0, 0)')
   await takePicture(page, process.env['SCREENSHOTS'], name)

@@ -121,7 +121,7 @@ async function tryConsole(page: Page, folder: string): Promise<void> {
   const command = await start(args, folder, env)
   try {
     await page.goto(command.url)
-    await page.getByText('shop/invoice gave up').waitFor()
+    await page.getByText('shop/invoice dead, gave up').waitFor()
     await shows(page, /ship-order\.js:6/)
     assert.equal(await page.getByText('"item": "tea"').count(), 0)
     await press(page, 'Show the data')

@@ -24,7 +24,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
 
     await page.getByRole('link', { name: 'Follow it' }).click()
     await shows(page, /shipping\.ts:5:\d+/)
-    await shows(page, '1 event failed')
+    await shows(page, '1 event retrying')
     await examine(page, 'chain')
     await page.getByText('Committed 1 item and 1 event').click()
     await shows(page, '"pk": "payment/17"')

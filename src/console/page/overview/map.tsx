@@ -27,7 +27,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
           <>
             <b>{name || 'any source'}</b>{' '}
             <small>
-              {isDev ? 'source of' : 'routed:'} {types.join(', ') || 'all types'}
+              {isDev ? 'source of' : 'routed:'} {typesText(types)}
             </small>
           </>
         ),
@@ -102,6 +102,13 @@ function ConsumerRow({ consumer: { name, detail, note }, pulse }: ConsumerProps)
       {note !== undefined && <small>{note}</small>}
     </>
   )
+}
+
+const MOST_TYPES = 6
+
+/** The rows of the consumers name them all. */
+function typesText(types: readonly string[]): string {
+  return types.length > MOST_TYPES ? `${types.length} types` : types.join(', ') || 'all types'
 }
 
 function queueText(pulse: Answers['pulse'] | undefined, consumer: string): string {
