@@ -140,18 +140,27 @@ function nextOf(command: string): Cause['next'] {
   return command === 'dead-letters' ? { screen: '/dead-letters' } : { command }
 }
 
+/** A handler, or one part of it if its dead letters have another cause than its retries. */
+type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
+
 /** Handlers that fail with the same error have one cause, such as a service that is down. */
 function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
-  const failing = handlers.flatMap((handler) => {
-    if (!pauses.some((pause) => pause.operator !== undefined && covers(pause.name, handler.name))) return [handler]
-    // The pause explains why events wait. If some do, `failure` is theirs, and not that of the dead letters.
-    const failure = openOf(handler) > 0 ? '' : handler.failure
-    return handler.dead + handler.parked > 0 ? [{ ...handler, retrying: 0, waiting: 0, overdue: 0, failure }] : []
+  const failing = handlers.flatMap((handler): readonly Failing[] => {
+    const { name, failure, ofDead, dead, parked } = handler
+    // While events are open, `failure` is theirs, and not that of the dead letters.
+    const why = ofDead ?? { failure: openOf(handler) > 0 ? '' : failure }
+    const letters: Failing = { ...handler, retrying: 0, waiting: 0, overdue: 0, ...why, only: 'letters' }
+    // The pause explains why events wait.
+    if (pauses.some((pause) => pause.operator !== undefined && covers(pause.name, name)))
+      return dead + parked > 0 ? [letters] : []
+    if (ofDead === undefined || failureKind(ofDead.failure) === failureKind(failure)) return [handler]
+    return [letters, { ...handler, dead: 0, parked: 0, only: 'retries' }]
   })
   const causes = Map.groupBy(failing, ({ name, failure }) => failureKind(failure) || name)
   return Array.from(causes.values(), (some): Ranked => {
-    const held = holds.filter(({ handler }) => some.some(({ name }) => name === handler))
-    const resting = pauses.filter((pause) => isOwnPause(pause, some))
+    const held = holds.filter(({ handler }) => some.some(({ name, only }) => name === handler && only !== 'retries'))
+    const running = some.filter(({ only }) => only !== 'letters')
+    const resting = pauses.filter((pause) => isOwnPause(pause, running))
     const isDead = some.some(({ dead, parked }) => dead + parked > 0)
     const isYoung = !isDead && resting.length === 0 && some.every(({ overdue }) => overdue === 0)
     const [first] = some

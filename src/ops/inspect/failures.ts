@@ -25,6 +25,8 @@ export type HandlerStatus = {
   /** The most frequent reason, and an event that has it. */
   readonly failure: string
   readonly example: string
+  /** The same for its dead letters. Only if it also has retrying or waiting events, which those three describe. */
+  readonly ofDead?: { readonly since: number; readonly failure: string; readonly example: string }
   /** The earliest next try. */
   readonly nextAt?: number
 }
@@ -64,13 +66,17 @@ export async function readFailures(system: CheckedSystem, unchecked: Unchecked):
   }
 }
 
+function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNullable<HandlerStatus['ofDead']> {
+  const oldestFirst = items.toSorted((a, b) => a.since - b.since)
+  const causes = [...Map.groupBy(oldestFirst, ({ reason }) => failureKind(reason)).values()]
+  const { id = '', reason = '' } = causes.sort((a, b) => b.length - a.length)[0]?.[0] ?? {}
+  return { since: oldestFirst[0]?.since ?? now, failure: reason, example: id }
+}
+
 function summarize(name: string, retries: readonly Retry[], letters: readonly DeadItem[], now: number): HandlerStatus {
   const dead = letters.filter(({ state }) => state !== 'parked')
   const waiting = retries.filter(({ state }) => state === 'waiting').length
   const telling: readonly (Retry | DeadItem)[] = [retries, dead].find(({ length }) => length > 0) ?? letters
-  const oldestFirst = telling.toSorted((a, b) => a.since - b.since)
-  const causes = [...Map.groupBy(oldestFirst, ({ reason }) => failureKind(reason)).values()]
-  const { id = '', reason = '' } = causes.sort((a, b) => b.length - a.length)[0]?.[0] ?? {}
   return {
     name,
     retrying: retries.length - waiting,
@@ -80,9 +86,8 @@ function summarize(name: string, retries: readonly Retry[], letters: readonly De
     parked: letters.length - dead.length,
     overdue: retries.filter(({ since, attempts }) => now - since > OVERDUE_MS || attempts >= OVERDUE_ATTEMPTS).length,
     late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,
-    since: oldestFirst[0]?.since ?? now,
-    failure: reason,
-    example: id,
+    ...mainFailure(telling, now),
+    ...(retries.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),
     ...given({ nextAt: retries.toSorted((a, b) => a.nextAt - b.nextAt)[0]?.nextAt }),
   }
 }

@@ -79,6 +79,21 @@ it.each([
   expect(causes.map((cause) => cause.text)).toEqual(['shop/pay: 1 dead', expect.stringMatching(text)])
 })
 
+it('the dead letters of a handler get a line of their own if its retries have another error', () => {
+  const ofDead = { since: at - 2 * HOUR, failure: 'Error: refused', example: 'bad' }
+  const pay = handler('shop/pay', { retrying: 3, overdue: 3, dead: 1, parked: 2, ofDead })
+  const holds = [{ source: 'shop', group: 'a', id: 'bad', handler: 'shop/pay', since: at, parked: 2 }]
+  const letters = { failure: { text: 'Error: refused', example: 'bad' }, since: ofDead.since }
+  expect(causesOf({ handlers: [pay], holds })).toMatchObject([
+    { text: 'shop/pay: 1 dead, 2 parked, 1 held group', ...letters, next: { screen: '/dead-letters' } },
+    { text: 'shop/pay: 3 retrying', failure: { text: 'Error: down' }, next: { screen: '/retries' } },
+  ])
+  expect(causesOf({ handlers: [pay], pauses: [pause('shop')] })[0]).toMatchObject(letters)
+  expect(causesOf({ handlers: [{ ...pay, failure: ofDead.failure }] })).toMatchObject([
+    { text: 'shop/pay: 1 dead, 2 parked, 3 retrying' },
+  ])
+})
+
 it('a pause explains the waiting events and old messages, but not the dead letters', () => {
   const handlers = [handler('shop/pay', { waiting: 5, overdue: 5, dead: 1 })]
   const [dead, paused, ...rest] = causesOf({ handlers, pauses: [pause('shop')] }, ['shop'])
