@@ -61,8 +61,10 @@ export type DevTools = {
 /** An event in a list. Times are in ms since 1970. */
 export type EventLine = Names & {
   readonly id: string
-  /** Of its row. */
+  /** Of its row: `waiting` means scheduled. */
   readonly state: string
+  /** The name of `handled`, or else of `state`, for people. Those two keep their values for programs. */
+  readonly stateName: string
   readonly created?: number
   /** When a scheduled event is sent. */
   readonly due?: number
@@ -83,7 +85,7 @@ export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly output?: string
 }
 
-export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'text'> & {
+export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 'text'> & {
   readonly nextAt?: number
   /** The oldest first. */
   readonly steps: readonly Step[]

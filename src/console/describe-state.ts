@@ -9,8 +9,11 @@ import type { Thrown } from '../thrown.ts'
 
 /** What happened to an event in a handler, and what follows. The terminal and the page use the same words. */
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
-  readonly state: NameInHandler
-  /** Begins with the state. */
+  /** For programs, which know these values from earlier releases. `closed`: an operator has ended it. */
+  readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'parked' | 'crashed' | 'running' | 'closed'
+  /** For people. */
+  readonly stateName: NameInHandler
+  /** Begins with `stateName`. */
   readonly text: string
   /** Why it failed or waits. Absent after a success, although the row keeps the reason of an earlier attempt. */
   readonly failure?: string
@@ -22,11 +25,31 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
 /** How an invocation has ended. Only `dev` knows it. Without it, a handler without a result is still running. */
 export type Ending = { readonly timedOut: boolean; readonly output: string }
 
+const STATES = {
+  'not started': 'waits',
+  running: 'running',
+  retrying: 'failed',
+  waiting: 'waits',
+  parked: 'parked',
+  dead: 'dead',
+  redriven: 'dead',
+  handled: 'done',
+  discarded: 'closed',
+  forgotten: 'closed',
+  moved: 'closed',
+} as const satisfies Record<NameInHandler, HandlerResult['state']>
+
+type States = Pick<HandlerResult, 'state' | 'stateName'>
+
+export function statesOf(stateName: NameInHandler): States {
+  return { state: STATES[stateName], stateName }
+}
+
 export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
   const { name, token, attempts, failure, errors } = row
   const state = nameInHandler(stateOf(row))
   const thrown = errors?.findLast(({ attempt }) => attempt === attempts)
-  const result = (detail: string, as = state): HandlerResult => ({ name, token, state: as, text: as + detail })
+  const result = (detail: string, as = state): HandlerResult => ({ name, token, ...statesOf(as), text: as + detail })
   const why = given({ failure, thrown })
   switch (state) {
     case 'handled':
@@ -48,11 +71,14 @@ export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
-      return result(ending.timedOut ? ', the last run timed out' : ' after a minute, its process crashed', 'retrying')
+      if (ending.timedOut) return result(', the last run timed out', 'retrying')
+      return { ...result(' after a minute, its process crashed', 'retrying'), state: 'crashed' }
   }
 }
 
-const WORST_FIRST: readonly NameInHandler[] = [
+const WORST_STATES = ['dead', 'crashed', 'failed', 'parked', 'waits', 'running', 'closed', 'done'] as const
+
+const WORST_NAMES: readonly NameInHandler[] = [
   'dead',
   'retrying',
   'parked',
@@ -67,8 +93,10 @@ const WORST_FIRST: readonly NameInHandler[] = [
 ]
 
 /** One word for all handlers of an event. It is `handled` only if each of them is. */
-export function worstState(results: readonly Pick<HandlerResult, 'state'>[]): HandlerResult['state'] | undefined {
-  return WORST_FIRST.find((worst) => results.some(({ state }) => state === worst))
+export function worstState(results: readonly States[]): States | undefined {
+  const state = WORST_STATES.find((worst) => results.some((one) => one.state === worst))
+  const stateName = WORST_NAMES.find((worst) => results.some((one) => one.stateName === worst))
+  return state && stateName && { state, stateName }
 }
 
 /** The frame of this package that calls a handler, if it is not bundled. */

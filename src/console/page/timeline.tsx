@@ -13,9 +13,9 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
   return (
     <ol class="timeline">
       {events.map((event) => {
-        const { id, type, depth, state, handled = state, writtenBy, source, created, steps, handlers } = event
+        const { id, type, depth, state, stateName, writtenBy, source, created, steps, handlers } = event
         return (
-          <li key={id} class={handled} style={{ '--indent': Math.min(depth - top, MAX_INDENT) }}>
+          <li key={id} class={stateName} style={{ '--indent': Math.min(depth - top, MAX_INDENT) }}>
             <div class="line">
               <h3>
                 {id === current ? (type ?? id) : <EventLink id={id} type={type} />} <small>{nameOf(event)}</small>
@@ -24,10 +24,10 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
                 {(writtenBy ?? source) && `from ${writtenBy ?? source}`} <Time at={created} />
               </small>
             </div>
-            {handlers.every((one) => one.state === 'not started') && handled !== 'not started' && (
+            {handlers.every((one) => one.stateName === 'not started') && stateName !== 'not started' && (
               <p>
-                <State name={handled} />{' '}
-                {handled === 'unhandled' ? 'No handler takes this type.' : 'No handler has run yet.'}
+                <State name={stateName} />{' '}
+                {stateName === 'unhandled' ? 'No handler takes this type.' : 'No handler has run yet.'}
               </p>
             )}
             <Steps steps={steps} />
@@ -44,17 +44,17 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
 
 function Handling({ id, handler }: { readonly id: string; readonly handler: HandlerStory }) {
   const { isDev } = useAbout()
-  const { name, state, text, nextAt, steps } = handler
+  const { name, state, stateName, text, nextAt, steps } = handler
   return (
     <div class="handling">
       <div class="line">
         <span>
-          {name} <State name={state} text={text} /> <Time at={nextAt} />
+          {name} <State name={stateName} text={text} /> <Time at={nextAt} />
         </span>
         {isDev && nextAt !== undefined && <Act run={() => act('retry', { id })}>Try now</Act>}
       </div>
       <Steps steps={steps} />
-      {(state === 'dead' || state === 'redriven') && <Resolve select={{ ids: [id], handler: name }} />}
+      {state === 'dead' && <Resolve select={{ ids: [id], handler: name }} />}
     </div>
   )
 }

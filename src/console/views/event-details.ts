@@ -14,9 +14,12 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import type { MaybeUnchecked } from '../../ops/unchecked.ts'
 import { given } from '../../options.ts'
 import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from '../api.ts'
-import { describeState, stackOf, worstState } from '../describe-state.ts'
+import { describeState, stackOf, statesOf, worstState } from '../describe-state.ts'
 
 type Query = Readonly<Record<string, string | undefined>>
+
+/** In `dev`: no consumer has got the event. */
+export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
 
 /** Reads an event, and tells one page of its chain as a timeline. */
 export async function readEventDetails(
@@ -87,7 +90,7 @@ function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefi
       : withoutRow(event).map((one) => ({ name: one.name, text: progressText(one) }))
   const handlers = [
     ...event.handlers.map((row) => handlerStory(row, runs)),
-    ...awaited.map((one): HandlerStory => ({ ...one, state: 'not started', steps: [] })),
+    ...awaited.map((one): HandlerStory => ({ ...one, ...statesOf('not started'), steps: [] })),
   ]
   const crashes = runs
     .filter((run) => run.handlers.length === 0)
@@ -99,15 +102,16 @@ function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefi
       ...given({ failure: error }),
     }))
   const isDead = own.some(({ state }) => state === 'dead')
-  const handled = dev?.unhandled().some(({ id }) => id === event.id)
-    ? 'unhandled'
+  const worst = dev?.unhandled().some(({ id }) => id === event.id)
+    ? UNHANDLED
     : isDead
-      ? 'dead'
+      ? statesOf('dead')
       : worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
   return {
     ...event,
-    state: event.state === undefined ? 'unknown' : nameInOutbox({ state: event.state }),
-    ...given({ handled }),
+    state: event.state ?? 'unknown',
+    stateName: worst?.stateName ?? (event.state === undefined ? 'unknown' : nameInOutbox({ state: event.state })),
+    ...given({ handled: worst?.state }),
     handlers,
     steps: inOrder([...own, ...crashes]),
   }
@@ -123,7 +127,7 @@ function ownSteps({ row, deadLetters, handlers }: EventView): readonly Step[] {
   if (row === undefined) return steps
   const { state, created = 0, due = 0, failure, history } = row
   if (state === 'dead') steps.push({ at: created, state, text: 'dead in the outbox table', ...given({ failure }) })
-  if (state === 'waiting') steps.push({ at: due, state: nameInOutbox(row), text: 'will be sent' })
+  if (state === 'waiting') steps.push({ at: due, state, text: 'will be sent' })
   return [...steps, ...history.map(actStep)]
 }
 
@@ -136,12 +140,19 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
   )
   const stored = describeState(row)
   // A run that has ended knows more than the ledger, for example that its process crashed.
-  const { name, state, text } =
+  const { name, state, stateName, text } =
     (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
-  const nextAt = stored.state === 'retrying' || stored.state === 'waiting' ? nextTry(row) : undefined
-  return { name, state, text, ...given({ nextAt }), steps: inOrder([...attempts, ...row.history.map(actStep)]) }
+  const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextTry(row) : undefined
+  return {
+    name,
+    state,
+    stateName,
+    text,
+    ...given({ nextAt }),
+    steps: inOrder([...attempts, ...row.history.map(actStep)]),
+  }
 }
 
 /** The ledger keeps the last failed attempts, and the last change. */

@@ -13,8 +13,8 @@ import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { given } from '../../options.ts'
 import type { Answers, DevTools, EventLine, EventList } from '../api.ts'
-import { describeState, worstState } from '../describe-state.ts'
-import { awaitedHandlers } from './event-details.ts'
+import { describeState, statesOf, worstState } from '../describe-state.ts'
+import { awaitedHandlers, UNHANDLED } from './event-details.ts'
 import { readLocalLedgers } from './local-ledgers.ts'
 
 const MAX_LINES = 200
@@ -69,9 +69,9 @@ function newestFirst(a: Pick<EventLine, 'created'>, b: Pick<EventLine, 'created'
 }
 
 function lineOf(row: RowSummary): EventLine {
-  const { id, type, source, key, group, created, due } = row
-  const state = nameInOutbox(row)
-  return { id, state, ...given({ type, source, key, group, created, due: state === 'scheduled' ? due : undefined }) }
+  const { id, state, type, source, key, group, created, due } = row
+  const facts = given({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
+  return { id, state, stateName: nameInOutbox(row), ...facts }
 }
 
 /** A scan costs nothing on this machine. */
@@ -87,9 +87,9 @@ async function listLocalEvents(system: CheckedSystem, dev: DevTools): Promise<Ev
     const own = handlings.get(row.id) ?? []
     const results = own.map((one) => describeState(one))
     const isAwaited = own.length > 0 && awaitedHandlers(dev.files(), row.type, own).length > 0
-    const worst = worstState(isAwaited ? [...results, { state: 'not started' }] : results)
-    const handled = unhandled.has(row.id) ? 'unhandled' : worst
-    return { ...lineOf(row), ...given({ handled, key: own[0]?.event?.key }) }
+    const awaited = isAwaited ? [{ ...statesOf('not started'), state: 'running' as const }] : []
+    const worst = unhandled.has(row.id) ? UNHANDLED : worstState([...results, ...awaited])
+    return { ...lineOf(row), ...given({ handled: worst?.state, stateName: worst?.stateName, key: own[0]?.event?.key }) }
   })
   return { events, more }
 }
@@ -106,7 +106,8 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       ...namesOf(item),
       id: item.id,
       state: 'relayed',
-      handled: nameInListing(item),
+      handled: item.state ?? 'dead',
+      stateName: nameInListing(item),
       created: item.since,
     }),
   )
@@ -130,8 +131,10 @@ async function findByName(system: CheckedSystem, text: string, known: readonly N
       .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), key: words.slice(n + 1).join(' ') })),
   ]
   const byId = await readKnown(system, text)
-  if (byId.handlings.length > 0)
-    return [{ ...namesOf(byId.names), id: text, state: nameInOutbox(byId.row?.summary ?? { state: 'relayed' }) }]
+  if (byId.handlings.length > 0) {
+    const row = byId.row?.summary ?? { state: 'relayed' }
+    return [{ ...namesOf(byId.names), id: text, state: row.state, stateName: nameInOutbox(row) }]
+  }
   const rows = await Promise.all(refs.map((ref) => findRow(system, ref, {}).catch(ignoreWrongName)))
   return rows.flatMap((row) => (row === undefined ? [] : [lineOf(row.summary)]))
 }

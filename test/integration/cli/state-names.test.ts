@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
-import { findEvents } from '../../../src/console/views/event-lists.ts'
+import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { permanentError } from '../../../src/errors.ts'
 import { listRows } from '../../../src/ops/index.ts'
@@ -55,10 +55,10 @@ it('command and console call each state by the same name', { timeout: 30_000 }, 
       isInOutbox ? ` state ${name} ` : `shop/pay status ${name} since`,
     )
     const [story] = (await readEventDetails(system, { id }, undefined))?.timeline ?? []
-    expect(isInOutbox ? story?.state : story?.handlers[0]?.state, name).toBe(name)
+    expect(isInOutbox ? story?.stateName : story?.handlers[0]?.stateName, name).toBe(name)
     if (name === 'handled' || name === 'discarded') continue
     const [line] = (await findEvents(system, id, undefined)).events
-    expect(line?.handled ?? line?.state, name).toBe(name)
+    expect(line?.stateName, name).toBe(name)
   }
   const retries = (await type('list --state retrying')).out
   for (const name of ['retrying', 'waiting'] as const)
@@ -67,12 +67,41 @@ it('command and console call each state by the same name', { timeout: 30_000 }, 
   const status = (await type('status')).out
   expect(status).toMatch(/pending 1 row.* scheduled 1 row.* consumer queued in flight/)
   expect(status).toContain('handler retrying waiting dead parked shop/pay 1 1 2 1')
+  expect(JSON.parse((await type('status --json')).out).handlers).toMatchObject([
+    { ofDead: { example: expect.toBeOneOf([ids.dead, ids.redriven]) } },
+  ])
   const letters = (await type('dead-letters --each')).out
   for (const name of ['dead', 'parked', 'redriven'] as const)
     expect(letters).toMatch(new RegExp(`${ids[name]} \\S+ \\S+ ${name} `))
   expect((await type(`show ${ids.parked}`)).out).toMatch(/waits behind [^)]*\), dead in shop\/pay/)
   await type(`redrive ${ids.dead} --yes`)
   expect((await type(`show ${ids.parked}`)).out).toMatch(/waits behind [^)]*\), redriven in shop\/pay/)
+})
+
+it('the routes of the console keep the values that earlier releases have', async () => {
+  const { system, ids } = await openStates()
+  const dev = { files: () => [], runs: () => [], unhandled: () => [] } as never
+  const found: Record<string, readonly string[]> = {}
+  for (const [name, id] of Object.entries(ids)) {
+    const [story] = (await readEventDetails(system, { id }, undefined))?.timeline ?? []
+    const lines = [(await findEvents(system, id, dev)).events[0], (await findEvents(system, id, undefined)).events[0]]
+    found[name] = [story, ...lines].map((one) => [one?.state, one?.handled].join(' ').trim())
+    if (story?.handled !== undefined) expect(story.handlers, name).toMatchObject([{ state: story.handled }])
+    if (name === 'scheduled') expect(story?.steps).toMatchObject([{ state: 'waiting' }])
+  }
+  // The event's page, the list of `dev`, and the list of a deployed system.
+  expect(found).toEqual({
+    handled: ['relayed done', 'relayed done', 'relayed'],
+    retrying: ['relayed failed', 'relayed failed', 'relayed retrying'],
+    waiting: ['relayed waits', 'relayed waits', 'relayed waiting'],
+    dead: ['relayed dead', 'relayed dead', 'relayed dead'],
+    parked: ['relayed parked', 'relayed parked', 'relayed parked'],
+    redriven: ['relayed dead', 'relayed dead', 'relayed dead'],
+    discarded: ['relayed closed', 'relayed closed', 'relayed'],
+    scheduled: ['waiting', 'waiting', 'waiting'],
+    pending: ['pending', 'pending', 'pending'],
+  })
+  expect((await listTimers(system)).events).toMatchObject([{ state: 'waiting', stateName: 'scheduled' }])
 })
 
 it('the older name `waiting` lists the same rows as `scheduled`, and JSON keeps it', async () => {

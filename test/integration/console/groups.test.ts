@@ -37,8 +37,9 @@ it('the pages of a group and of an event name a handler that has not started', a
     { id: pending, handlers },
   ])
   expect(JSON.stringify(page)).not.toContain('zoe')
+  const stories = [{ name: 'shop/pay', state: 'waits', stateName: 'not started' }]
   const timelineOf = async (id: string) => (await readEventDetails(shop.system, { id }, undefined))?.timeline
-  expect(await timelineOf(lost)).toMatchObject([{ handled: 'not started', handlers }])
-  expect(await timelineOf(pending)).toMatchObject([{ state: 'pending', handlers }])
+  expect(await timelineOf(lost)).toMatchObject([{ handled: 'waits', stateName: 'not started', handlers: stories }])
+  expect(await timelineOf(pending)).toMatchObject([{ state: 'pending', stateName: 'pending', handlers: stories }])
   expect((await timelineOf(pending))?.[0]).not.toHaveProperty('handled')
 })

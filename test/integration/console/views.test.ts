@@ -33,7 +33,7 @@ it.each([
 it('the timeline of a handled event shows its dead effect, with file and line', async () => {
   const stack = [expect.stringMatching(/views\.test\.ts\S*:8:/)]
   expect((await readEventDetails(system, { id }, undefined))?.timeline).toMatchObject([
-    { id, handled: 'handled' },
+    { id, handled: 'done', stateName: 'handled' },
     {
       handled: 'dead',
       writtenBy: 'payment/charge',

@@ -64,7 +64,7 @@ function Found({ find }: { readonly find: string }) {
           Type: EventLink,
           Source: ({ source }) => source,
           Key: nameOf,
-          State: ({ handled, state }) => <State name={handled ?? state} />,
+          State: ({ stateName }) => <State name={stateName} />,
           Since: ({ created }) => <Time at={created} />,
         }}
       />

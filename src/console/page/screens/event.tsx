@@ -75,7 +75,7 @@ function EventOf() {
 
 /** Sums up the events on the page, so that a finished event does not hide a failed effect. */
 function ChainState({ event: { timeline, chain } }: { readonly event: EventDetails }) {
-  const states = timeline.map(({ handled, state }) => handled ?? state)
+  const states = timeline.map(({ stateName }) => stateName)
   const where = chain !== undefined && (chain.more || chain.page > 1) ? ' on this page' : ''
   const text = (state: string): string =>
     chain === undefined ? state : `${count(states.filter((one) => one === state).length, 'event')} ${state}${where}`
