@@ -3,8 +3,9 @@ import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { describeRunning } from '../../../src/consumer/manifest.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { type OutboxSystem, pause, resume, showEvent } from '../../../src/ops/index.ts'
+import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { deadShard, rowKey } from '../../../src/table/row.ts'
 import { DAY } from '../../support/on-call.ts'
 import { change, deny, storeRoutes } from '../../support/shown.ts'
 import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../support/verified.ts'
@@ -160,6 +161,48 @@ it('says what it could not check, and names no handler on a guess', async () => 
   const fresh = await openVerified({ shop: { handlers: [shop.mail] } })
   await fresh.lose({ key: 'lost' })
   expect(await shop.owed('lost', fresh.system)).toEqual(only('it has never stored its handlers'))
+})
+
+it('names no handler of a consumer that decodes first', async () => {
+  const shop = await openShop()
+  const running = describeRunning({ name: 'shop', handlers: [shop.mail, shop.pay] })
+  const outline = { ...running.outline, decodeFirst: true as const }
+  shop.skip(HOUR)
+  const ledger = createLedger({ client: shop.system.dynamo, tableName: shop.ledger.tableName, clock: shop.clock })
+  await ledger.noteManifest?.({ outline, version: 'decoding', queueUrl: shop.queue.url })
+  await shop.lose({ key: 'lost' })
+  expect(await shop.owed('lost')).toEqual([expect.stringContaining('only its `decode` knows')])
+})
+
+it('no handler owes an event that was discarded in the outbox table, and nothing is left unchecked', async () => {
+  const shop = await openShop()
+  await storeRoutes(shop.system, [{ to: [{ name: 'shop', queueUrl: shop.queue.url }] }])
+  const id = await shop.write({ key: 'dead' })
+  const key = rowKey({ source: 'shop', key: 'dead' })
+  await shop.system.dynamo.send(
+    new UpdateItemCommand({
+      TableName: shop.system.outboxTable,
+      Key: { pk: { S: key.pk }, sk: { S: key.sk } },
+      UpdateExpression: 'SET #shard = :dead',
+      ExpressionAttributeNames: { '#shard': 'shard' },
+      ExpressionAttributeValues: { ':dead': { S: deadShard(key) } },
+    }),
+  )
+  expect(await shop.owed('dead')).toEqual(BOTH)
+  expect(await discard(shop.system, { select: { ids: [id] }, ...ANN })).toMatchObject({ done: 1 })
+  expect(await shop.owed('dead')).toEqual([])
+})
+
+it('no handler owes a forgotten event, also after its row has expired', async () => {
+  const shop = await openShop()
+  await pause(shop.system, { name: 'shop/pay', by: ANN.by })
+  shop.skip(60_000)
+  const id = await shop.deliver({ key: 'gone' })
+  expect(await shop.owed('gone')).toEqual(['shop/pay not started'])
+  await forget(shop.system, { id }, { ...ANN, undelivered: true })
+  expect(await shop.owed('gone')).toEqual([])
+  await shop.expire(id)
+  expect(await showEvent(shop.system, { id })).toMatchObject({ forgotten: true, owedBy: [] })
 })
 
 it('without the outbox row, the version on a ledger row still says who owes the event', async () => {
