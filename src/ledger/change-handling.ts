@@ -1,8 +1,9 @@
+import type { Update } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../errors.ts'
 import { given } from '../options.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
 import { readHold, readPosition, readRows } from './dynamo-reads.ts'
-import { changeHold, type ItemChange, setPosition, tombstone, transact } from './dynamo-transactions.ts'
+import { changeHold, type ItemChange, setPosition, tombstone, toUpdate, transact } from './dynamo-transactions.ts'
 import { type Handling, noHandling, readEvent, readHandling } from './handlings.ts'
 import { type LedgerTable, rowKey } from './items.ts'
 import type { EventNames, LedgerKey, LedgerRow } from './ledger-row.ts'
@@ -59,6 +60,25 @@ export async function discardHandling(
   })
   if (stateOf(last?.row) === 'handled') return 'handled'
   return last === undefined || isClosed(last.row) || takes(last) ? 'closed' : 'refused'
+}
+
+/** The most actions of a transaction. */
+const MAX_ACTIONS = 100
+
+/**
+ * Discards these rows as they were read, in one transaction with `update`. False if nothing was written: something has
+ * changed, or there are no rows or too many.
+ */
+export async function discardTogether(
+  handlings: readonly Handling[],
+  act: HistoryEntry,
+  update: Update,
+): Promise<boolean> {
+  const updates = handlings.flatMap((found) =>
+    toDiscarded(found, act, found.ledger.clock.now()).map((change) => toUpdate(found.ledger.tableName, change)),
+  )
+  const [first] = handlings
+  return first !== undefined && updates.length < MAX_ACTIONS && transact(first.ledger, [], [...updates, update])
 }
 
 /** The mark of a redrive. `undo` takes it back, unless somebody has changed the row or had marked it before. */

@@ -54,14 +54,16 @@ const MAX_TRIES = 5
 export async function transact(
   { client, tableName, clock }: LedgerTable,
   changes: readonly ItemChange[],
+  inOtherTables: readonly Update[] = [],
 ): Promise<boolean> {
-  const TransactItems = changes.map((change) => ({ Update: toUpdate(tableName, change) }))
+  const updates = [...changes.map((change) => toUpdate(tableName, change)), ...inOtherTables]
+  const TransactItems = updates.map((Update) => ({ Update }))
   for (let tries = 1; ; tries++) {
     try {
       await client.send(new TransactWriteItemsCommand({ TransactItems }))
       return true
     } catch (error) {
-      const { kind, reasons = [] } = classifyError(error, changes.length)
+      const { kind, reasons = [] } = classifyError(error, updates.length)
       if (reasons.some(({ code }) => code === 'ConditionalCheckFailed')) return false
       if ((kind !== 'cancelled' && kind !== 'busy') || tries === MAX_TRIES) throw error
       await clock.sleep(jitter(tries, clock.random))

@@ -1,3 +1,4 @@
+import type { Update } from '@aws-sdk/client-dynamodb'
 import type { Event } from '../event/event.ts'
 import { type Change, guardedUpdate } from '../table/guard.ts'
 import { withEntry } from '../table/history.ts'
@@ -27,6 +28,13 @@ export function redriveDeadRow(system: CheckedSystem, row: RowSummary, entry: Hi
 
 export function discardDeadRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
   return changeRow(system, row, toDiscard(actOn(system, row, entry)))
+}
+
+/** The same change, for a transaction. */
+export function discardUpdate(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Update {
+  const change = toDiscard(actOn(system, row, entry))
+  const { UpdateExpression, ...input } = guardedUpdate(system.outboxTable ?? '', { ...row, storedId: row.id }, change)
+  return { ...input, UpdateExpression }
 }
 
 export function forgetRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {

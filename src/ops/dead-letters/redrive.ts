@@ -1,9 +1,9 @@
-import { discardHandling } from '../../ledger/change-handling.ts'
+import { discardHandling, discardTogether } from '../../ledger/change-handling.ts'
 import { isGivenUp } from '../../ledger/state.ts'
 import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
 import { readRow } from '../dynamo-outbox-rows.ts'
-import { discardDeadRow, type RowChange, redriveDeadRow } from '../dynamo-row-changes.ts'
+import { discardDeadRow, discardUpdate, type RowChange, redriveDeadRow } from '../dynamo-row-changes.ts'
 import type { MaybeWarned } from '../handler-names.ts'
 import { eventIdOf } from '../inspect/find-event.ts'
 import { readPastedSelection } from '../inspect/resolve-ids.ts'
@@ -228,11 +228,17 @@ async function actOnRows(
   )
 }
 
-/** The dead row of a worker stands for the dead ledger rows of its handlers, which end with it. */
+/**
+ * The dead row of a worker stands for the dead ledger rows of its handlers, which end with it. That is one transaction:
+ * once the row is discarded, no command finds them.
+ */
 async function discardRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
+  const found = row.origin === undefined ? undefined : await readRow(system, row)
+  const handlings = found === undefined ? [] : (await readEverywhere(system, eventIdOf(found))).handlings
+  const dead = handlings.filter((one) => one.parts === 0 && isGivenUp(one.row))
+  if (await discardTogether(dead, entry, discardUpdate(system, row, entry))) return 'written'
+  // It has no such rows, something has changed, or it is a foreign row with a derived id.
   const change = await discardDeadRow(system, row, entry)
-  const found = change === 'written' && row.origin !== undefined ? await readRow(system, row) : undefined
-  for (const one of found === undefined ? [] : (await readEverywhere(system, eventIdOf(found))).handlings)
-    if (one.parts === 0 && isGivenUp(one.row)) await discardHandling(one, entry)
+  if (change === 'written') for (const one of dead) await discardHandling(one, entry)
   return change
 }

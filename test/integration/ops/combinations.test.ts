@@ -129,6 +129,39 @@ describe('the dead row of a worker', () => {
     expect(await discard((await openWithDeadRow('pay')).system, of('w/pay'))).toMatchObject({ done: 1 })
   })
 
+  const statesIn = async ({ scan, ledger }: Shop) =>
+    (await scan(ledger.tableName)).flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])
+
+  it.each(['before', 'after'])('leaves no handler dead if discard fails %s any one request', async (moment) => {
+    const counted = await openWithDeadRow('pay', 'mail')
+    const requests = addFaults(counted.fake.client)
+    await discard(counted.system, ALL)
+    const { calls } = requests
+    expect(calls).toContain('TransactWriteItemsCommand')
+    for (const [at, name] of calls.entries()) {
+      const shop = await openWithDeadRow('pay', 'mail')
+      const { fake, system } = shop
+      expect(await statesIn(shop)).toEqual(['dead', 'dead'])
+      const earlier = calls.slice(0, at).flatMap((one) => (one === name ? ['none' as const] : []))
+      const faults = addFaults(fake.client)
+      const error = new Error('down')
+      faults.next(name, ...earlier, moment === 'before' ? { before: error } : { after: error })
+      await discard(system, ALL).catch(() => {})
+      faults.reset()
+      await discard(system, ALL)
+      expect(await statesIn(shop), `${at} ${name}`).toEqual(['discarded', 'discarded'])
+      expect((await listDeadLetters(system)).items).toEqual([])
+    }
+  })
+
+  it('keeps its handlers dead if a redrive is faster than the discard', async () => {
+    const shop = await openWithDeadRow('pay')
+    const { fake, system } = shop
+    addFaults(fake.client).next('TransactWriteItemsCommand', { meanwhile: () => redrive(system, ALL) })
+    expect(await discard(system, ALL)).toMatchObject({ done: 0, kept: 1 })
+    expect(await statesIn(shop)).toEqual(['dead'])
+  })
+
   it('asks for its ledger', async () => {
     const system = { ...(await openWithDeadRow('pay', 'mail')).system, consumers: [] }
     expect(String((await redrive(system, of('w/pay'))).unchecked)).toContain('which handlers gave up')
