@@ -150,7 +150,7 @@ function checkSweeps({ names, sweptAt, now }: Deployment): readonly Finding[] {
       effect: 'Events that the relay misses are not delivered, and the alarm OldestPending does not work.',
       property: 'TransactionalOutbox (its schedule)',
       command:
-        'look for its schedule with aws scheduler list-schedules --query "Schedules[].[Name,State]". If it is missing, deploy the stack again',
+        'after a first deployment, wait two minutes. Otherwise look for its schedule with aws scheduler list-schedules --query "Schedules[].[Name,State]". If it is missing, deploy the stack again',
     },
   ]
 }

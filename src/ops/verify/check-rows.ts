@@ -3,6 +3,7 @@ import { isFifo } from '../../options.ts'
 import { eachAtOnce } from '../../pool.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
+import { typesIn } from '../handler-names.ts'
 import { isDenied } from '../unchecked.ts'
 import { type Check, type Loss, tracesOf } from './check.ts'
 import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
@@ -138,11 +139,27 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
 }
 
 /** These handlers have run an event, or are going to, before a repair can bring them an earlier one. */
-function noteLater({ tally, lane, key }: Counting, { name: consumer }: Recipient, later: readonly string[]): void {
-  const handlers = later.filter((name) => lane.owing.includes(name))
+function noteLater({ tally, lane, key }: Counting, recipient: Recipient, later: readonly string[]): void {
+  const { name: consumer } = recipient
+  const handlers = outOfOrder(recipient, lane.owing, later)
   const names = handlers.length === 0 ? undefined : rowNames(key)
   if (names !== undefined && 'group' in names)
     addOvertaken(tally, { consumer, source: names.source, group: names.group, handlers })
+}
+
+/**
+ * The handlers that a replay must run to restore the order. Handlers of different types often write the same item, as for
+ * "lent" and "returned", so they count together. One that takes a type of each owing handler has seen the lost event.
+ */
+function outOfOrder(recipient: Recipient, owing: readonly string[], later: readonly string[]): readonly string[] {
+  const typesOf = (name: string): readonly string[] => typesIn(recipient.current, name) ?? []
+  const own = owing.filter((name) => typesOf(name).length > 0)
+  const ofOtherTypes = later.filter((name) => {
+    const types = typesOf(name)
+    return types.length > 0 && own.some((owner) => !typesOf(owner).some((type) => types.includes(type)))
+  })
+  const same = later.filter((name) => owing.includes(name))
+  return ofOtherTypes.length === 0 ? same : [...same, ...own, ...ofOtherTypes]
 }
 
 function withoutManifest({ name, current }: Recipient): string {

@@ -13,6 +13,23 @@ const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', han
 const ALL = { select: { all: true }, by: 'ann' } as const
 
 describe('repair', () => {
+  it('names a group whose later event was taken by the handler of another type, and none of another consumer', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({
+      shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] },
+      mail: { handlers: [handler('thank', 'returned')] },
+    })
+    await world.deliver({ type: 'returned', group: 'in-order' })
+    for (const group of ['in-order', 'overtaken']) await world.lose({ type: 'lent', group })
+    await world.deliver({ type: 'returned', group: 'overtaken' })
+    const overtaken = [
+      { consumer: 'shop', source: 'shop', group: 'overtaken', handlers: ['shop/lend', 'shop/take-back'] },
+    ]
+    expect((await world.check({ afterSeconds: 0 })).overtaken).toEqual(overtaken)
+    world.skip(LATER)
+    expect((await world.check()).overtaken).toEqual(overtaken)
+  })
+
   it('after a rename, runs only the lost events, in order, and names the groups that have moved on', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
