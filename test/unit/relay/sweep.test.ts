@@ -280,6 +280,7 @@ describe('the report of the sweeper', () => {
       'deadCountedAt',
       'keepSeconds',
       'oldestPendingMs',
+      'package',
       'pending',
       'pk',
       'routes',
