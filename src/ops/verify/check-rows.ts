@@ -17,9 +17,11 @@ export type Lane = {
   pk: string
   /** Queues in which one of them waits. */
   blocked: string[]
-  /** The handlers that still owe one of them. */
-  owing: string[]
+  /** The handlers that still owe one of them, and its type. */
+  owing: Owing[]
 }
+
+type Owing = { readonly name: string; readonly type: string }
 
 type Due = Extract<Delivery, { readonly status: 'due' }>
 type Seen = { readonly traces: readonly ReadTrace[]; readonly isBehind?: boolean; readonly isAccepted?: boolean }
@@ -133,8 +135,10 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
   addUnaccounted(tally, found)
   // A hold parks the later events, and an event that is still in the queue keeps its place.
   const isHeld = (name: string): boolean => traces.some((one) => one.name === name && placeInHold(one.row))
+  const { type } = event
+  const isNew = (name: string): boolean => !lane.owing.some((one) => one.name === name && one.type === type)
   if (isInOrder && !blocks && !isBehind)
-    lane.owing = [...new Set([...lane.owing, ...handlers.filter((name) => !isHeld(name))])]
+    lane.owing.push(...handlers.filter((name) => !isHeld(name) && isNew(name)).map((name) => ({ name, type })))
   return { found, recipient, event, traces, lane: key.pk }
 }
 
@@ -149,17 +153,17 @@ function noteLater({ tally, lane, key }: Counting, recipient: Recipient, later: 
 
 /**
  * The handlers that a replay must run to restore the order. Handlers of different types often write the same item, as for
- * "lent" and "returned", so they count together. One that takes a type of each owing handler has seen the lost event.
+ * "lent" and "returned", so they count together. One that takes the type of each lost event has seen it, or owes it.
  */
-function outOfOrder(recipient: Recipient, owing: readonly string[], later: readonly string[]): readonly string[] {
+function outOfOrder(recipient: Recipient, owing: readonly Owing[], later: readonly string[]): readonly string[] {
   const typesOf = (name: string): readonly string[] => typesIn(recipient.current, name) ?? []
-  const own = owing.filter((name) => typesOf(name).length > 0)
+  const own = owing.filter(({ name }) => typesOf(name).length > 0)
   const ofOtherTypes = later.filter((name) => {
     const types = typesOf(name)
-    return types.length > 0 && own.some((owner) => !typesOf(owner).some((type) => types.includes(type)))
+    return types.length > 0 && own.some(({ type }) => !types.includes(type))
   })
-  const same = later.filter((name) => owing.includes(name))
-  return ofOtherTypes.length === 0 ? same : [...same, ...own, ...ofOtherTypes]
+  const same = later.filter((name) => owing.some((one) => one.name === name))
+  return ofOtherTypes.length === 0 ? same : [...same, ...own.map(({ name }) => name), ...ofOtherTypes]
 }
 
 function withoutManifest({ name, current }: Recipient): string {

@@ -30,6 +30,23 @@ describe('repair', () => {
     expect((await world.check()).overtaken).toEqual(overtaken)
   })
 
+  it('names a handler that shares another type with the owing one, and none that has seen the lost event', async () => {
+    const { handler, refusing } = createRecorder()
+    const lend = [handler('lend', 'lent'), handler('lend', 'renewed')]
+    const takeBack = [handler('take-back', 'returned'), handler('take-back', 'renewed')]
+    const log = [handler('log', 'lent'), handler('log', 'returned')]
+    const world = await openVerified({ shop: { handlers: [...lend, ...takeBack, ...log] } })
+    refusing.add('lend 1')
+    await world.deliver({ type: 'lent', group: 'g', key: '1' })
+    await world.deliver({ type: 'returned', group: 'g' })
+    await redrive(world.system, ALL)
+    world.queue.purge()
+    world.skip(LATER)
+    expect((await world.check()).overtaken).toEqual([
+      { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'] },
+    ])
+  })
+
   it('after a rename, runs only the lost events, in order, and names the groups that have moved on', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
