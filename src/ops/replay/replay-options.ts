@@ -65,7 +65,7 @@ export type ReplayOptions = ProgressOptions &
     readonly again?: boolean
     /** Most events per second, 1–1000. Default: 100, so that the consumer can also handle new events. */
     readonly perSecond?: number
-    /** Called for each handler that gets an event, also in a dry run. Not with `handle`. */
+    /** Called for each event and each handler that takes its type, also in a dry run. Not with `handle`. */
     readonly onSent?: (sent: ReplayedEvent) => void
     /** Called before the table is read, for each of the `warnings` that is known by then. To stop, abort `signal`. */
     readonly onWarning?: (warning: string) => void

@@ -3,7 +3,7 @@ import { OutboxError } from '../../errors.ts'
 import { given } from '../../options.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { readTableSize } from '../dynamo-outbox-rows.ts'
-import { checkReceiver, type MaybeWarned } from '../handler-names.ts'
+import { checkReceiver, lastWith, type MaybeWarned, typesIn } from '../handler-names.ts'
 import { estimateScan, type ScanEstimate } from '../inspect/list-rows.ts'
 import { historyEntry } from '../inspect/row-summary.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
@@ -175,6 +175,9 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const discarded: Record<string, number> = {}
   const matches = watchMatches(options)
 
+  /** The consumer drops the others. A selected `type` may be one that the handler has only just gained. */
+  const mayTake = (name: string, type: string): boolean =>
+    options.type !== undefined || (typesIn(consumer && lastWith(consumer, name), name)?.includes(type) ?? true)
   const leave = (reason: LeftReason): void => {
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
@@ -192,7 +195,8 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     else {
       counts.replayed += 1
       if (isForgotten?.(firstDelivery(row))) counts.mayRepeatEvents += 1
-      for (const { name, state } of takers) onSent?.({ id: identityOf(row).id, handler: name, state })
+      const { id, type } = identityOf(row)
+      for (const { name, state } of takers) if (mayTake(name, type)) onSent?.({ id, handler: name, state })
     }
     return true
   }

@@ -1,7 +1,7 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
-import { discard, forget, listDeadLetters, pause, redrive } from '../../../src/ops/index.ts'
+import { discard, forget, listDeadLetters, pause, redrive, replay } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { openCheck } from '../../../src/ops/verify/check.ts'
 import { findingsOf } from '../../../src/ops/verify/findings.ts'
@@ -11,6 +11,16 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../support/ve
 
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
+
+it('the replay that restores a group counts each event only for the handler of its type', async () => {
+  const { handler } = createRecorder()
+  const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
+  for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
+  const sent: string[] = []
+  const selection = { source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'], ...ANN }
+  await replay(world.system, { ...selection, onSent: ({ handler, state }) => void sent.push(`${handler} ${state}`) })
+  expect(sent).toEqual(['shop/lend handled', 'shop/take-back handled'])
+})
 
 describe('repair', () => {
   it('names a group whose later event was taken by the handler of another type, and none of another consumer', async () => {
