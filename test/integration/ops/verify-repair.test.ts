@@ -18,7 +18,9 @@ it('the replay that restores a group counts each event only for the handler of i
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
   const sent: string[] = []
   const selection = { source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'], ...ANN }
-  await replay(world.system, { ...selection, onSent: ({ handler, state }) => void sent.push(`${handler} ${state}`) })
+  // With a clock that skips each wait, the time limit of a send would end at once.
+  const system = { ...world.system, clock: world.clock }
+  await replay(system, { ...selection, onSent: ({ handler, state }) => void sent.push(`${handler} ${state}`) })
   expect(sent).toEqual(['shop/lend handled', 'shop/take-back handled'])
 })
 
