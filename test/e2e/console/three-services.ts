@@ -17,6 +17,9 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
   try {
     await page.goto(dev.url)
     await shows(page, 'Nothing needs attention')
+    // An event that comes before all consumers have loaded is kept for them, and `verify` cannot follow it.
+    for (const types of [/takes order\.placed(?!,)/, /takes order\.paid/, /takes order\.placed, order\.shipped/])
+      await shows(page, types)
     await send(page, { type: 'order.placed', key: 'placed/17', data: ORDER })
     await page.locator('.verdict').getByText("reading 'zip'").waitFor()
     await shows(page, 'takes order.paid · fed by payment/charge')
