@@ -1,3 +1,8 @@
+/** Whether this is an object such as `{ a: 1 }`. That is much quicker than to ask for each class that it could have. */
+export function isPlain(value: object): boolean {
+  return Object.getPrototypeOf(value) === Object.prototype
+}
+
 /**
  * A new object with the converted values of this one. It leaves out those that become undefined. This runs several times
  * for each event, and `Object.entries` with `Object.fromEntries` takes several times as long.

@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events'
 import { repeatInBackground } from '../clock.ts'
 
 const TICK_MS = 250
@@ -50,6 +51,15 @@ type Send = (command: unknown, options?: { readonly abortSignal?: unknown }) => 
 /** All users of a client stand in the same line. */
 const limits = new WeakMap<object, TimeLimit>()
 
+/** Controllers of calls that have ended in time. They are used again, because creating a signal is slow. */
+const spare: AbortController[] = []
+
+/** Old versions of the SDK never remove their listener. Such a controller is dropped, or they would pile up. */
+function takeController(): AbortController {
+  const used = spare.pop()
+  return used !== undefined && getEventListeners(used.signal, 'abort').length === 0 ? used : new AbortController()
+}
+
 /**
  * The same client, but a call without an answer is aborted and rejects with a `TimeoutError`. By default, the SDK would
  * wait without a limit. A call that has its own signal is passed on as it is.
@@ -60,7 +70,7 @@ export function withTimeLimit<Client extends { readonly send: unknown }>(client:
   const original = client as { readonly send: Send }
   const send: Send = async (command, options) => {
     if (options?.abortSignal !== undefined) return original.send(command, options)
-    const controller = new AbortController()
+    const controller = takeController()
     const { promise: expired, reject } = Promise.withResolvers<never>()
     const end = limit((error) => {
       reject(error)
@@ -70,6 +80,7 @@ export function withTimeLimit<Client extends { readonly send: unknown }>(client:
       return await Promise.race([original.send(command, { ...options, abortSignal: controller.signal }), expired])
     } finally {
       end()
+      if (!controller.signal.aborted) spare.push(controller)
     }
   }
   return Object.create(client, { send: { value: send } })

@@ -1,5 +1,6 @@
 import { types } from 'node:util'
 import { OutboxError } from '../errors.ts'
+import { isPlain } from '../members.ts'
 
 /**
  * The deepest nesting of `data`. EventBridge refuses 1,000 levels and counts its own envelope. Many JSON readers stop
@@ -56,6 +57,7 @@ function write(given: unknown, position: Position): string | undefined {
   const { path, key } = position
   let value = given
   if (typeof given === 'object' && given !== null) {
+    if (isPlain(given) && !('toJSON' in given)) return writeObject(given, position)
     if (ArrayBuffer.isView(given) || types.isAnyArrayBuffer(given)) throw refused(path, 'bytes', 'base64 text')
     if (types.isDate(given) && Number.isNaN(given.getTime())) throw refused(path, 'an invalid date', 'a valid date')
     const { toJSON } = given as { toJSON?: unknown }
@@ -97,8 +99,9 @@ function writeObject(value: object, { path, ancestors, room }: Position): string
       parts.push(write(value[n], position) ?? 'null')
     }
   } else {
-    checkReadable(value, path)
-    for (const [name, member] of Object.entries(value)) {
+    const members = Object.entries(value)
+    if (members.length === 0 || !isPlain(value)) checkReadable(value, path)
+    for (const [name, member] of members) {
       const position = { path: memberPath(path, name), key: name, ancestors, room }
       take(position, name.length + 3)
       const text = write(member, position)

@@ -83,6 +83,8 @@ function knownSize(write: AttributeWrite): number {
 
 /** DynamoDB allows one action for each item. */
 function checkTargets({ writes, guards, rows }: TransactionParts): void {
+  const tables = [...writes, ...guards, ...rows.map(({ write }) => write)].map(tableOfWrite)
+  if (new Set(tables).size === tables.length) return
   const targets = [
     ...writes.map((write, n) => targetOf(`writes[${n}]`, write)),
     ...guards.map((guard, n) => targetOf(`guards[${n}]`, guard)),
@@ -127,6 +129,10 @@ function rowTarget(path: string, write: AttributeWrite): Target {
   const { table, attributes } = targetOf(path, write)
   const { pk, sk } = attributes
   return { path, table, attributes: { ...(pk && { pk }), ...(sk && { sk }) }, isKey: true }
+}
+
+function tableOfWrite({ Put, Update, Delete, ConditionCheck }: AttributeWrite): string {
+  return tableOf((Put ?? Update ?? Delete ?? ConditionCheck)?.TableName)
 }
 
 /** The name of a table, also from its ARN (`arn:aws:dynamodb:region:account:table/name`). */

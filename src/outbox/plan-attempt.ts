@@ -72,15 +72,16 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   for (const n of written) actions.push(...eventActions(call, findings, n, places[n]))
   for (const [pk, { others }] of numberings)
     for (const sequence of others) actions.push(freeNumber(call.tableName, { pk, sk: formatSequence(sequence) }))
-  actions.push(...cancelActions(call, findings))
+  if (call.cancels.length > 0) actions.push(...cancelActions(call, findings))
   // Only an event that will be delivered replaces the one that waits.
   const isDelivered = (n: number): boolean => written.includes(n) && !isCanceledBefore(call, findings, n)
   for (const timer of timers)
     if (timer.event === undefined || isDelivered(timer.event)) actions.push(...timerActions(call, timer, actions))
   const { guards = [], guardsFor } = call.request
+  if (guardsFor === undefined) return { token, findings, places, actions, timers, guards }
   const names = written.map((n) => namesOf(call.drafts[n] as Draft, places[n]))
   const times = written.filter(isDelivered).flatMap((n) => call.drafts[n]?.deliverAt ?? [])
-  const recording = guardsFor?.(names, times.length === 0 ? undefined : Math.max(...times))
+  const recording = guardsFor(names, times.length === 0 ? undefined : Math.max(...times))
   return { token, findings, places, actions, timers, guards: recording ?? guards }
 }
 

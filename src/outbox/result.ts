@@ -39,6 +39,7 @@ function eventResult(call: Call, { places, findings, timers }: Attempt, n: numbe
 
 /** `ifWaiting`: what has become of an event that was waiting. */
 function cancelResults(call: Call, attempt: Attempt, ifWaiting: CancelResult['status']): Omit<CommitResult, 'events'> {
+  if (call.cancels.length === 0) return { tooLate: [] }
   const tooLate = new Map<string, EventKey>()
   const cancels = call.cancels.map((cancel): CancelResult => {
     const { key, state } = foundFor(cancel, attempt)
@@ -46,7 +47,7 @@ function cancelResults(call: Call, attempt: Attempt, ifWaiting: CancelResult['st
     if (state === 'too-late') tooLate.set(rowKey(event).pk, event)
     return { ...cancel, status: state === 'waiting' ? ifWaiting : state }
   })
-  return { tooLate: [...tooLate.values()], ...(cancels.length === 0 ? {} : { cancels }) }
+  return { tooLate: [...tooLate.values()], cancels }
 }
 
 function foundFor(

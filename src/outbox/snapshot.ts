@@ -2,6 +2,7 @@ import { types } from 'node:util'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { jsonText } from '../event/json.ts'
 import { checkCancel, validateEvent } from '../event/validate.ts'
+import { isPlain } from '../members.ts'
 
 /** Deeper than the deepest item of DynamoDB, also as AttributeValues. What lies below is refused later. */
 const MAX_DEPTH = 100
@@ -26,16 +27,20 @@ export function snapshot<Value>(value: Value): Value {
 type Copy = (member: unknown) => unknown
 
 function copyObject(value: object, copy: Copy): object {
+  if (isPlain(value)) return 'toAttributeValue' in value ? value : copyMembers(value, copy)
   if (Array.isArray(value)) return value.map(copy)
   if (types.isSet(value)) return new Set([...value].map(copy))
   if (types.isMap(value)) return new Map([...value].map(([name, member]) => [name, copy(member)]))
   if (ArrayBuffer.isView(value)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))
   if (types.isAnyArrayBuffer(value)) return value.slice(0)
   if (types.isDate(value) || types.isBoxedPrimitive(value) || 'toAttributeValue' in value) return value
+  return Object.setPrototypeOf(copyMembers(value, copy), Object.getPrototypeOf(value))
+}
+
+function copyMembers(value: object, copy: Copy): object {
   const members: Record<string, unknown> = { ...value }
   for (const name of Object.keys(members)) if (typeof members[name] === 'object') members[name] = copy(members[name])
-  const prototype: object | null = Object.getPrototypeOf(value)
-  return prototype === Object.prototype ? members : Object.setPrototypeOf(members, prototype)
+  return members
 }
 
 /** Copies an event, with its data as JSON reads it now. A wrong event is refused later, with its place in the call. */

@@ -14,6 +14,7 @@ export function timersOf(
   drafts: readonly { readonly event: ValidEvent; readonly path: string }[],
   cancels: readonly Cancel[],
 ): readonly TimerUse[] {
+  if (cancels.length === 0 && drafts.every(({ event }) => event.timer === undefined)) return []
   const uses = new Map<string, TimerUse>()
   const add = (use: TimerUse): void => {
     const { pk } = timerRowKey(use)

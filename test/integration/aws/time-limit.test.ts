@@ -1,0 +1,57 @@
+import { getEventListeners } from 'node:events'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { withTimeLimit } from '../../../src/aws/time-limit.ts'
+
+type Call = { signal: AbortSignal; answer: () => void }
+
+/** A client whose calls end when the test says so. */
+function clientOf(onCall: (signal: AbortSignal) => void = () => {}) {
+  const calls: Call[] = []
+  const send = (_command: unknown, options?: { abortSignal: AbortSignal }) =>
+    new Promise<void>((answer) => {
+      const signal = options?.abortSignal as AbortSignal
+      onCall(signal)
+      calls.push({ signal, answer })
+    })
+  const client = withTimeLimit({ send })
+  const begin = () => ({ ended: client.send({}), ...(calls.at(-1) as Call) })
+  const complete = async () => {
+    const call = begin()
+    call.answer()
+    await call.ended
+    return call.signal
+  }
+  return { begin, complete }
+}
+
+describe('The signal of a call with a time limit', () => {
+  it('is never that of another call that is under way', async () => {
+    const { begin, complete } = clientOf()
+    await complete()
+    const calls = [begin(), begin(), begin()]
+    expect(new Set(calls.map(({ signal }) => signal)).size).toBe(3)
+    for (const { answer } of calls) answer()
+    await Promise.all(calls.map(({ ended }) => ended))
+  })
+
+  it('is aborted if there is no answer, and that of the next call is not', async () => {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    const { begin, complete } = clientOf()
+    await complete()
+    const hung = begin()
+    vi.advanceTimersByTime(6000)
+    await expect(hung.ended).rejects.toMatchObject({ name: 'TimeoutError' })
+    expect([hung.signal.aborted, (await complete()).aborted]).toEqual([true, false])
+  })
+
+  it('has no listener of an earlier call, even if the SDK never removes it', async () => {
+    const found: number[] = []
+    const { complete } = clientOf((signal) => {
+      found.push(getEventListeners(signal, 'abort').length)
+      signal.addEventListener('abort', () => {})
+    })
+    for (let n = 0; n < 3; n += 1) await complete()
+    expect(found).toEqual([0, 0, 0])
+  })
+})
