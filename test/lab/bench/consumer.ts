@@ -1,6 +1,7 @@
-import { CreateTableCommand } from '@aws-sdk/client-dynamodb'
+import { CreateTableCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSEvent } from 'aws-lambda'
 import { createConsumer, createLedger, createSqsQueue, on } from '../../../src/consumer/index.ts'
+import { manifestKey } from '../../../src/ledger/items.ts'
 import { LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { type Clients, createClients, useInOwnClients } from './clients.ts'
 import { startEngine } from './engine.ts'
@@ -73,18 +74,22 @@ export const measureConsumer: Part = async (say) => {
       AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }],
     }),
   )
-  /** Requests for each message of a new batch, and ledger requests when the batch comes again. */
+  /**
+   * Requests of a new process for each message of its first batch, and ledger requests when the batch comes again.
+   * Writes of the list of handlers are counted apart, because they come once an hour, and not with events.
+   */
   const countRequests = async (side: 'ours' | 'peer') => {
     const clients = createClients(side, at)
     const used = meterDynamo(clients.dynamo)
+    const manifests = countManifests(clients.dynamo)
     const consume = CONSUMERS[side](clients, stub.queueUrl, () => {})
     const batch = nextBatch(FULL)
     await stub.counts()
     await consume(batch)
     const { ChangeMessageVisibilityBatch = 0 } = (await stub.counts()).requests
-    const fresh = (used().requests + ChangeMessageVisibilityBatch) / 10
+    const fresh = (used().requests - manifests() + ChangeMessageVisibilityBatch) / 10
     await consume(batch)
-    return { fresh, duplicate: used().requests / 10 }
+    return { fresh, duplicate: used().requests / 10, manifests: manifests() }
   }
   const times: Figure[] = []
   for (const shape of SHAPES) {
@@ -118,12 +123,31 @@ export const measureConsumer: Part = async (say) => {
       bound: { atMost: 0.4 },
     },
     {
+      key: 'manifestWrites',
+      label: 'consumer: writes of its list of handlers, for two batches',
+      value: ours.manifests,
+      bound: { atMost: 1 },
+    },
+    {
       key: 'duplicateLedgerRequestsPerMessage',
       label: 'consumer: ledger requests per duplicate',
       ...requests('duplicate'),
       bound: { atMost: 0.2 },
     },
   ]
+}
+
+/** Returns how often the client has written a manifest so far. */
+function countManifests(client: DynamoDBClient): () => number {
+  let count = 0
+  client.middlewareStack.add(
+    (next) => (args) => {
+      if ('Key' in args.input && args.input.Key?.['pk']?.S === manifestKey('').pk) count += 1
+      return next(args)
+    },
+    { step: 'initialize' },
+  )
+  return () => count
 }
 
 function sideOf(shape: Shape, open: (handle: () => void) => Consume): Side {

@@ -6,7 +6,9 @@ import { orderOf, transactByHand } from './peers.ts'
 import { compare, interleave, type Side } from './rounds.ts'
 import { startStub } from './stub.ts'
 
-const TRANSACTIONS = 400
+/** In one turn of a side. */
+const TRANSACTIONS = 40
+const TURNS = 10
 /** Transactions at once. */
 const CONCURRENCY = 10
 
@@ -29,19 +31,19 @@ export const measureEnqueue: Part = async (say) => {
       if (items['TransactWriteItems'] !== 2 * TRANSACTIONS) throw new Error('not every transaction was sent')
     },
   })
-  say(`${TRANSACTIONS} transactions of one write and one event`)
+  say(`rounds of ${TRANSACTIONS * TURNS} transactions of one write and one event`)
   const ours = side((orderId) => {
     const event = { source: SOURCE, key: orderId, type: TYPE, data: { ...DATA, orderId } }
     return outbox.transact({ writes: [orderOf(orderId)], events: [event] })
   })
   const byHand = side((orderId) => transactByHand(dynamo, 'outbox', orderId))
-  const samples = await interleave([ours, byHand], { rounds: 61, warmUp: 3 })
+  const samples = await interleave([ours, byHand], { rounds: 61, warmUp: 3, turns: TURNS })
   stub.stop()
   return [
     {
       key: 'enqueueVsBare',
       label: 'transact, against TransactWriteItems of the same items by hand',
-      ...compare({ unit: 'per CPU-s', of: ({ cpu }) => TRANSACTIONS / cpu }, ...samples),
+      ...compare({ unit: 'per CPU-s', of: ({ cpu }) => (TRANSACTIONS * TURNS) / cpu }, ...samples),
       bound: { atLeast: 0.8 },
     },
   ]

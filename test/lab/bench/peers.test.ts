@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createTables } from '../../../src/index.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/index.ts'
 import { streamBatch } from './events.ts'
-import { relayByHand, transactByHand } from './peers.ts'
+import { relayByHand, sweepByHand, transactByHand } from './peers.ts'
 import { scanRows } from './steps.ts'
 
 let aws: LocalAws
@@ -20,5 +20,10 @@ it('what is written by hand for comparison does the same work', async () => {
   expect([rows.length, (await scanRows(dynamo, 'orders')).length]).toEqual([12, 12])
   await relayByHand({ dynamo, sqs, queueUrl, tableName: outboxTable }, streamBatch(rows), 'each-ten')
   expect(aws.queue(queueUrl).depth().visible).toBe(12)
+  expect((await scanRows(dynamo, outboxTable)).filter((row) => row['shard'] !== undefined)).toEqual([])
+
+  for (let n = 12; n < 142; n += 1) await transactByHand(dynamo, outboxTable, `order-${n}`)
+  expect(await sweepByHand({ dynamo, sqs, queueUrl, tableName: outboxTable })).toBe(130)
+  expect(aws.queue(queueUrl).depth().visible).toBe(142)
   expect((await scanRows(dynamo, outboxTable)).filter((row) => row['shard'] !== undefined)).toEqual([])
 })

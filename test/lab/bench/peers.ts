@@ -4,16 +4,20 @@ import { IdempotencyConfig, makeIdempotent } from '@aws-lambda-powertools/idempo
 import { DynamoDBPersistenceLayer } from '@aws-lambda-powertools/idempotency/dynamodb'
 import {
   type AttributeValue,
+  BatchExecuteStatementCommand,
+  BatchGetItemCommand,
   type DynamoDBClient,
+  paginateQuery,
   TransactWriteItemsCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb'
 import { SendMessageBatchCommand } from '@aws-sdk/client-sqs'
 import { unmarshall } from '@aws-sdk/util-dynamodb'
 import type { Context, SQSEvent, SQSRecord } from 'aws-lambda'
+import { ALL_PENDING_SHARDS } from '../../../src/table/row.ts'
 import type { StreamRecord } from '../../../src/testing/index.ts'
 import type { Clients } from './clients.ts'
-import { chunks, DATA, REGION, SOURCE, TYPE } from './events.ts'
+import { chunks, DATA, type Item, REGION, SOURCE, TYPE } from './events.ts'
 import { refuseFailures } from './steps.ts'
 
 /** The solutions that this package is compared with. */
@@ -32,18 +36,22 @@ export async function relayByHand(target: Target, records: readonly StreamRecord
   const sent: Row[] = []
   for (const ten of chunks(records, 10)) {
     const rows = ten.map(({ dynamodb }) => unmarshall(dynamodb.NewImage as Record<string, AttributeValue>) as Row)
-    const Entries = rows.map(({ pk, sk, body }, n) => ({
-      Id: String(n),
-      MessageBody: body,
-      MessageGroupId: pk,
-      MessageDeduplicationId: `${pk}|${sk}`,
-    }))
-    const { Failed = [] } = await target.sqs.send(new SendMessageBatchCommand({ QueueUrl: target.queueUrl, Entries }))
-    if (Failed.length > 0) throw new Error(`${Failed.length} entries were refused`)
+    await sendRows(target, rows)
     if (marks === 'each-ten') await Promise.all(rows.map((row) => markRow(target, row)))
     if (marks === 'at-the-end') sent.push(...rows)
   }
   for (const rows of chunks(sent, 50)) await Promise.all(rows.map((row) => markRow(target, row)))
+}
+
+async function sendRows({ sqs, queueUrl }: Target, rows: readonly Row[]): Promise<void> {
+  const Entries = rows.map(({ pk, sk, body }, n) => ({
+    Id: String(n),
+    MessageBody: body,
+    MessageGroupId: pk,
+    MessageDeduplicationId: `${pk}|${sk}`,
+  }))
+  const { Failed = [] } = await sqs.send(new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries }))
+  if (Failed.length > 0) throw new Error(`${Failed.length} entries were refused`)
 }
 
 async function markRow({ dynamo, tableName }: Target, { pk, sk }: Row): Promise<void> {
@@ -57,6 +65,52 @@ async function markRow({ dynamo, tableName }: Target, { pk, sk }: Row): Promise<
       ExpressionAttributeValues: { ':expires': { N: String(Math.floor(Date.now() / 1000) + 604_800) } },
     }),
   )
+}
+
+/**
+ * Sends a backlog with the same requests as the sweeper, but without checks, retries and time limits. Returns the number
+ * of rows.
+ */
+export async function sweepByHand(target: Target): Promise<number> {
+  const { dynamo, tableName } = target
+  const keysOf = async (shard: string): Promise<Item[]> => {
+    const query = {
+      TableName: tableName,
+      IndexName: 'pending',
+      KeyConditionExpression: '#shard = :shard',
+      ExpressionAttributeNames: { '#shard': 'shard' },
+      ExpressionAttributeValues: { ':shard': { S: shard } },
+    }
+    const keys: Item[] = []
+    for await (const { Items = [] } of paginateQuery({ client: dynamo }, query))
+      keys.push(...Items.map(({ pk, sk }) => ({ pk, sk }) as Item))
+    return keys
+  }
+  const keys = (await Promise.all(ALL_PENDING_SHARDS.map(keysOf))).flat()
+  const pages = chunks(keys, 100).values()
+  const lane = async (): Promise<void> => {
+    for (const Keys of pages) {
+      const { Responses } = await dynamo.send(new BatchGetItemCommand({ RequestItems: { [tableName]: { Keys } } }))
+      const rows = (Responses?.[tableName] ?? []).map(
+        ({ pk, sk, body }) => ({ pk: pk?.S, sk: sk?.S, body: body?.S }) as Row,
+      )
+      if (rows.length < Keys.length) throw new Error('not every row was read')
+      await Promise.all(chunks(rows, 10).map((ten) => sendRows(target, ten)))
+      await Promise.all(chunks(rows, 25).map((some) => markRows(target, some)))
+    }
+  }
+  await Promise.all([lane(), lane(), lane()])
+  return keys.length
+}
+
+async function markRows({ dynamo, tableName }: Target, rows: readonly Row[]): Promise<void> {
+  const expires = { N: String(Math.floor(Date.now() / 1000) + 604_800) }
+  const Statements = rows.map(({ pk, sk }) => ({
+    Statement: `UPDATE "${tableName}" SET "expires" = ? REMOVE "shard" WHERE "pk" = ? AND "sk" = ?`,
+    Parameters: [expires, { S: pk }, { S: sk }],
+  }))
+  const { Responses = [] } = await dynamo.send(new BatchExecuteStatementCommand({ Statements }))
+  if (Responses.some((response) => response.Error !== undefined)) throw new Error('not every row was marked')
 }
 
 /** The business item that is written together with each event. */

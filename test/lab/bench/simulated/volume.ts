@@ -5,7 +5,8 @@ import { createClients } from '../clients.ts'
 import { startEngine } from '../engine.ts'
 import { type Item, identities, pendingRow } from '../events.ts'
 import type { Part } from '../figure.ts'
-import { interleave, median, type RoundsOptions } from '../rounds.ts'
+import { sweepByHand } from '../peers.ts'
+import { compare, interleave, median, type RoundsOptions, type Sample } from '../rounds.ts'
 import { silent } from '../steps.ts'
 import { startStub } from '../stub.ts'
 import { busyGroup } from './speed.ts'
@@ -20,6 +21,12 @@ const BACKLOG = 64_000
 const SAMPLE_ROWS = 16_000
 /** Node optimizes the code during the first 50,000 rows. That is half of the timers, but little of a long backlog. */
 const ROUNDS = { backlog: { warmUp: 3, rounds: 7 }, timers: { warmUp: 1, rounds: 2 } }
+/**
+ * The core for which the backlog has its bound: `sweepByHand` takes so many ms for a row on it. Machines differ by
+ * more than the bound's margin, while the ratio of the sweeper to this loop stays the same.
+ */
+const REFERENCE_MS = 0.16
+const PER_ROW = { unit: 'ms', of: ({ cpu }: Sample): number => (1000 * cpu) / SAMPLE_ROWS }
 
 function backlog(count: number, now: number): Item[] {
   return identities(count, 'order').map((identity, n) => pendingRow(identity, now - HOUR + n))
@@ -40,8 +47,11 @@ function timers(count: number, due: number): Item[] {
  */
 export const measureVolume: Part = async (say) => {
   say('CPU time for a row of a backlog, and for a timer')
-  const rowMs = await cpuMsPerRow(backlog(SAMPLE_ROWS, Date.now()), ROUNDS.backlog)
-  const timerMs = await cpuMsPerRow(timers(SAMPLE_ROWS, Date.now() - 1000), ROUNDS.timers)
+  const [swept = [], sweptByHand] = await sweepRounds([ours, byHand], backlog(SAMPLE_ROWS, Date.now()), ROUNDS.backlog)
+  const [fired = []] = await sweepRounds([ours], timers(SAMPLE_ROWS, Date.now() - 1000), ROUNDS.timers)
+  const rowMs = median(swept.map(PER_ROW.of))
+  const timerMs = median(fired.map(PER_ROW.of))
+  const vsBare = compare(PER_ROW, swept, sweptByHand)
   const wiring = readWiring()
   /** Seconds from the time at which the rows are due until all are sent. */
   const drain = (cpuMs: number, aheadMs: number, rowsAt: (due: number) => Item[]): Promise<number> =>
@@ -55,7 +65,9 @@ export const measureVolume: Part = async (say) => {
       return (clock.now() - due) / 1000
     })
   say(`a backlog of ${BACKLOG} rows`)
-  const minutes = ((await drain(rowMs, 0, (now) => backlog(BACKLOG, now))) * (1e7 / BACKLOG)) / 60
+  const minutesAt = async (cpuMs: number): Promise<number> =>
+    ((await drain(cpuMs, 0, (now) => backlog(BACKLOG, now))) * (1e7 / BACKLOG)) / 60
+  const [minutes, minutesHere] = [await minutesAt(vsBare.value * REFERENCE_MS), await minutesAt(rowMs)]
   say(`${TIMERS} timers`)
   const seconds = await drain(timerMs, 15_000, (due) => timers(TIMERS, due))
   say('150 events a second in one group')
@@ -70,36 +82,52 @@ export const measureVolume: Part = async (say) => {
     },
     { key: 'floodSentTwice', label: '150 a second: events sent twice', value: twice, bound: { atMost: 0 } },
     { key: 'backlogCpuMs', label: 'CPU for a row of a backlog, ms', value: rowMs },
+    { key: 'backlogCpuVsBare', label: 'the same, against its requests by hand', ...vsBare },
     { key: 'timerCpuMs', label: 'CPU for a timer, ms', value: timerMs },
     {
       key: 'backlogMinutes',
-      label: 'a backlog of 10 million rows, extrapolated: minutes',
+      label: 'a backlog of 10 million rows, extrapolated: minutes on the reference core',
       value: minutes,
       bound: { atMost: 45 },
     },
+    { key: 'backlogMinutesHere', label: "the same, on this machine's core", value: minutesHere },
     { key: 'timersSeconds', label: '100,000 timers of one second: seconds', value: seconds, bound: { atMost: 60 } },
   ]
 }
 
-/** The sweeper sends these rows with the real SDK, to engines in other processes. */
-async function cpuMsPerRow(rows: readonly Item[], options: RoundsOptions): Promise<number> {
-  const names = Array.from({ length: options.warmUp + options.rounds }, (_, n) => `round-${n}`)
+type Sweep = (at: Endpoints, queueUrl: string) => (tableName: string) => Promise<number>
+type Endpoints = Parameters<typeof createClients>[1]
+
+const ours: Sweep = (at, queueUrl) => {
+  const { dynamo, sqs } = createClients('ours', at)
+  const routes = [{ to: createSqsPublisher({ client: sqs, queueUrl }) }]
+  return async (tableName) => (await createSweeper({ client: dynamo, tableName, routes, logger: silent })()).relayed
+}
+
+const byHand: Sweep = (at, queueUrl) => {
+  const clients = createClients('peer', at)
+  return (tableName) => sweepByHand({ ...clients, queueUrl, tableName })
+}
+
+/** Each side sends these rows with the real SDK, to engines in other processes. */
+async function sweepRounds(
+  sweeps: readonly Sweep[],
+  rows: readonly Item[],
+  options: RoundsOptions,
+): Promise<Sample[][]> {
+  const names = Array.from({ length: sweeps.length * (options.warmUp + options.rounds) }, (_, n) => `round-${n}`)
   const engine = await startEngine(names.map((name) => ({ name, definition: OUTBOX_TABLE, rows })))
   const stub = await startStub()
-  const { dynamo, sqs } = createClients('ours', { dynamo: engine.endpoint, sqs: stub.endpoint })
-  const routes = [{ to: createSqsPublisher({ client: sqs, queueUrl: stub.queueUrl }) }]
-  const sweep = async (): Promise<void> => {
-    const { relayed } = await createSweeper({
-      client: dynamo,
-      tableName: names.shift() ?? '',
-      routes,
-      logger: silent,
-    })()
-    if (relayed !== rows.length) throw new Error(`${relayed} of ${rows.length} rows were relayed`)
-  }
+  const sides = sweeps.map((open) => {
+    const sweep = open({ dynamo: engine.endpoint, sqs: stub.endpoint }, stub.queueUrl)
+    const work = async (): Promise<void> => {
+      const relayed = await sweep(names.shift() ?? '')
+      if (relayed !== rows.length) throw new Error(`${relayed} of ${rows.length} rows were relayed`)
+    }
+    return { prepare: () => work }
+  })
   try {
-    const [samples = []] = await interleave([{ prepare: () => sweep }], options)
-    return (1000 * median(samples.map(({ cpu }) => cpu))) / rows.length
+    return await interleave(sides, options)
   } finally {
     stub.stop()
     engine.stop()
