@@ -94,7 +94,8 @@ export async function openCall(
   if (hasEvents && !isText(region))
     throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client or in createOutbox')
   return {
-    ...drafted,
+    drafts: drafted.drafts,
+    draftOf: drafted.draftOf,
     request,
     cancels,
     timers,

@@ -28,8 +28,9 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
   const call = await openCall(deps, request)
   if (call === undefined)
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
-  const send = (rejoin?: () => Promise<void>): Promise<CommitOutcome> => sendCall(deps, call, rejoin)
-  return deps.outbox === undefined ? send() : deps.outbox.turns(contendedBy(call), request.deadline, send)
+  const names = contendedBy(call)
+  if (deps.outbox === undefined || names.length === 0) return await sendCall(deps, call)
+  return deps.outbox.turns(names, request.deadline, (rejoin) => sendCall(deps, call, rejoin))
 }
 
 /** The groups and timers for which the call takes turns. Timers have no Region, because a cancel does not know it. */
@@ -101,8 +102,9 @@ function sendAttempt(
 async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait): Promise<Attempt | CommitOutcome> {
   const { session, clock } = deps
   try {
-    const numberings = await readNumberings(deps, call, findings)
-    const timers = await readTimers(session, call)
+    const groups = numberedGroups(call, findings)
+    const numberings = groups.size === 0 ? NO_NUMBERINGS : await readNumberings(deps, call, groups)
+    const timers = call.timers.length === 0 ? [] : await readTimers(session, call)
     const token = (findings === NOTHING_FOUND && call.request.token) || clock.id()
     return planAttempt(call, { token, findings, timers, numberings })
   } catch (error) {
@@ -118,13 +120,13 @@ async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait
   }
 }
 
+const NO_NUMBERINGS: ReadonlyMap<string, Numbering> = new Map()
+
 async function readNumberings(
   { session, clock }: CommitDeps,
   call: Call,
-  findings: Findings,
+  groups: ReadonlySet<string>,
 ): Promise<ReadonlyMap<string, Numbering>> {
-  const groups = numberedGroups(call, findings)
-  if (groups.size === 0) return new Map()
   const read = async (pk: string): Promise<[string, Numbering]> => [
     pk,
     numberingAfter(await session.highestSequence(call.tableName, pk), clock.now()),

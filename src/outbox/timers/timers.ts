@@ -16,7 +16,6 @@ export type StoredTimer = TimerUse & { readonly pointer: TimerRow | undefined; r
  * pointer before the row that was written with it, and that event would never be canceled.
  */
 export async function readTimers(session: Session, { tableName, timers }: Call): Promise<readonly StoredTimer[]> {
-  if (timers.length === 0) return []
   const read = async (wanted: readonly RowKey[]): Promise<Map<string, Record<string, unknown> | undefined>> => {
     const keys = [...new Map(wanted.map((key) => [key.pk, key])).values()]
     const items = keys.length === 0 ? [] : await session.readRows(tableName, keys)
