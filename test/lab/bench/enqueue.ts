@@ -6,9 +6,7 @@ import { orderOf, transactByHand } from './peers.ts'
 import { compare, interleave, type Side } from './rounds.ts'
 import { startStub } from './stub.ts'
 
-/** In one turn of a side. */
-const TRANSACTIONS = 40
-const TURNS = 10
+const TRANSACTIONS = 400
 /** Transactions at once. */
 const CONCURRENCY = 10
 
@@ -31,19 +29,19 @@ export const measureEnqueue: Part = async (say) => {
       if (items['TransactWriteItems'] !== 2 * TRANSACTIONS) throw new Error('not every transaction was sent')
     },
   })
-  say(`rounds of ${TRANSACTIONS * TURNS} transactions of one write and one event`)
+  say(`${TRANSACTIONS} transactions of one write and one event`)
   const ours = side((orderId) => {
     const event = { source: SOURCE, key: orderId, type: TYPE, data: { ...DATA, orderId } }
     return outbox.transact({ writes: [orderOf(orderId)], events: [event] })
   })
   const byHand = side((orderId) => transactByHand(dynamo, 'outbox', orderId))
-  const samples = await interleave([ours, byHand], { rounds: 61, warmUp: 3, turns: TURNS })
+  const samples = await interleave([ours, byHand], { rounds: 121, warmUp: 3 })
   stub.stop()
   return [
     {
       key: 'enqueueVsBare',
       label: 'transact, against TransactWriteItems of the same items by hand',
-      ...compare({ unit: 'per CPU-s', of: ({ cpu }) => (TRANSACTIONS * TURNS) / cpu }, ...samples),
+      ...compare({ unit: 'per CPU-s', of: ({ cpu }) => TRANSACTIONS / cpu }, ...samples),
       bound: { atLeast: 0.8 },
     },
   ]

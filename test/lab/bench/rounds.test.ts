@@ -11,22 +11,6 @@ describe('Rounds', () => {
     expect(samples.map((of) => of.length)).toEqual([3, 3])
   })
 
-  it('can have several turns, whose samples are added', async () => {
-    const ran: string[] = []
-    const side = (name: string) => ({
-      prepare: () => async () => {
-        ran.push(name)
-        for (const end = performance.now() + 2; performance.now() < end; );
-      },
-    })
-    const samples = await interleave([side('a'), side('b')], { rounds: 2, warmUp: 1, turns: 3 })
-    expect(ran.join('')).toBe('baabbaabbaabbaabba')
-    expect(samples.map((of) => of.map(({ time }) => time >= 0.006))).toEqual([
-      [true, true],
-      [true, true],
-    ])
-  })
-
   it('fail if the work was not done', async () => {
     const lazy = { prepare: () => async () => {}, verify: () => Promise.reject(new Error('not done')) }
     await expect(interleave([lazy], { rounds: 1, warmUp: 0 })).rejects.toThrow('not done')

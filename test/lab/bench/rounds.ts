@@ -18,36 +18,27 @@ export type RoundsOptions = {
   readonly rounds: number
   /** Rounds before those that are not counted. */
   readonly warmUp: number
-  /**
-   * How often the sides alternate within a round. A sample is the sum of its turns. The speed of a machine changes
-   * within a second, so short turns give steadier ratios. Default: 1.
-   */
-  readonly turns?: number
 }
 
 /**
- * Runs the sides one after the other, and in reverse order every second time. So other work on the machine affects
+ * Runs the sides one after the other, and in reverse order in every second round. So other work on the machine affects
  * all of them equally. Returns the samples of each side, by round.
  */
-export async function interleave(sides: readonly Side[], options: RoundsOptions): Promise<Sample[][]> {
-  const { rounds, warmUp, turns = 1 } = options
+export async function interleave(sides: readonly Side[], { rounds, warmUp }: RoundsOptions): Promise<Sample[][]> {
   const all = sides.map((side) => ({ side, samples: [] as Sample[] }))
-  for (let turn = -warmUp * turns; turn < rounds * turns; turn += 1) {
-    for (const { side, samples } of turn % 2 === 0 ? all : all.toReversed()) {
-      const { cpu, time } = await measure(side, turns === 1)
-      const round = Math.floor(turn / turns)
-      if (round >= 0)
-        samples[round] = { cpu: cpu + (samples[round]?.cpu ?? 0), time: time + (samples[round]?.time ?? 0) }
+  for (let round = -warmUp; round < rounds; round += 1) {
+    for (const { side, samples } of round % 2 === 0 ? all : all.toReversed()) {
+      const sample = await measure(side)
+      if (round >= 0) samples.push(sample)
     }
   }
   return all.map(({ samples }) => samples)
 }
 
-async function measure({ prepare, verify }: Side, isLong: boolean): Promise<Sample> {
+async function measure({ prepare, verify }: Side): Promise<Sample> {
   const work = await prepare()
-  // Collect the garbage of the side before, so that this side does not pay for it. Node then compiles some code again,
-  // which would outweigh a short turn. Over many of those, each side meets collections as often as it causes them.
-  if (isLong) globalThis.gc?.()
+  // Collect the garbage of the side before, so that this side does not pay for it.
+  globalThis.gc?.()
   const before = process.cpuUsage()
   const started = performance.now()
   await work()
