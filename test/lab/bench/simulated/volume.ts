@@ -20,12 +20,12 @@ const BACKLOG = 64_000
 /** Enough rows that the reads which every sweep makes count for little. */
 const SAMPLE_ROWS = 16_000
 /** Node optimizes the code during the first 50,000 rows. That is half of the timers, but little of a long backlog. */
-const ROUNDS = { backlog: { warmUp: 3, rounds: 7 }, timers: { warmUp: 1, rounds: 2 } }
+const ROUNDS = { backlog: { warmUp: 3, rounds: 13 }, timers: { warmUp: 1, rounds: 2 } }
 /**
- * The core for which the backlog has its bound: `sweepByHand` takes so many ms for a row on it. Machines differ by
- * more than the bound's margin, while the ratio of the sweeper to this loop stays the same.
+ * The core for which the backlog has its bound: `sweepByHand` takes so many ms for a row on it. Machines differ by more
+ * than the bound's margin, so only the ratio of the sweeper to this loop is taken from the machine.
  */
-const REFERENCE_MS = 0.16
+const REFERENCE_MS = 0.167
 const PER_ROW = { unit: 'ms', of: ({ cpu }: Sample): number => (1000 * cpu) / SAMPLE_ROWS }
 
 function backlog(count: number, now: number): Item[] {
