@@ -57,7 +57,16 @@ const spare: AbortController[] = []
 /** Old versions of the SDK never remove their listener. Such a controller is dropped, or they would pile up. */
 function takeController(): AbortController {
   const used = spare.pop()
-  return used !== undefined && getEventListeners(used.signal, 'abort').length === 0 ? used : new AbortController()
+  return used !== undefined && hasNoListener(used.signal) ? used : new AbortController()
+}
+
+function hasNoListener(signal: AbortSignal): boolean {
+  try {
+    return getEventListeners(signal, 'abort').length === 0
+  } catch {
+    // Node cannot look into the signals of jsdom or of a polyfill.
+    return false
+  }
 }
 
 /**

@@ -57,7 +57,7 @@ function write(given: unknown, position: Position): string | undefined {
   const { path, key } = position
   let value = given
   if (typeof given === 'object' && given !== null) {
-    if (isPlain(given) && !('toJSON' in given)) return writeObject(given, position)
+    if (isPlain(given) && (given as { toJSON?: unknown }).toJSON === undefined) return writeObject(given, position)
     if (ArrayBuffer.isView(given) || types.isAnyArrayBuffer(given)) throw refused(path, 'bytes', 'base64 text')
     if (types.isDate(given) && Number.isNaN(given.getTime())) throw refused(path, 'an invalid date', 'a valid date')
     const { toJSON } = given as { toJSON?: unknown }

@@ -54,4 +54,21 @@ describe('The signal of a call with a time limit', () => {
     for (let n = 0; n < 3; n += 1) await complete()
     expect(found).toEqual([0, 0, 0])
   })
+
+  it('may be of another class than that of Node, as in tests with jsdom', async () => {
+    vi.stubGlobal(
+      'AbortController',
+      class {
+        readonly signal = { aborted: false }
+      },
+    )
+    onTestFinished(() => void vi.unstubAllGlobals())
+    const { begin } = clientOf()
+    for (let round = 0; round < 2; round += 1) {
+      // More calls than earlier tests have left controllers.
+      const calls = Array.from({ length: 10 }, begin)
+      for (const { answer } of calls) answer()
+      await expect(Promise.all(calls.map(({ ended }) => ended))).resolves.toHaveLength(10)
+    }
+  })
 })

@@ -24,6 +24,20 @@ it('the replay that restores a group counts each event only for the handler of i
   expect(sent).toEqual(['shop/lend handled', 'shop/take-back handled'])
 })
 
+it.each([
+  ['the type is selected', {}, { type: 'lent' }],
+  ['the consumer may decode it as any type', { decodeFirst: true, decode: () => undefined }, {}],
+])('a replay counts an event for a handler of another type if %s', async (_, reading, selected) => {
+  const { handler } = createRecorder()
+  const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
+  const world = await openVerified({ shop: { handlers, ...reading } })
+  await world.deliver({ type: 'lent', group: 'g' })
+  const sent: string[] = []
+  const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
+  await replay({ ...world.system, clock: world.clock }, { ...selection, onSent: (one) => void sent.push(one.handler) })
+  expect(sent).toEqual(['shop/take-back'])
+})
+
 describe('repair', () => {
   it('names a group whose later event was taken by the handler of another type, and none of another consumer', async () => {
     const { handler } = createRecorder()

@@ -37,6 +37,16 @@ it('collect takes events and writes as they are when they are handed over', asyn
   expect(item()?.['bytes']?.B?.[0]).toBe(1)
 })
 
+it('a number that is not of the class NumberValue is stored by its own text', async () => {
+  const { outbox, item } = open()
+  const total = Object.defineProperties({}, { toAttributeValue: { value: () => {} }, toString: { value: () => '12' } })
+  await outbox.transact({
+    writes: [{ Put: { TableName: 'ledger', Item: { pk: 'o', sk: '-', total } } }],
+    events: [{ source: 's', type: 't', data: null }],
+  })
+  expect(item()?.['total']).toEqual({ N: '12' })
+})
+
 it('collect still checks the schema of a copied event', async () => {
   const call = open().outbox.collect((tx) => tx.enqueue(Changed.create({ source: 's', data: {} as never })))
   await expect(call).rejects.toMatchObject({ details: { path: 'events[0].data.status' } })
