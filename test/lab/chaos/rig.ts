@@ -117,6 +117,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
       ]),
     )
   const [operator, colleague] = [crew.resident('operator'), crew.resident('operator')]
+  const writers = Array.from({ length: WRITERS }, () => crew.resident('writer'))
   let acts = 0
   let isOpen = true
   /** A worker runs until it is killed, and is then replaced. */
@@ -143,7 +144,6 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     /** Writes transactions until the signal aborts. */
     write: async (signal: AbortSignal): Promise<void> => {
       const isBehind = (): boolean => Object.values(left()).reduce((sum, messages) => sum + messages, 0) > BACKLOG
-      const writers = Array.from({ length: WRITERS }, () => crew.resident('writer'))
       const lane = async (writer: (typeof writers)[number]): Promise<void> => {
         while (!signal.aborted) {
           if (isBehind()) await delay(20)
@@ -152,6 +152,8 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
       }
       await Promise.all(writers.flatMap((writer) => Array.from({ length: LANES }, () => lane(writer))))
     },
+    /** Writes events that hold their groups. */
+    hold: async () => writers[0]?.('hold', undefined),
     /** Redrives a share of all dead letters. */
     redrive: (share: number) => operator('redrive', share),
     /** Forgets, discards or pauses, beside the operator who redrives. */

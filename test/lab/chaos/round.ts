@@ -23,8 +23,8 @@ const PATIENCE_MS = 20 * 60_000
 const TRIES = 10
 /** The faults begin when so many events are parked, or after this time (ms of real time). */
 const PARKED_AT_FIRST = 3
-const HOLDING_MS = 20_000
-const POLL_MS = 200
+const HOLDING_MS = 60_000
+const POLL_MS = 1000
 /** How many breaches are traced. */
 const TRACED = 5
 
@@ -86,20 +86,16 @@ async function insist(command: () => Promise<unknown>): Promise<void> {
 }
 
 /**
- * Writes without faults until events are parked, so that the faults meet holds. Under faults, the holding handler may
- * never run: an operator who is killed leaves it paused.
+ * Holds groups without faults until events are parked, so that the faults meet holds. Under faults, the holding handler
+ * may never run: an operator who is killed leaves it paused. It writes again and again, because stream records get lost.
  */
-async function holdGroups({ write, journal }: Rig): Promise<void> {
-  const held = new AbortController()
-  const over = AbortSignal.any([held.signal, AbortSignal.timeout(HOLDING_MS)])
-  const watch = async (): Promise<void> => {
-    while (!over.aborted) {
-      await delay(POLL_MS)
-      const parked = (await readJournal(journal)).filter(({ kind }) => kind === 'parked')
-      if (parked.length >= PARKED_AT_FIRST) held.abort()
-    }
+async function holdGroups({ hold, journal }: Rig): Promise<void> {
+  const over = AbortSignal.timeout(HOLDING_MS)
+  for (let parked = 0; parked < PARKED_AT_FIRST && !over.aborted; ) {
+    await hold()
+    await delay(POLL_MS)
+    parked = (await readJournal(journal)).filter(({ kind }) => kind === 'parked').length
   }
-  await Promise.all([write(over), watch()])
 }
 
 async function rage(

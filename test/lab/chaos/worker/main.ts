@@ -3,7 +3,7 @@ import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'
 import { finish, intervene, redrive } from './operator.ts'
 import { type Assignment, openStation, type Station } from './station.ts'
-import { writeOne } from './writer.ts'
+import { planHolds, writeOne } from './writer.ts'
 
 /** One invocation of a function. `deadline`: ms of the clock. */
 export type Invoke = {
@@ -32,6 +32,7 @@ const METHODS = {
     return run?.(event as never, context)
   },
   write: async (): Promise<void> => station && writeOne(station),
+  hold: async (): Promise<void> => station && writeOne(station, planHolds),
   redrive: async (share: number): Promise<void> => station && redrive(station, share),
   intervene: async (act: Act) => station && intervene(station, act).then(() => 'ended', String),
   finish: async () => station && finish(station).then(() => 'ended', String),

@@ -131,13 +131,22 @@ function dataOf(random: Random, type: string, tx: string): EventData {
   }
 }
 
+/** An event that becomes a dead letter of the holding handler, and one behind it, in a busy and in a quiet group. */
+export function planHolds(tx: string): Plan {
+  const trouble: Trouble = { handler: HOLDING, kind: 'permanent', times: 1 }
+  const events = ['g0', 'g3'].flatMap((group) =>
+    [{ tx, trouble }, { tx }].map((data) => ({ source: 'shop', type: 'step', group, data })),
+  )
+  return { kind: 'plain', events }
+}
+
 let count = 0
 
 /** Sends one transaction, and notes its outcome. */
-export async function writeOne(station: Station): Promise<void> {
+export async function writeOne(station: Station, planned?: (tx: string) => Plan): Promise<void> {
   const { name, trueClock, note } = station
   const tx = `${name}.${++count}`
-  const plan = planTransaction(trueClock.random, tx, count)
+  const plan = planned?.(tx) ?? planTransaction(trueClock.random, tx, count)
   try {
     const { duplicate } = await send(station, tx, plan)
     note({ kind: 'outcome', tx, outcome: duplicate ? 'duplicate' : 'committed' })
