@@ -14,8 +14,8 @@ const GROUPS_PER_LOOK = 50
  * hand-over these would wait behind hundreds of busy ones.
  */
 const SPARED_GROUPS = 4
-/** How many rows back it is measured how quiet a group is. One gap alone is often short by chance. */
-const QUIET_ROWS = 3
+/** How many rows back it is measured how quiet a group is. Among a hundred busy groups, a few gaps are often long by chance. */
+const QUIET_ROWS = 8
 
 /** Rows of stream records that follow each other. They can be sent if `first` is pending and `before` is settled. */
 export type KnownRows = GroupRows & {
@@ -56,7 +56,7 @@ export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Pr
   return turns
 }
 
-/** The quietest groups are those whose last few rows began longest ago, or that have no such rows. */
+/** The quietest groups are those whose last rows began longest ago. Those without such a row come first, by their length. */
 async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promise<readonly KnownRows[]> {
   const earlierKey = ({ first: { pk, sk } }: KnownRows): RowKey => ({
     pk,
@@ -69,7 +69,7 @@ async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promis
   }
   await Promise.allSettled(pagesOf(groups, KEYS_PER_READ).map(look))
   return found
-    .sort((a, b) => a.due - b.due)
+    .sort((a, b) => a.due - b.due || Number(a.rows.first.sk) - Number(b.rows.first.sk))
     .slice(0, SPARED_GROUPS)
     .map(({ rows }) => rows)
 }

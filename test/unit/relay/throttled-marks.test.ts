@@ -42,9 +42,9 @@ describe('while the table throttles marks', () => {
     const names = ['a', 'b', 'c', 'd', 'e']
     for (const [n, name] of names.entries()) {
       const earlier = (at: number) => orderedRow(name, at, { created: world.clock.now() + 1000 * (n + 1), ...more })
-      for (const row of [relayedRow(earlier(1)), relayedRow(earlier(2)), earlier(3)]) world.store.put(row)
+      for (const row of [...range(1, 8).map((at) => relayedRow(earlier(at))), earlier(9)]) world.store.put(row)
     }
-    await world.relay([...names.map((name) => orderedRow(name, 4)), orderedRow('g', sequence)])
+    await world.relay([...names.map((name) => orderedRow(name, 10)), orderedRow('g', sequence)])
     return world.hints.map(({ body }) => JSON.parse(body).pk.slice(-1)).sort()
   }
 
@@ -59,6 +59,23 @@ describe('while the table throttles marks', () => {
       expect(world.store.calls.get('readGroup')).toBe(4)
     },
   )
+
+  it('it sends a quiet group itself although its last seven rows came at once', async () => {
+    const world = setUp()
+    for (const row of group(1, 12)) world.store.put(relayedRow(row))
+    for (const n of range(13, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
+    expect(await relayInCrowd(world, 20)).toEqual(['d', 'e'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(13, 20))
+  })
+
+  it('of new groups, it sends those with the fewest rows itself', async () => {
+    const world = setUp()
+    const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
+    for (const [name, count] of earlier) for (const n of range(1, count)) world.store.put(orderedRow(name, n))
+    await world.relay(earlier.map(([name, count]) => orderedRow(name, count + 1)))
+    expect(world.hints.map(({ body }) => JSON.parse(body).pk.slice(-1)).sort()).toEqual(['a', 'b'])
+    expect(arrivals(world.queue, 'shop/f')).toEqual([1, 2])
+  })
 
   it.each([
     ['nine pending rows', range(1, 9), 10],
