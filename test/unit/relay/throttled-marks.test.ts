@@ -68,6 +68,28 @@ describe('while the table throttles marks', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(13, 20))
   })
 
+  it('it hands over a group whose last eight rows came at once', async () => {
+    const world = setUp()
+    for (const row of group(1, 11)) world.store.put(relayedRow(row))
+    for (const n of range(12, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
+    expect(await relayInCrowd(world, 20)).toEqual(['e', 'g'])
+  })
+
+  it('it hands over all groups if it cannot read how quiet they are', async () => {
+    const world = setUp()
+    const { readRows } = world.store
+    let reads = 0
+    Object.assign(world.store, {
+      readRows: (...args: Parameters<typeof readRows>) =>
+        ++reads === 1 ? readRows(...args) : Promise.reject(named('ThrottlingException')),
+    })
+    world.store.put(orderedRow('g', 1))
+    expect(await relayInCrowd(world, 2)).toEqual(['a', 'b', 'c', 'd', 'e', 'g'])
+    expect([reads, world.store.calls.get('readGroup')]).toEqual([2, undefined])
+    await world.relayRecords(world.hints)
+    expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[1, 2], 0])
+  })
+
   it('of new groups, it sends those with the fewest rows itself', async () => {
     const world = setUp()
     const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
