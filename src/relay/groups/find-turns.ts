@@ -56,7 +56,7 @@ export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Pr
   return turns
 }
 
-/** The quietest groups are those whose last rows began longest ago. Those without such a row come first, by their length. */
+/** The quietest groups are those whose last rows began longest ago. Those without such a row come first, by their sequence. */
 async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promise<readonly KnownRows[]> {
   const earlierKey = ({ first: { pk, sk } }: KnownRows): RowKey => ({
     pk,
