@@ -47,6 +47,8 @@ type MarkerOptions = {
   readonly keepSeconds: number
   /** The hashes of the destinations that have a row. Default: none. */
   readonly sentTo?: (row: PendingRow) => readonly string[]
+  /** Called after each try that was throttled. */
+  readonly onThrottled?: () => void
 }
 
 type Gathered = ExpectedRow & { readonly to: readonly string[] }
@@ -134,6 +136,7 @@ export function createMarker(options: MarkerOptions): Marker {
       const marks = gathered
       gathered = new Map()
       const outlast = (): boolean => {
+        options.onThrottled?.()
         if (!outlasts || budget.over()) return false
         throttled.add(request)
         return true

@@ -182,6 +182,10 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   // A pause protects the other destinations. If all are paused, each invocation may check whether the outage is over.
   if (isSilent()) for (const pause of pauses.values()) pause.lift()
   const reads = createPool(CONCURRENT_READS)
+  const hints = deps.hints ?? openHints()
+  const onThrottled = (): void => {
+    hints.throttledAt = clock.now()
+  }
   return {
     clock,
     telemetry,
@@ -197,9 +201,9 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     ),
     destinationsOf: routing.destinationsOf,
     routes: routing.outline,
-    marker: createMarker({ ...shared, store, keepSeconds, sentTo: createSentTo(routing) }),
+    marker: createMarker({ ...shared, store, keepSeconds, sentTo: createSentTo(routing), onThrottled }),
     keepSeconds,
-    hints: deps.hints ?? openHints(),
+    hints,
     call: budget.call,
     ask: (request) => reads.run(() => budget.call((signal) => request(store, signal))),
     over: () => budget.over() || isSilent(),

@@ -14,6 +14,8 @@ const GROUPS_PER_LOOK = 50
  * hand-over these would wait behind hundreds of busy ones.
  */
 const SPARED_GROUPS = 4
+/** For how long after a throttled mark the queue of hand-overs counts as slow, in ms. */
+const SLOW_MS = 60_000
 /** How many rows back it is measured how quiet a group is. Among a hundred busy groups, a few gaps are often long by chance. */
 const QUIET_ROWS = 8
 
@@ -50,8 +52,9 @@ export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Pr
   }
   await Promise.allSettled(pagesOf(starts, GROUPS_PER_LOOK).map(look))
   const behind = starts.filter((rows) => turns.get(rows) === 'behind')
+  const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
   // A few groups do not fill the queue. And a destination that hangs must delay receivers, not the shard.
-  if (behind.length <= SPARED_GROUPS || isDestinationBehind) return turns
+  if (!isThrottled || behind.length <= SPARED_GROUPS || isDestinationBehind) return turns
   for (const rows of await findQuietest(run, behind)) turns.delete(rows)
   return turns
 }

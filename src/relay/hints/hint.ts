@@ -20,7 +20,11 @@ export type HintQueues = {
 }
 
 /** The queues, and until when (ms) each is paused. This is kept between invocations. */
-export type Hints = HintQueues & { readonly pausedUntil: Record<Hint['kind'], number> }
+export type Hints = HintQueues & {
+  readonly pausedUntil: Record<Hint['kind'], number>
+  /** When the table last throttled a mark of this process, in ms. Receivers are slow then. */
+  throttledAt?: number
+}
 
 const QUEUES = { handOver: true, wakeUp: true } satisfies Record<keyof HintQueues, true>
 

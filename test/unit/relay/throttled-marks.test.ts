@@ -37,8 +37,17 @@ describe('while the table throttles marks', () => {
     expect(world.clock.now() - begun).toBeLessThan(300)
   })
 
+  /** The first try of one mark is throttled. */
+  const meetThrottling = async (world: ReturnType<typeof setUp>) => {
+    let tries = 0
+    world.store.answerMarks(() => (++tries === 1 ? 'throttled' : 'ok'))
+    await world.relay(singles(1))
+  }
+
   /** Relays the next row of `g` together with those of five busier groups, which each have a pending row. */
-  const relayInCrowd = async (world: ReturnType<typeof setUp>, sequence: number, more = {}) => {
+  const relayInCrowd = async (world: ReturnType<typeof setUp>, sequence: number, more = {}, calmMs = 0) => {
+    await meetThrottling(world)
+    await world.clock.advance(calmMs)
     const names = ['a', 'b', 'c', 'd', 'e']
     for (const [n, name] of names.entries()) {
       const earlier = (at: number) => orderedRow(name, at, { created: world.clock.now() + 1000 * (n + 1), ...more })
@@ -92,6 +101,7 @@ describe('while the table throttles marks', () => {
 
   it('of new groups, it sends those with the fewest rows itself', async () => {
     const world = setUp()
+    await meetThrottling(world)
     const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
     for (const [name, count] of earlier) for (const n of range(1, count)) world.store.put(orderedRow(name, n))
     await world.relay(earlier.map(([name, count]) => orderedRow(name, count + 1)))
@@ -107,6 +117,24 @@ describe('while the table throttles marks', () => {
     for (const n of pending) world.store.put(orderedRow('g', n))
     expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
     expect(arrivals(world.queue, 'shop/g')).toEqual([])
+  })
+
+  it.each([
+    [59_000, 2],
+    [60_000, 6],
+  ])('%i ms after the last throttled mark, it hands over %i of six groups', async (calmMs, count) => {
+    const world = setUp()
+    world.store.put(orderedRow('g', 1))
+    expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
+  })
+
+  it('it hands over all groups if no mark was throttled', async () => {
+    const world = setUp()
+    const names = ['a', 'b', 'c', 'd', 'e', 'f']
+    await world.relay(singles(1))
+    for (const name of names) world.store.put(orderedRow(name, 1))
+    await world.relay(names.map((name) => orderedRow(name, 2)))
+    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([6, undefined])
   })
 
   it('it hands over all groups while a destination is behind', async () => {
