@@ -53,7 +53,7 @@ export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Pr
   await Promise.allSettled(pagesOf(starts, GROUPS_PER_LOOK).map(look))
   const behind = starts.filter((rows) => turns.get(rows) === 'behind')
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
-  // A few groups do not fill the queue. And a destination that hangs must delay receivers, not the shard.
+  // Only throttling makes the queue slow, and a few groups do not fill it. And a destination that hangs must delay receivers, not the shard.
   if (!isThrottled || behind.length <= SPARED_GROUPS || isDestinationBehind) return turns
   for (const rows of await findQuietest(run, behind)) turns.delete(rows)
   return turns

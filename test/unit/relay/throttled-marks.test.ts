@@ -137,6 +137,26 @@ describe('while the table throttles marks', () => {
     expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([6, undefined])
   })
 
+  it('each throttled mark starts the minute again', async () => {
+    const world = setUp()
+    world.throttle(1000)
+    await world.relay([unorderedRow('earlier')])
+    await world.clock.advance(30_000)
+    world.store.put(orderedRow('g', 1))
+    expect(await relayInCrowd(world, 2, {}, 59_000)).toHaveLength(2)
+  })
+
+  it('it also sends four groups itself if only a receiver in its process met a throttled mark', async () => {
+    const world = setUp()
+    await world.relay(group(1, 30))
+    world.throttle(1000)
+    await world.relayRecords(world.hints.splice(0))
+    const names = ['a', 'b', 'c', 'd', 'e', 'f']
+    for (const name of names) world.store.put(orderedRow(name, 1))
+    await world.relay(names.map((name) => orderedRow(name, 2)))
+    expect(world.hints).toHaveLength(2)
+  })
+
   it('it hands over all groups while a destination is behind', async () => {
     const world = setUp()
     world.store.put(orderedRow('g', 1))
