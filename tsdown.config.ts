@@ -8,8 +8,8 @@ export default defineConfig([
     entry: {
       index: 'src/index.ts',
       relay: 'src/relay/index.ts',
-      'event-bridge': 'src/relay/event-bridge-publisher.ts',
-      'event-bridge-v2': 'src/relay/event-bridge-v2-publisher.ts',
+      'event-bridge': 'src/relay/publishers/event-bridge-publisher.ts',
+      'event-bridge-v2': 'src/relay/publishers/event-bridge-v2-publisher.ts',
       consumer: 'src/consumer/index.ts',
       worker: 'src/worker/index.ts',
       ops: 'src/ops/index.ts',

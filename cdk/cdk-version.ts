@@ -1,5 +1,5 @@
 import { Stack } from 'aws-cdk-lib'
-import { invalidSetting } from '../src/options.ts'
+import { invalidSetting } from '../src/base/options.ts'
 
 /** The constructs need this minor version of CDK 2. Any version may be installed beside the other entries. */
 const OLDEST_MINOR = 200

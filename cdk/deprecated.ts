@@ -1,5 +1,5 @@
-import { checkOptionsLeniently } from '../src/lenient-options.ts'
-import { invalidSetting } from '../src/options.ts'
+import { checkOptionsLeniently } from '../src/base/lenient-options.ts'
+import { invalidSetting } from '../src/base/options.ts'
 import { EventBridgeDestination } from './destinations/event-bridge-destination.ts'
 import type { OutboxDestination, OutboxRoute, PlainDestination } from './destinations/routes.ts'
 import { SqsDestination } from './destinations/sqs-destination.ts'

@@ -1,6 +1,6 @@
 import { Annotations } from 'aws-cdk-lib'
 import type { IConstruct } from 'constructs'
-import { checkOptionsLeniently } from '../src/lenient-options.ts'
+import { checkOptionsLeniently } from '../src/base/lenient-options.ts'
 
 type Allowed = Readonly<Record<string, true>>
 

@@ -2,7 +2,7 @@ import { ArnFormat, Stack } from 'aws-cdk-lib'
 import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
 import type { CfnFunction, IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
-import { SYSTEMS_PATH } from '../src/deployed-names.ts'
+import { SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
 import { ACTIONS, allow } from './grants.ts'
 import { withinPolicyLimits } from './operator-policies.ts'
 

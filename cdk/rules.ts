@@ -1,7 +1,7 @@
 import type { Construct } from 'constructs'
-import { VERIFIER } from '../src/deployed-settings.ts'
-import { OutboxError } from '../src/errors.ts'
-import type { RouteSetting } from '../src/settings.ts'
+import { OutboxError } from '../src/base/errors.ts'
+import { VERIFIER } from '../src/deployment/deployed-settings.ts'
+import type { RouteSetting } from '../src/deployment/settings.ts'
 
 /** A check of settings. The message says what is wrong and what to do. */
 export type Rule<Facts> = {

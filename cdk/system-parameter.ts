@@ -1,8 +1,8 @@
 import { ScopedAws, Stack } from 'aws-cdk-lib'
 import { type IStringParameter, StringParameter } from 'aws-cdk-lib/aws-ssm'
 import type { Construct } from 'constructs'
-import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployed-names.ts'
-import { describeLargeParameter } from '../src/deployed-sizes.ts'
+import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
+import { describeLargeParameter } from '../src/deployment/deployed-sizes.ts'
 import { deployedStack } from './stacks.ts'
 
 /**

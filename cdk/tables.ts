@@ -11,7 +11,7 @@ import {
 } from 'aws-cdk-lib/aws-dynamodb'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { Construct } from 'constructs'
-import { given } from '../src/options.ts'
+import { given } from '../src/base/options.ts'
 import { INDEX_WITHOUT_ID, OUTBOX_TABLE, type TableDefinition } from '../src/table/definition.ts'
 
 type TableSettings = {

@@ -1,4 +1,4 @@
-import { createEventBridgeV2Publisher } from '../src/relay/event-bridge-v2-publisher.ts'
+import { createEventBridgeV2Publisher } from '../src/relay/publishers/event-bridge-v2-publisher.ts'
 import { createFunctions } from './index.ts'
 
 /** Relay and sweeper of an outbox with an `EventBridgeV2Destination`. Other outboxes do not load its client. */

@@ -1,6 +1,6 @@
 import type { Request } from '@middy/core'
+import { invalidSetting } from '../src/base/options.ts'
 import { INSTRUMENTS, type Instrument } from '../src/consumer/middy.ts'
-import { invalidSetting } from '../src/options.ts'
 import { createPowertools, type Powertools } from './runtime/powertools.ts'
 
 /** A middleware for middy 5 or newer. @opaque */

@@ -1,9 +1,10 @@
-export type { Backoff } from './backoff.ts'
-export { type Clock, systemClock } from './clock.ts'
+export type { Backoff } from './base/backoff.ts'
+export { type Clock, systemClock } from './base/clock.ts'
+export { type ErrorCode, type ErrorDetails, isOutboxError, OutboxError, permanentError } from './base/errors.ts'
+export { consoleLogger, type Logger, type MetricKey, type Telemetry } from './base/telemetry.ts'
 export { METRICS, type OwnAction, type OwnItem, type OwnValue } from './deprecated/names.ts'
 export type { FailOutcome, Hold, PulledEvent, Puller, PullOptions } from './deprecated/pull/puller.ts'
 export type { LifeNote } from './deprecated/pulled-row.ts'
-export { type ErrorCode, type ErrorDetails, isOutboxError, OutboxError, permanentError } from './errors.ts'
 export type { Rerun } from './event/codec.ts'
 export { type DecodedBody, decodeBody } from './event/codec.ts'
 export {
@@ -50,4 +51,3 @@ export type {
 } from './outbox/item-forms.ts'
 export { LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition } from './table/definition.ts'
 export { type CreateTablesOptions, createTables } from './table/dynamo-create-tables.ts'
-export { consoleLogger, type Logger, type MetricKey, type Telemetry } from './telemetry.ts'

@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { RETRYABLE } from '../../src/errors.ts'
+import { RETRYABLE } from '../../src/base/errors.ts'
+import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
 import { encodeBody, RERUN_ATTRIBUTE } from '../../src/event/codec.ts'
-import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, OUTBOX_SERVICE } from '../../src/telemetry.ts'
 import build from '../../tsdown.config.ts'
 import { ENTRY_PAGES, type EntryPage, importName } from './entry-pages.ts'
 import { fence, link, quote, writeParts, writeRows } from './markdown.ts'
@@ -48,8 +48,8 @@ function readSources() {
   try {
     const types = readTypes(project)
     return {
-      errors: types.readConstant('src/errors.ts', 'RETRYABLE'),
-      metrics: types.readConstant('src/telemetry.ts', 'METRICS'),
+      errors: types.readConstant('src/base/errors.ts', 'RETRYABLE'),
+      metrics: types.readConstant('src/base/telemetry.ts', 'METRICS'),
       layout: placeSubjects(types, files, { Rerun: 'message.md' }),
       deprecated: new Map(Object.entries(files).map(([entry, file]) => [entry, readDeprecated(project, file)])),
     }

@@ -1,8 +1,8 @@
 import { Annotations, Duration } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
-import { invalidSetting } from '../../src/options.ts'
-import { VARIABLES } from '../../src/settings.ts'
+import { invalidSetting } from '../../src/base/options.ts'
+import { VARIABLES } from '../../src/deployment/settings.ts'
 
 /** A function that is defined in this app. `instanceof` would fail if the app contains two copies of the CDK. */
 type OwnFunction = IFunction & {

@@ -9,7 +9,7 @@ import {
   type QueueProps,
 } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { given } from '../../src/options.ts'
+import { given } from '../../src/base/options.ts'
 import { keepOnceCreated } from '../tables.ts'
 
 type ConsumerQueueProps = {

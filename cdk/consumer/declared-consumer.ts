@@ -1,6 +1,7 @@
 import { Annotations, Resource, Stack } from 'aws-cdk-lib'
 import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
+import { invalidSetting } from '../../src/base/options.ts'
 import {
   type ConsumerDeclaration,
   type ConsumerOutline,
@@ -8,10 +9,9 @@ import {
   handledTypes,
   outlineOf,
   type Selection,
-} from '../../src/declaration.ts'
-import { invalidSetting } from '../../src/options.ts'
-import { describePattern, patternsInHandlers } from '../../src/patterns.ts'
-import type { RouteSetting } from '../../src/settings.ts'
+} from '../../src/deployment/declaration.ts'
+import { describePattern, patternsInHandlers } from '../../src/deployment/patterns.ts'
+import type { RouteSetting } from '../../src/deployment/settings.ts'
 import { deployedStack, usesStackOf } from '../stacks.ts'
 
 /* What the constructs check if they know the options of `createConsumer`. */

@@ -6,11 +6,16 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import { EventSourceMapping, type IFunction, MetricType } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { Construct } from 'constructs'
-import { type ConsumerDeclaration, type ConsumerOutline, handledTypes, handlerNames } from '../../src/declaration.ts'
-import { given, invalidSetting } from '../../src/options.ts'
-import { consumerEnvironment, VARIABLES } from '../../src/settings.ts'
+import { given, invalidSetting } from '../../src/base/options.ts'
+import type { MetricKey } from '../../src/base/telemetry.ts'
+import {
+  type ConsumerDeclaration,
+  type ConsumerOutline,
+  handledTypes,
+  handlerNames,
+} from '../../src/deployment/declaration.ts'
+import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
-import type { MetricKey } from '../../src/telemetry.ts'
 import { isElsewhere, known } from '../destinations/routes.ts'
 import { ACTIONS, allow, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
 import { checkProps } from '../mistyped-props.ts'

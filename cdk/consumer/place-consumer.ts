@@ -1,7 +1,7 @@
 import { Annotations, Resource, Stack } from 'aws-cdk-lib'
 import { Construct } from 'constructs'
+import { invalidSetting } from '../../src/base/options.ts'
 import { sha256 } from '../../src/event/event.ts'
-import { invalidSetting } from '../../src/options.ts'
 import { isElsewhere } from '../destinations/routes.ts'
 import { deployedStack, isWithin, noteUse } from '../stacks.ts'
 import type { OutboxConsumerProps } from './outbox-consumer.ts'

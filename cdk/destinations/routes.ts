@@ -2,9 +2,9 @@ import { type IResource, type Stack, Token } from 'aws-cdk-lib'
 import type { IEventBus } from 'aws-cdk-lib/aws-events'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
-import { checkOptionsLeniently } from '../../src/lenient-options.ts'
-import { checkOptions, given, invalidSetting } from '../../src/options.ts'
-import type { DestinationSetting, RouteSetting } from '../../src/settings.ts'
+import { checkOptionsLeniently } from '../../src/base/lenient-options.ts'
+import { checkOptions, given, invalidSetting } from '../../src/base/options.ts'
+import type { DestinationSetting, RouteSetting } from '../../src/deployment/settings.ts'
 
 /** Where events are sent: a destination of this package, such as `SqsDestination`, or your own. */
 export type OutboxDestination = {

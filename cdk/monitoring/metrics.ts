@@ -1,9 +1,9 @@
 import { Duration } from 'aws-cdk-lib'
 import { type IMetric, MathExpression, Metric, type MetricOptions, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
-import { given } from '../../src/options.ts'
+import { given } from '../../src/base/options.ts'
+import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, metricDimensions } from '../../src/base/telemetry.ts'
 import { ALARM_OPERATION } from '../../src/table/definition.ts'
-import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, metricDimensions } from '../../src/telemetry.ts'
 
 /** The dimensions of a metric: the service that counts, and its table. */
 type MetricOwner = { readonly service: string; readonly tableName: string }

@@ -18,7 +18,7 @@ import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aw
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import { Asset } from 'aws-cdk-lib/aws-s3-assets'
 import type { Construct } from 'constructs'
-import { given, invalidSetting } from '../../src/options.ts'
+import { given, invalidSetting } from '../../src/base/options.ts'
 import { ACTIONS, acknowledge } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
 

@@ -3,9 +3,14 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import { EventSourceMapping, type IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, hintBatchSize } from '../../src/deployed-settings.ts'
-import { given } from '../../src/options.ts'
-import { VARIABLES } from '../../src/settings.ts'
+import { given } from '../../src/base/options.ts'
+import {
+  HINT_QUEUES,
+  HINT_VISIBILITY_SECONDS,
+  type HintSetting,
+  hintBatchSize,
+} from '../../src/deployment/deployed-settings.ts'
+import { VARIABLES } from '../../src/deployment/settings.ts'
 import { commonProps } from '../consumer/consumer-queue.ts'
 import { ACTIONS, acknowledgeRule, grantOnQueue, grantSend } from '../grants.ts'
 import { warnIfMappingMoves } from '../moved-construct.ts'

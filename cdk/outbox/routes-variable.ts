@@ -4,9 +4,9 @@ import { Annotations, Aspects, Reference, Stack, Stage, Token, Tokenization } fr
 import { type CfnFunction, Code, type Function as LambdaFunction, LayerVersion } from 'aws-cdk-lib/aws-lambda'
 import type { CfnQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { environmentBytes, estimatedBytes, MAX_ENVIRONMENT_BYTES } from '../../src/deployed-sizes.ts'
-import { type RoutesFile, splitRoutes } from '../../src/routes-file.ts'
-import { type RouteSetting, VARIABLES } from '../../src/settings.ts'
+import { environmentBytes, estimatedBytes, MAX_ENVIRONMENT_BYTES } from '../../src/deployment/deployed-sizes.ts'
+import { type RoutesFile, splitRoutes } from '../../src/deployment/routes-file.ts'
+import { type RouteSetting, VARIABLES } from '../../src/deployment/settings.ts'
 
 /** How the CDK writes a value of the deployment into a text. */
 const TOKEN = /(\$\{Token\[[^\]]+\]\})/

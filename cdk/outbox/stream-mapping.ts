@@ -8,7 +8,7 @@ import {
   StartingPosition,
 } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
-import { given } from '../../src/options.ts'
+import { given } from '../../src/base/options.ts'
 import { streamFilters } from '../../src/table/stream-filters.ts'
 import { acknowledge, grantStream } from '../grants.ts'
 

@@ -1,10 +1,10 @@
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { clientSettings } from '../../src/aws/client-settings.ts'
 import { createSqsClient } from '../../src/aws/sqs-client.ts'
-import { invalidSetting } from '../../src/options.ts'
-import { createEventBridgePublisher } from '../../src/relay/event-bridge-publisher.ts'
+import { invalidSetting } from '../../src/base/options.ts'
+import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../src/deployment/settings.ts'
 import { createSqsPublisher, type Publisher, type Route } from '../../src/relay/index.ts'
-import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../src/settings.ts'
+import { createEventBridgePublisher } from '../../src/relay/publishers/event-bridge-publisher.ts'
 
 /**
  * For each kind of destination, a function that creates its publisher. It gets what `bind` of the destination in the

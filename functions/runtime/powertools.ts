@@ -10,7 +10,7 @@ import {
   type MetricKey,
   metricDimensions,
   type Telemetry,
-} from '../../src/telemetry.ts'
+} from '../../src/base/telemetry.ts'
 
 export type Powertools = {
   readonly logger: Logger

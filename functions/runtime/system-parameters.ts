@@ -1,5 +1,5 @@
 import { paginateGetParametersByPath, type SSMClient } from '@aws-sdk/client-ssm'
-import { type Parameter, SYSTEMS_PATH } from '../../src/deployed-names.ts'
+import { type Parameter, SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
 
 /** All parameters that the constructs have written in this account and Region. Throws errors of the AWS SDK. */
 export async function readSystemParameters(client: SSMClient): Promise<readonly Parameter[]> {

@@ -1,8 +1,8 @@
 import { BatchGetItemCommand, type DynamoDBClient, type KeysAndAttributes } from '@aws-sdk/client-dynamodb'
-import { jitter } from '../backoff.ts'
-import type { Clock } from '../clock.ts'
-import { OutboxError } from '../errors.ts'
-import { pagesOf } from '../pages.ts'
+import { jitter } from '../base/backoff.ts'
+import type { Clock } from '../base/clock.ts'
+import { OutboxError } from '../base/errors.ts'
+import { pagesOf } from '../base/pages.ts'
 import type { AttributeItem } from './marshal.ts'
 
 /** The most keys in one `BatchGetItem`. */

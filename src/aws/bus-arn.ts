@@ -1,4 +1,4 @@
-import { invalidSetting } from '../options.ts'
+import { invalidSetting } from '../base/options.ts'
 
 const BUS_ARN = /^arn:aws[a-z0-9-]*:events:([a-z0-9-]+):\d{12}:event-busv2\/([A-Za-z0-9][\w.-]{0,255})\/[a-z0-9]{25}$/
 

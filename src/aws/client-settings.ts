@@ -1,7 +1,7 @@
 import { type ClientRequest, Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import type { Socket } from 'node:net'
-import { systemClock } from '../clock.ts'
+import { systemClock } from '../base/clock.ts'
 import { createTimeLimit } from './time-limit.ts'
 
 /** Two tries fit in the 5 s that relay and sweeper allow for a call. */

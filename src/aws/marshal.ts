@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import { OutboxError } from '../errors.ts'
-import { mapMembers } from '../members.ts'
+import { OutboxError } from '../base/errors.ts'
+import { mapMembers } from '../base/members.ts'
 
 /** An item, key or set of expression values in DynamoDB's own form. */
 export type AttributeItem = Readonly<Record<string, AttributeValue>>

@@ -1,5 +1,5 @@
 import type { AttributeValue, BatchStatementError, BatchStatementRequest } from '@aws-sdk/client-dynamodb'
-import { errorName, failureReason } from '../errors.ts'
+import { errorName, failureReason } from '../base/errors.ts'
 
 /** Anything between spaces and ASCII punctuation. */
 const WORD = /[^\s!-/:-@[-`{-~]+/g

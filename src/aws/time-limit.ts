@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events'
-import { repeatInBackground } from '../clock.ts'
+import { repeatInBackground } from '../base/clock.ts'
 
 const TICK_MS = 250
 

@@ -1,5 +1,5 @@
 import { setFlagsFromString } from 'node:v8'
-import { PACKAGE_VERSION } from '../version.ts'
+import { PACKAGE_VERSION } from '../base/version.ts'
 import { runCli } from './run-cli.ts'
 
 // Each request leaves garbage. In a long command, V8 would let it grow to several times the memory that is in use.

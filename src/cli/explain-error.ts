@@ -1,4 +1,4 @@
-import { errorName, isOutboxError } from '../errors.ts'
+import { errorName, isOutboxError } from '../base/errors.ts'
 
 /**
  * Describes an error in one line: what is wrong, and what to do. From an error of AWS it uses only the names of actions

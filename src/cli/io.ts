@@ -1,5 +1,5 @@
 import { SingleBar } from 'cli-progress'
-import type { Environment } from '../settings.ts'
+import type { Environment } from '../deployment/settings.ts'
 
 /** Everything that a command reads from its process, and writes to it. */
 export type Io = {

@@ -1,10 +1,10 @@
 import { CloudWatchClient, GetMetricStatisticsCommand } from '@aws-sdk/client-cloudwatch'
-import { systemClock } from '../clock.ts'
-import { STUCK } from '../deployed-settings.ts'
+import { systemClock } from '../base/clock.ts'
+import { isFifo } from '../base/options.ts'
+import { STUCK } from '../deployment/deployed-settings.ts'
+import type { Environment } from '../deployment/settings.ts'
 import { queueName } from '../ops/sqs-queues.ts'
 import type { OutboxSystem } from '../ops/system.ts'
-import { isFifo } from '../options.ts'
-import type { Environment } from '../settings.ts'
 import { withTimeout } from './client-settings.ts'
 
 const WINDOW_MS = 600_000

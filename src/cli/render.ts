@@ -1,8 +1,8 @@
 import Table from 'cli-table3'
+import { pagesOf } from '../base/pages.ts'
 import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
 import type { MaybeUnchecked } from '../ops/unchecked.ts'
 import { scanText } from '../ops/words.ts'
-import { pagesOf } from '../pages.ts'
 import type { Io } from './io.ts'
 
 /** Breaks text into lines between words. Cuts only words that are longer than a line. */

@@ -1,6 +1,6 @@
+import { given } from '../base/options.ts'
 import { nameInCounts } from '../ops/state-names.ts'
 import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
-import { given } from '../options.ts'
 import type { Io } from './io.ts'
 import { renderLines } from './render.ts'
 

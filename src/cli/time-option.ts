@@ -1,6 +1,6 @@
-import { systemClock } from '../clock.ts'
+import { systemClock } from '../base/clock.ts'
+import { readTypedTime } from '../base/time.ts'
 import { time } from '../ops/words.ts'
-import { readTypedTime } from '../time.ts'
 import type { Io } from './io.ts'
 
 /**

@@ -1,4 +1,4 @@
-import type { ConsumerOutline } from '../declaration.ts'
+import type { ConsumerOutline } from '../deployment/declaration.ts'
 import type { NewEvent } from '../event/event.ts'
 import type { Names } from '../ops/dead-letters/dead-item.ts'
 import type { DeadLetters } from '../ops/dead-letters/list-dead-letters.ts'

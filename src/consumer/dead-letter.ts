@@ -1,17 +1,17 @@
-import { waitSeconds } from '../backoff.ts'
+import { waitSeconds } from '../base/backoff.ts'
+import { given } from '../base/options.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
-import type { Exhausted } from '../ledger/decide-claim.ts'
-import type { Letter } from '../ledger/letter.ts'
-import { unavailable, wasDenied } from '../ledger/unavailable.ts'
-import { given } from '../options.ts'
 import {
   claimRequest,
   type HandlerRun,
   notWritten,
   type RunDependencies,
   type RunOutcome,
-} from './attempt/run-handler.ts'
+} from '../handler/run-handler.ts'
+import type { Exhausted } from '../ledger/decide-claim.ts'
+import type { Letter } from '../ledger/letter.ts'
+import { unavailable, wasDenied } from '../ledger/unavailable.ts'
 import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
 import { isExpiring, type Retention } from './retention.ts'
 

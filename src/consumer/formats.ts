@@ -1,8 +1,8 @@
 import { unescape as unescapeQuery } from 'node:querystring'
+import { isText } from '../base/options.ts'
 import { type DecodedBody, decodeEvent, timeText } from '../event/codec.ts'
 import { type Event, sha256 } from '../event/event.ts'
 import { NOT_JSON, type NumberReading, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
-import { isText } from '../options.ts'
 import type { SqsRecord } from './queue.ts'
 
 /** An event that `decode` returns. If another message has the same source and id, it is a duplicate. */

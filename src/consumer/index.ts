@@ -1,14 +1,8 @@
-export { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from '../backoff.ts'
+export { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from '../base/backoff.ts'
+export { permanentError } from '../base/errors.ts'
 export type { HandledType } from '../deprecated/names.ts'
 export { type PullWorkerOptions, runPullWorker } from '../deprecated/pull/run-pull-worker.ts'
-export { permanentError } from '../errors.ts'
 export type { LargeNumbers } from '../event/read-json.ts'
-export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
-export type { Ledger } from '../ledger/ledger.ts'
-export type { HandlerLogger } from './attempt/handler-logger.ts'
-export { type RetryLaterOptions, retryLater } from './attempt/retry-later.ts'
-export { type Consumer, type ConsumerOptions, createConsumer } from './consumer.ts'
-export type { Envelope } from './formats.ts'
 export {
   type Around,
   type Commit,
@@ -19,9 +13,15 @@ export {
   type HandlerContext,
   type HandlerOptions,
   on,
-} from './handler.ts'
+} from '../handler/handler.ts'
+export type { HandlerLogger } from '../handler/handler-logger.ts'
+export { type OnceOutcome, type ProcessOnceOptions, processOnce } from '../handler/process-once.ts'
+export { type RetryLaterOptions, retryLater } from '../handler/retry-later.ts'
+export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
+export type { Ledger } from '../ledger/ledger.ts'
+export { type Consumer, type ConsumerOptions, createConsumer } from './consumer.ts'
+export type { Envelope } from './formats.ts'
 export type { Decode, ForeignEvent, ReadingOptions } from './message.ts'
-export { type OnceOutcome, type ProcessOnceOptions, processOnce } from './process-once.ts'
 export type {
   BatchResponse,
   ConsumerQueue,

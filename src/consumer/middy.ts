@@ -1,5 +1,5 @@
-import { type Logger, type Telemetry, unfailing } from '../telemetry.ts'
-import type { Invocation } from './invocation.ts'
+import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
+import type { Invocation } from '../handler/invocation.ts'
 import type { LambdaContext, SqsRecord } from './queue.ts'
 
 /** What a consumer has to do if it runs on middy. Nothing here imports middy. */

@@ -1,7 +1,7 @@
-import type { RunDependencies } from './attempt/run.ts'
-import { type HandlerRun, type RunOutcome, runHandler } from './attempt/run-handler.ts'
-import type { Registry } from './handler.ts'
-import { refusing } from './jobs.ts'
+import type { Registry } from '../handler/handler.ts'
+import { refusing } from '../handler/jobs.ts'
+import type { RunDependencies } from '../handler/run.ts'
+import { type HandlerRun, type RunOutcome, runHandler } from '../handler/run-handler.ts'
 import type { Message } from './message.ts'
 
 /* SQS deletes an old message without a trace. So an event that would still have to wait then is given up before. */

@@ -1,5 +1,5 @@
-import { isFifo } from '../options.ts'
-import type { Invocation } from './invocation.ts'
+import { isFifo } from '../base/options.ts'
+import type { Invocation } from '../handler/invocation.ts'
 import type { Message } from './message.ts'
 import type { DeliveryDependencies } from './run-job.ts'
 import { deleteMessages, type KeptMessage, setVisibility } from './visibility.ts'

@@ -7,10 +7,10 @@ import {
   type SQSClient,
 } from '@aws-sdk/client-sqs'
 import { createSqsClient } from '../aws/sqs-client.ts'
-import { errorName } from '../errors.ts'
-import { withVariable } from '../first-use.ts'
-import { checkClient, checkOptions, checkQueuePair, checkQueueUrl, isFifo } from '../options.ts'
-import { VARIABLES } from '../settings.ts'
+import { errorName } from '../base/errors.ts'
+import { checkClient, checkOptions, checkQueuePair, checkQueueUrl, isFifo } from '../base/options.ts'
+import { withVariable } from '../deployment/first-use.ts'
+import { VARIABLES } from '../deployment/settings.ts'
 import type { ConsumerQueue, SqsAttribute, VisibilityOutcome } from './queue.ts'
 
 export type SqsQueueOptions = {

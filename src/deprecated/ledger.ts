@@ -1,4 +1,4 @@
-import type { Handler } from '../consumer/handler.ts'
+import type { Handler } from '../handler/handler.ts'
 import type { Claim, ClaimRequest } from '../ledger/decide-claim.ts'
 import type { ClaimOutcome, Ledger, LedgerWriteOutcome } from '../ledger/ledger.ts'
 

@@ -1,6 +1,6 @@
+import { METRICS as DECLARED, type MetricKey } from '../base/telemetry.ts'
 import type { StandardSchema } from '../event/define-event.ts'
 import type { InternalItem, InternalValue, InternalWrite } from '../outbox/item-forms.ts'
-import { METRICS as DECLARED, type MetricKey } from '../telemetry.ts'
 
 /** @deprecated Use `InternalWrite`. */
 export type OwnAction = InternalWrite

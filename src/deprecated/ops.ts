@@ -1,7 +1,8 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { createSqsClient } from '../aws/sqs-client.ts'
-import type { Clock } from '../clock.ts'
-import type { DeployedOutbox } from '../deployed-names.ts'
+import type { Clock } from '../base/clock.ts'
+import { checkClient, checkOptions, checkQueuePair, given, invalidSetting, isText } from '../base/options.ts'
+import type { DeployedOutbox } from '../deployment/deployed-names.ts'
 import type { HandlerState } from '../ledger/handlings.ts'
 import { failureKind as kindOfFailure } from '../ops/dead-letters/dead-item.ts'
 import { readDeadLetter } from '../ops/dead-letters/read-copy.ts'
@@ -13,7 +14,6 @@ import { resolveIds as completeIds } from '../ops/inspect/resolve-ids.ts'
 import type { RedriveOptions } from '../ops/named-options.ts'
 import type { ProgressOptions } from '../ops/progress.ts'
 import { type DeadLetterQueue as Queues, remove } from '../ops/sqs-queues.ts'
-import { checkClient, checkOptions, checkQueuePair, given, invalidSetting, isText } from '../options.ts'
 
 /** @deprecated Use `RedriveOptions`. */
 export type ActOptions = RedriveOptions

@@ -1,5 +1,5 @@
+import { given } from '../base/options.ts'
 import { decodeRerun, type Rerun } from '../event/codec.ts'
-import { given } from '../options.ts'
 import { noteOf, numberOf, type RowImage } from '../table/read-row.ts'
 import { type RowKey, workerShard } from '../table/row.ts'
 

@@ -1,4 +1,4 @@
-import { given } from '../options.ts'
+import { given } from '../base/options.ts'
 import type { StoredMessage } from '../testing/sqs/queue-state.ts'
 import type { WireEntry } from '../testing/sqs/sqs-rules.ts'
 

@@ -1,4 +1,4 @@
-import type { DestinationSetting, RouteSetting } from '../settings.ts'
+import type { DestinationSetting, RouteSetting } from '../deployment/settings.ts'
 
 /** In `OUTBOX_ROUTES`, `url` is the deprecated name of `queueUrl`, and `bus` that of `busName`. */
 export function withCurrentAddresses(route: RouteSetting): RouteSetting {

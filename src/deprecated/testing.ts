@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 import { scaledClock as createScaledClock, type TimeScale } from '../testing/clocks.ts'
 import type { FilterPattern } from '../testing/lambda/event-filter.ts'
 import { relayFilter } from '../testing/start-parts.ts'

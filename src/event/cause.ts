@@ -1,4 +1,4 @@
-import { given } from '../options.ts'
+import { given } from '../base/options.ts'
 import type { Event, NewEvent } from './event.ts'
 import { INHERITED, TRACEPARENT } from './inherited-headers.ts'
 import { isAttributeText, isExtension, isHeader } from './validate.ts'

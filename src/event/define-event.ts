@@ -1,4 +1,4 @@
-import { checkOptions } from '../options.ts'
+import { checkOptions } from '../base/options.ts'
 import type { NewEvent } from './event.ts'
 import { memberPath } from './json.ts'
 import { checkName, invalidEvent } from './validate.ts'

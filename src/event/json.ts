@@ -1,6 +1,6 @@
 import { types } from 'node:util'
-import { OutboxError } from '../errors.ts'
-import { isPlain } from '../members.ts'
+import { OutboxError } from '../base/errors.ts'
+import { isPlain } from '../base/members.ts'
 
 /**
  * The deepest nesting of `data`. EventBridge refuses 1,000 levels and counts its own envelope. Many JSON readers stop

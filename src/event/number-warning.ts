@@ -1,4 +1,4 @@
-import type { Logger } from '../telemetry.ts'
+import type { Logger } from '../base/telemetry.ts'
 import type { DecodedBody } from './codec.ts'
 import type { LargeNumbers, NumberReading } from './read-json.ts'
 

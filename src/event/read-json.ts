@@ -1,4 +1,4 @@
-import { invalidSetting } from '../options.ts'
+import { invalidSetting } from '../base/options.ts'
 
 /**
  * What a handler gets for a number that JavaScript would round, such as 9007199254740993. `'string'`: its exact digits.

@@ -1,6 +1,6 @@
 import { types } from 'node:util'
-import { OutboxError } from '../errors.ts'
-import { parseTime } from '../time.ts'
+import { OutboxError } from '../base/errors.ts'
+import { parseTime } from '../base/time.ts'
 import type { Cancel, NewEvent } from './event.ts'
 
 /** With the longest source, the key of a row then has about half of the 2,048 bytes that DynamoDB allows. */

@@ -1,6 +1,6 @@
 import type { Update } from '@aws-sdk/client-dynamodb'
-import { OutboxError } from '../errors.ts'
-import { given } from '../options.ts'
+import { OutboxError } from '../base/errors.ts'
+import { given } from '../base/options.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
 import { readHold, readPosition, readRows } from './dynamo-reads.ts'
 import { changeHold, type ItemChange, setPosition, tombstone, toUpdate, transact } from './dynamo-transactions.ts'

@@ -1,4 +1,4 @@
-import { nextTurn } from '../clock.ts'
+import { nextTurn } from '../base/clock.ts'
 
 type CoalesceOptions<Job, Answer> = {
   /** The most jobs in one request. */

@@ -1,6 +1,6 @@
-import { type Backoff, retryBackoff } from '../backoff.ts'
+import { type Backoff, retryBackoff } from '../base/backoff.ts'
+import type { Thrown } from '../base/thrown.ts'
 import { sourcedId } from '../event/event.ts'
-import type { Thrown } from '../thrown.ts'
 import { isExpired, type LedgerKey, type LedgerRow, NEVER } from './ledger-row.ts'
 import type { Ordered } from './open-index.ts'
 

@@ -1,9 +1,9 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../aws/marshal.ts'
-import { type ConsumerOutline, parseOutline } from '../declaration.ts'
+import { given, isText } from '../base/options.ts'
+import { PACKAGE_VERSION } from '../base/version.ts'
+import { type ConsumerOutline, parseOutline } from '../deployment/declaration.ts'
 import { sha256 } from '../event/event.ts'
-import { given, isText } from '../options.ts'
-import { PACKAGE_VERSION } from '../version.ts'
 import { readPartition } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, manifestKey } from './items.ts'
 

@@ -1,6 +1,6 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
-import { errorName } from '../errors.ts'
-import { isText } from '../options.ts'
+import { errorName } from '../base/errors.ts'
+import { isText } from '../base/options.ts'
 import { readItems, readPartition } from './dynamo-reads.ts'
 import { toUpdate } from './dynamo-transactions.ts'
 import { type Item, type LedgerTable, pauseKey } from './items.ts'

@@ -1,7 +1,7 @@
 import { type AttributeValue, QueryCommand, type QueryInput, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../aws/batch-read.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
-import { OutboxError } from '../errors.ts'
+import { OutboxError } from '../base/errors.ts'
 import {
   type Hold,
   holdKey,

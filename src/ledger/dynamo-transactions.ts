@@ -1,6 +1,6 @@
 import { TransactWriteItemsCommand, type Update } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../aws/marshal.ts'
-import { jitter } from '../backoff.ts'
+import { jitter } from '../base/backoff.ts'
 import { classifyError } from '../outbox/failures/classify-error.ts'
 import { type Hold, holdKey, type Item, type ItemKey, type LedgerTable, positionKey, tombstoneKey } from './items.ts'
 import { FOREVER, type LedgerKey } from './ledger-row.ts'

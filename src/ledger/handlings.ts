@@ -1,4 +1,4 @@
-import { OutboxError } from '../errors.ts'
+import { OutboxError } from '../base/errors.ts'
 import { type HistoryEntry, readHistory } from '../table/history.ts'
 import { isTombstone, readPartition } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, parsePartKey } from './items.ts'

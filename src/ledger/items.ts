@@ -1,5 +1,5 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 import { sha256 } from '../event/event.ts'
 import type { LedgerKey } from './ledger-row.ts'
 

@@ -1,7 +1,7 @@
+import { given, isText } from '../base/options.ts'
+import type { Thrown } from '../base/thrown.ts'
 import { causeOf } from '../event/cause.ts'
 import { type Event, sha256, uniqueId } from '../event/event.ts'
-import { given, isText } from '../options.ts'
-import type { Thrown } from '../thrown.ts'
 
 /**
  * One row of the ledger. It says what happened to one event in one handler. In the table, `pk` is the event id (of a

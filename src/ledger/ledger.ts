@@ -1,6 +1,6 @@
-import { jitter } from '../backoff.ts'
-import type { Clock } from '../clock.ts'
-import { given } from '../options.ts'
+import { jitter } from '../base/backoff.ts'
+import type { Clock } from '../base/clock.ts'
+import { given } from '../base/options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { InternalWrite } from '../outbox/item-forms.ts'
 import {

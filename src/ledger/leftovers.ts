@@ -1,4 +1,4 @@
-import { pagesOf } from '../pages.ts'
+import { pagesOf } from '../base/pages.ts'
 import { readPartition } from './dynamo-reads.ts'
 import { transact } from './dynamo-transactions.ts'
 import type { ItemKey, LedgerTable } from './items.ts'

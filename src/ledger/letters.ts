@@ -1,5 +1,5 @@
 import { KEYS_PER_READ } from '../aws/batch-read.ts'
-import { OutboxError } from '../errors.ts'
+import { OutboxError } from '../base/errors.ts'
 import { coalesce } from './coalesce.ts'
 import { type ClaimRequest, decideClaim, type Exhausted, idBeside } from './decide-claim.ts'
 import { raiseAlarm } from './dynamo-alarm.ts'

@@ -1,4 +1,4 @@
-import { errorName } from '../errors.ts'
+import { errorName } from '../base/errors.ts'
 
 /**
  * The ledger did not answer, or its answer was unclear. The write may have been applied. The next read of the row shows

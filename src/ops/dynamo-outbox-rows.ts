@@ -7,7 +7,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../aws/batch-read.ts'
 import { plainItem } from '../aws/marshal.ts'
-import { given } from '../options.ts'
+import { given } from '../base/options.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../table/heartbeat.ts'
 import { type GroupRange, groupQuery } from '../table/queries.ts'

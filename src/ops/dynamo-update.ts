@@ -5,7 +5,7 @@ import {
   type UpdateItemCommandInput,
 } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../aws/marshal.ts'
-import { errorName } from '../errors.ts'
+import { errorName } from '../base/errors.ts'
 import { itemKey, type RowKey } from '../table/row.ts'
 import type { HistoryEntry } from './inspect/row-summary.ts'
 

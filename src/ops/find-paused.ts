@@ -1,6 +1,6 @@
-import { handlerNames } from '../declaration.ts'
+import { HANDLER } from '../base/options.ts'
+import { handlerNames } from '../deployment/declaration.ts'
 import type { LedgerTable } from '../ledger/items.ts'
-import { HANDLER } from '../options.ts'
 import type { MaybeWarned } from './handler-names.ts'
 import {
   answersTo,

@@ -1,5 +1,5 @@
-import { handlerNames } from '../declaration.ts'
-import { OutboxError } from '../errors.ts'
+import { OutboxError } from '../base/errors.ts'
+import { handlerNames } from '../deployment/declaration.ts'
 import type { Manifest } from '../ledger/dynamo-manifests.ts'
 import { covers } from './system.ts'
 import type { Unchecked } from './unchecked.ts'

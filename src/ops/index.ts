@@ -1,4 +1,4 @@
-export type { DeployedOutbox } from '../deployed-names.ts'
+export type { DeployedOutbox } from '../deployment/deployed-names.ts'
 export {
   type ActOptions,
   type ActOutcome,

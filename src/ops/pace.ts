@@ -1,5 +1,5 @@
-import type { Clock } from '../clock.ts'
-import type { Range } from '../options.ts'
+import type { Clock } from '../base/clock.ts'
+import type { Range } from '../base/options.ts'
 
 /** The option `perSecond` of a rerun. */
 export const PER_SECOND: Range = { min: 1, max: 1000, default: 100, unit: 'events a second' }

@@ -1,4 +1,4 @@
-import { given, invalidSetting } from '../options.ts'
+import { given, invalidSetting } from '../base/options.ts'
 
 export type PageOptions = {
   /** Most items to return. */

@@ -1,6 +1,6 @@
+import { checkOptions, given, HANDLER, invalidSetting } from '../base/options.ts'
 import { endPause, listPauses, type Pause, setPause } from '../ledger/dynamo-pauses.ts'
 import type { LedgerTable } from '../ledger/items.ts'
-import { checkOptions, given, HANDLER, invalidSetting } from '../options.ts'
 import { findPaused, type KnownNames } from './find-paused.ts'
 import { warnBeforePause } from './inspect/in-flight.ts'
 import { signature } from './inspect/row-summary.ts'

@@ -1,4 +1,4 @@
-import { invalidSetting } from '../options.ts'
+import { invalidSetting } from '../base/options.ts'
 import { covers } from './system.ts'
 
 /** One name, or a list that selects each of its names. A comma is part of a name. */

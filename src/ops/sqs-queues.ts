@@ -7,10 +7,10 @@ import {
   SendMessageBatchCommand,
   type SQSClient,
 } from '@aws-sdk/client-sqs'
-import { type Clock, systemClock } from '../clock.ts'
-import { errorName } from '../errors.ts'
-import { isFifo } from '../options.ts'
-import { pagesOf } from '../pages.ts'
+import { type Clock, systemClock } from '../base/clock.ts'
+import { errorName } from '../base/errors.ts'
+import { isFifo } from '../base/options.ts'
+import { pagesOf } from '../base/pages.ts'
 
 /** A queue and its dead-letter queue, both FIFO or both standard. */
 export type DeadLetterQueue = {

@@ -1,10 +1,10 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
-import { type Clock, systemClock } from '../clock.ts'
-import { isHandlerList } from '../declaration.ts'
+import { type Clock, systemClock } from '../base/clock.ts'
+import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText } from '../base/options.ts'
+import { isHandlerList } from '../deployment/declaration.ts'
 import { checkName } from '../event/validate.ts'
 import type { LedgerTable } from '../ledger/items.ts'
-import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText } from '../options.ts'
 import { workerShards } from '../table/row.ts'
 import { type DeadLetterQueue, queueName } from './sqs-queues.ts'
 

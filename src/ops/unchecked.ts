@@ -1,4 +1,4 @@
-import { errorName } from '../errors.ts'
+import { errorName } from '../base/errors.ts'
 
 /** Collects what a call could not look at, each as "what: why". Its result then says so. */
 export type Unchecked = Set<string>

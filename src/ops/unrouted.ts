@@ -1,4 +1,4 @@
-import { handledTypes } from '../declaration.ts'
+import { handledTypes } from '../deployment/declaration.ts'
 import { isSameQueue } from '../table/sent.ts'
 import type { RouteOutline } from '../table/stored-routes.ts'
 import type { WiredConsumer, Wiring } from './wiring.ts'

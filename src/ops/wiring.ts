@@ -1,4 +1,4 @@
-import { handlerNames } from '../declaration.ts'
+import { handlerNames } from '../deployment/declaration.ts'
 import { type Manifest, readManifests } from '../ledger/dynamo-manifests.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { isSameQueue } from '../table/sent.ts'

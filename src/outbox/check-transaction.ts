@@ -1,7 +1,7 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { type AttributeItem, isAttributeItem } from '../aws/marshal.ts'
-import { OutboxError } from '../errors.ts'
-import { given } from '../options.ts'
+import { OutboxError } from '../base/errors.ts'
+import { given } from '../base/options.ts'
 import type { AttributeWrite, ClientKind, ClientWrite } from './item-forms.ts'
 
 /** Limits of `TransactWriteItems`. https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/transaction-apis.html */

@@ -1,7 +1,7 @@
-import { OutboxError } from '../errors.ts'
+import { OutboxError } from '../base/errors.ts'
+import { invalidSetting } from '../base/options.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { checkCancel } from '../event/validate.ts'
-import { invalidSetting } from '../options.ts'
 import { snapshot, snapshotEvent } from './snapshot.ts'
 
 /** Collects the actions and events of one transaction. Nothing is written before the outermost `collect` ends. */

@@ -10,9 +10,9 @@ import {
 import { createDynamoClient } from '../aws/dynamo-client.ts'
 import { isAttributeItem, unmarshalNative } from '../aws/marshal.ts'
 import { withTimeLimit } from '../aws/time-limit.ts'
-import { OutboxError } from '../errors.ts'
+import { OutboxError } from '../base/errors.ts'
+import { checkClient, invalidSetting } from '../base/options.ts'
 import { SEQUENCE_DIGITS } from '../event/event.ts'
-import { checkClient, invalidSetting } from '../options.ts'
 import { isOrderedKey, itemKey, type RowKey } from '../table/row.ts'
 import type { Session } from './commit.ts'
 import {

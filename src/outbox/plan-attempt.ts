@@ -1,8 +1,8 @@
 import { marshalItem } from '../aws/marshal.ts'
+import { given } from '../base/options.ts'
 import { encodeBody } from '../event/codec.ts'
 import { formatSequence } from '../event/event.ts'
 import { invalidEvent } from '../event/validate.ts'
-import { given } from '../options.ts'
 import {
   eventRowKey,
   GRACE_MS,

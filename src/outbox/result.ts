@@ -1,5 +1,5 @@
+import { given } from '../base/options.ts'
 import type { Cancel, EventKey } from '../event/event.ts'
-import { given } from '../options.ts'
 import { rowKey } from '../table/row.ts'
 import type { Call, Draft } from './call.ts'
 import type { CancelResult, CommitResult, EnqueuedEvent } from './commit.ts'

@@ -1,8 +1,8 @@
 import { types } from 'node:util'
+import { isPlain } from '../base/members.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { jsonText } from '../event/json.ts'
 import { checkCancel, validateEvent } from '../event/validate.ts'
-import { isPlain } from '../members.ts'
 
 /** Deeper than the deepest item of DynamoDB, also as AttributeValues. What lies below is refused later. */
 const MAX_DEPTH = 100

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 
 /**
  * Runs `work` when all earlier work with one of the same names has had its turn. At `deadline` (ms of the clock), it

@@ -1,6 +1,6 @@
+import { checkOptionsLeniently } from '../base/lenient-options.ts'
+import { checkOptions, given, invalidSetting, isText } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
-import { checkOptionsLeniently } from '../lenient-options.ts'
-import { checkOptions, given, invalidSetting, isText } from '../options.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import type { RouteOutline } from '../table/stored-routes.ts'
 

@@ -1,4 +1,4 @@
-import { checkRecords } from '../options.ts'
+import { checkRecords } from '../base/options.ts'
 import { receiveHints } from './hints/receive-hints.ts'
 import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
 import { relayInserts } from './relay-inserts.ts'

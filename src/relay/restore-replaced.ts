@@ -1,4 +1,4 @@
-import { errorName } from '../errors.ts'
+import { errorName } from '../base/errors.ts'
 import { type ReplacedRow, readReplaced } from '../table/replaced-row.ts'
 import type { RelayRun } from './run.ts'
 import type { StreamRecord } from './stream-record.ts'

@@ -1,9 +1,9 @@
-import { jitter } from '../backoff.ts'
-import { type Clock, nextTurn } from '../clock.ts'
-import { errorName } from '../errors.ts'
-import type { Logger, Telemetry } from '../telemetry.ts'
+import { jitter } from '../base/backoff.ts'
+import { type Clock, nextTurn } from '../base/clock.ts'
+import { errorName } from '../base/errors.ts'
+import type { Logger, Telemetry } from '../base/telemetry.ts'
+import type { TimeBudget } from '../base/time-budget.ts'
 import type { OutgoingMessage, Publisher, PublishOutcome } from './destinations.ts'
-import type { TimeBudget } from './time-budget.ts'
 
 /**
  * How many requests to one destination run at once. Each can have 1 MiB, and the SDK copies it. All of them need far

@@ -4,8 +4,8 @@ import {
   type TableDescription,
   UpdateTableCommand,
 } from '@aws-sdk/client-dynamodb'
-import { errorName } from '../errors.ts'
-import { invalidSetting } from '../options.ts'
+import { errorName } from '../base/errors.ts'
+import { invalidSetting } from '../base/options.ts'
 import { createTableInput, describeIndex, indexInput, isRightIndex, type TableDefinition } from './definition.ts'
 
 /**

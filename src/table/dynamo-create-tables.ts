@@ -6,9 +6,9 @@ import {
   type TableDescription,
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb'
-import { type Clock, systemClock } from '../clock.ts'
-import { errorName, OutboxError } from '../errors.ts'
-import { checkClient, checkOptions, invalidSetting } from '../options.ts'
+import { type Clock, systemClock } from '../base/clock.ts'
+import { errorName, OutboxError } from '../base/errors.ts'
+import { checkClient, checkOptions, invalidSetting } from '../base/options.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition, tableDifference } from './definition.ts'
 
 export type CreateTablesOptions = {

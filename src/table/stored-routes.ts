@@ -1,7 +1,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import { isText } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
-import { isText } from '../options.ts'
 import type { RowImage } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
 

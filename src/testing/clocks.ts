@@ -1,6 +1,6 @@
-import { type Clock, nextTurn, systemClock } from '../clock.ts'
-import { checkOptionsLeniently } from '../lenient-options.ts'
-import { invalidSetting } from '../options.ts'
+import { type Clock, nextTurn, systemClock } from '../base/clock.ts'
+import { checkOptionsLeniently } from '../base/lenient-options.ts'
+import { invalidSetting } from '../base/options.ts'
 
 /** A clock that moves only when you call `advance`. */
 export type ManualClock = Clock & {

@@ -1,5 +1,5 @@
 import { type DynamoDBClient, paginateScan } from '@aws-sdk/client-dynamodb'
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 import { createRelay } from '../relay/relay.ts'
 import type { RelayOptions } from '../relay/run.ts'
 import { OUTBOX_TABLE } from '../table/definition.ts'

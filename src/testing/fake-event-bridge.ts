@@ -1,4 +1,4 @@
-import { checkOptions } from '../options.ts'
+import { checkOptions } from '../base/options.ts'
 import { inMemory, type ServiceFault } from './fake-client.ts'
 import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda/lambda-events.ts'
 

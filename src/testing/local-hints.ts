@@ -1,4 +1,4 @@
-import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, RELAY } from '../deployed-settings.ts'
+import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, RELAY } from '../deployment/deployed-settings.ts'
 import type { HintQueues } from '../relay/hints/hint.ts'
 import { createSqsHints } from '../relay/hints/sqs-hints.ts'
 import type { Connections, FunctionCode } from './lambda/connect-sources.ts'

@@ -1,5 +1,5 @@
 import { clearTimeout, setTimeout } from 'node:timers'
-import type { Clock } from '../clock.ts'
+import type { Clock } from '../base/clock.ts'
 
 /** Taken at import, because the fake timers of a test runner also replace the functions of this module. */
 const REAL = { start: setTimeout, end: clearTimeout }

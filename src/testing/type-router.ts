@@ -1,5 +1,5 @@
-import { type ConsumerOutline, deriveRoutes, handledTypes } from '../declaration.ts'
-import { createPool } from '../pool.ts'
+import { createPool } from '../base/pool.ts'
+import { type ConsumerOutline, deriveRoutes, handledTypes } from '../deployment/declaration.ts'
 import {
   compileRoutes,
   type Forwarder,

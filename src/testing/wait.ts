@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks'
-import { isOutboxError, OutboxError } from '../errors.ts'
-import { checkOptionsLeniently } from '../lenient-options.ts'
-import { given } from '../options.ts'
+import { isOutboxError, OutboxError } from '../base/errors.ts'
+import { checkOptionsLeniently } from '../base/lenient-options.ts'
+import { given } from '../base/options.ts'
 import { realSleep } from './real-time.ts'
 
 export type WaitOptions = {

@@ -1,6 +1,6 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
+import { relayGroup } from '../engine/groups/relay-group.ts'
 import { formatSequence } from '../event/event.ts'
-import { relayGroup } from '../relay/groups/relay-group.ts'
 import type { Destination, RelayRun } from '../relay/run.ts'
 import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'

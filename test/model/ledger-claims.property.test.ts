@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { DEFAULT_BACKOFF } from '../../src/backoff.ts'
+import { DEFAULT_BACKOFF } from '../../src/base/backoff.ts'
 import type { Claim } from '../../src/ledger/decide-claim.ts'
 import { createClaims } from '../../src/ledger/ledger.ts'
 import { NEVER } from '../../src/ledger/ledger-row.ts'

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { it } from 'vitest'
-import { on } from '../../src/consumer/handler.ts'
 import type { Event } from '../../src/event/event.ts'
+import { on } from '../../src/handler/handler.ts'
 import { replay } from '../../src/ops/index.ts'
 import { rowKey } from '../../src/table/row.ts'
 import { bodyFor } from '../support/identity.ts'

@@ -2,7 +2,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { onTestFinished, vi } from 'vitest'
-import { SYSTEMS_PATH } from '../../src/deployed-names.ts'
+import { SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
 import { connectCommand } from './command-line.ts'
 import { openOnCall, type Service } from './on-call.ts'
 

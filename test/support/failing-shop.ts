@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import { on } from '../../src/consumer/handler.ts'
+import { on } from '../../src/handler/handler.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { openOnCall, type Service } from './on-call.ts'
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../src/clock.ts'
+import type { Clock } from '../../src/base/clock.ts'
 import type { OutgoingMessage, Publisher, PublishOutcome } from '../../src/relay/destinations.ts'
 
 const DEDUPLICATION_MS = 5 * 60_000

@@ -1,4 +1,4 @@
-import type { Clock } from '../../src/clock.ts'
+import type { Clock } from '../../src/base/clock.ts'
 import { createDynamoStore, fromItem } from '../../src/ledger/dynamo-ledger.ts'
 import { manifestKey } from '../../src/ledger/items.ts'
 import type { LedgerKey, LedgerRow } from '../../src/ledger/ledger-row.ts'

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { readRelaySettings } from '../../src/settings.ts'
+import { readRelaySettings } from '../../src/deployment/settings.ts'
 import type { Resource } from './cdk.ts'
 
 export type Resources = Readonly<Record<string, Resource>>

@@ -1,4 +1,4 @@
-import { createDynamoRowStore } from '../../src/relay/dynamo-row-store.ts'
+import { createDynamoRowStore } from '../../src/engine/dynamo-row-store.ts'
 import type { RowImage } from '../../src/table/read-row.ts'
 import type { RowKey } from '../../src/table/row.ts'
 import type { RowStore } from '../../src/table/row-store.ts'

@@ -1,6 +1,6 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { unmarshall } from '@aws-sdk/util-dynamodb'
-import { systemClock } from '../../src/clock.ts'
+import { systemClock } from '../../src/base/clock.ts'
 import type { NewEvent } from '../../src/event/event.ts'
 import { createOutbox } from '../../src/outbox/create-outbox.ts'
 import { createSweeper } from '../../src/relay/sweep/sweeper.ts'

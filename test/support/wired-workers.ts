@@ -1,6 +1,6 @@
 import type { SQSClient } from '@aws-sdk/client-sqs'
-import { type HandlerContext, on } from '../../src/consumer/handler.ts'
 import type { Event } from '../../src/event/event.ts'
+import { type HandlerContext, on } from '../../src/handler/handler.ts'
 import { createLedger } from '../../src/ledger/dynamo-ledger.ts'
 import type { WorkerOptions } from '../../src/worker/worker.ts'
 import { createWire } from './wire.ts'

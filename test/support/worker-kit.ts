@@ -1,7 +1,7 @@
+import type { MetricKey } from '../../src/base/telemetry.ts'
 import type { NewEvent } from '../../src/event/event.ts'
 import { createLedger } from '../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../src/outbox/create-outbox.ts'
-import type { MetricKey } from '../../src/telemetry.ts'
 import { createManualClock } from '../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { runWorker, type WorkerOptions } from '../../src/worker/worker.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { retryBackoff } from '../../src/backoff.ts'
+import { retryBackoff } from '../../src/base/backoff.ts'
 
 describe('retryBackoff', () => {
   it('doubles from the first delay to the cap', () => {

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import { systemClock } from '../../src/clock.ts'
+import { systemClock } from '../../src/base/clock.ts'
 
 describe('systemClock.sleep', () => {
   it('rejects with the reason of its signal, at once, and leaves no timer behind', async () => {

@@ -1,11 +1,11 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
-import { readDeployedOutboxes } from '../../src/deployed-names.ts'
-import { environmentBytes } from '../../src/deployed-sizes.ts'
+import { readDeployedOutboxes } from '../../src/deployment/deployed-names.ts'
+import { environmentBytes } from '../../src/deployment/deployed-sizes.ts'
+import { patternsInRoutes } from '../../src/deployment/patterns.ts'
+import { splitRoutes } from '../../src/deployment/routes-file.ts'
 import { checkSystem } from '../../src/ops/system.ts'
-import { patternsInRoutes } from '../../src/patterns.ts'
-import { splitRoutes } from '../../src/routes-file.ts'
 
 const NAMES = {
   name: 'shipping',

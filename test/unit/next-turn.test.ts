@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import { nextTurn } from '../../src/clock.ts'
+import { nextTurn } from '../../src/base/clock.ts'
 
 afterEach(() => void vi.unstubAllGlobals())
 

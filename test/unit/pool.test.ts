@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createPool, eachAtOnce } from '../../src/pool.ts'
+import { createPool, eachAtOnce } from '../../src/base/pool.ts'
 
 const ITEMS = [1, 2, 3, 4, 5, 6, 7]
 const turn = () => new Promise((resolve) => setImmediate(resolve))

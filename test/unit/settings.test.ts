@@ -5,7 +5,7 @@ import {
   type RelaySettings,
   readRelaySettings,
   relayEnvironment,
-} from '../../src/settings.ts'
+} from '../../src/deployment/settings.ts'
 
 const RELAY: RelaySettings = {
   tableName: 'outbox',

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { readDeployedOutboxes } from '../../src/deployed-names.ts'
+import { readDeployedOutboxes } from '../../src/deployment/deployed-names.ts'
 import { readJson } from '../support/pages.ts'
 
 const outbox = (outboxTable: string) =>

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { readTypedTime } from '../../src/time.ts'
+import { readTypedTime } from '../../src/base/time.ts'
 
 const NOW = Date.parse('2027-03-10T12:00:00Z')
 const read = (text: string, direction?: 'future') => new Date(readTypedTime('--at', text, NOW, direction)).toISOString()

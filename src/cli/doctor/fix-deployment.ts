@@ -1,7 +1,7 @@
 import { UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
 import { UpdateEventSourceMappingCommand } from '@aws-sdk/client-lambda'
 import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
-import { errorName } from '../../errors.ts'
+import { errorName } from '../../base/errors.ts'
 import type { Finding, Fix } from '../../ops/doctor/deployment.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
 import { createLambdaClient } from './lambda-client.ts'

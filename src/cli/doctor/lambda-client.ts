@@ -1,5 +1,5 @@
 import { LambdaClient } from '@aws-sdk/client-lambda'
-import { systemClock } from '../../clock.ts'
+import { systemClock } from '../../base/clock.ts'
 import { withTimeout } from '../client-settings.ts'
 
 /** Lambda's management calls share 15 requests a second in an account and Region. Ten leave some for a deployment. */

@@ -6,7 +6,7 @@ import {
   paginateDescribeAlarms,
 } from '@aws-sdk/client-cloudwatch'
 import { GetTopicAttributesCommand, SNSClient } from '@aws-sdk/client-sns'
-import { errorName } from '../../errors.ts'
+import { errorName } from '../../base/errors.ts'
 import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
 import { withTimeout } from '../client-settings.ts'
 

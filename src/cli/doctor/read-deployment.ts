@@ -6,9 +6,11 @@ import {
   paginateListEventSourceMappings,
 } from '@aws-sdk/client-lambda'
 import { GetQueueAttributesCommand, type SQSClient } from '@aws-sdk/client-sqs'
-import { systemClock } from '../../clock.ts'
-import type { DeployedOutbox } from '../../deployed-names.ts'
-import { errorName } from '../../errors.ts'
+import { systemClock } from '../../base/clock.ts'
+import { errorName } from '../../base/errors.ts'
+import { pagesOf } from '../../base/pages.ts'
+import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
 import type {
   ConsumerFacts,
   Deployment,
@@ -20,8 +22,6 @@ import type {
 } from '../../ops/doctor/deployment.ts'
 import { readPulse } from '../../ops/inspect/status.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
-import { pagesOf } from '../../pages.ts'
-import { VARIABLES } from '../../settings.ts'
 import { describeIndex, describeKeys } from '../../table/definition.ts'
 import { createLambdaClient } from './lambda-client.ts'
 import { readAlarms, readTopics } from './read-alarms.ts'

@@ -1,4 +1,4 @@
-import type { ConsumerOutline } from '../../declaration.ts'
+import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { usageError } from '../io.ts'
 
 /** One consumer of a template. `id` stands in its logical ids where the built template has `Consumer`. */

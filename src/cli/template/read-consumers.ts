@@ -2,7 +2,12 @@ import { spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { pathToFileURL } from 'node:url'
-import { type ConsumerDeclaration, type ConsumerOutline, checkDeclaration, outlineOf } from '../../declaration.ts'
+import {
+  type ConsumerDeclaration,
+  type ConsumerOutline,
+  checkDeclaration,
+  outlineOf,
+} from '../../deployment/declaration.ts'
 import { loaderOf } from '../../testing/lambda/loader.ts'
 import { usageError } from '../io.ts'
 

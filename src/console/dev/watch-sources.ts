@@ -1,6 +1,6 @@
 import { relative } from 'node:path'
 import { watch } from 'chokidar'
-import type { Clock } from '../../clock.ts'
+import type { Clock } from '../../base/clock.ts'
 
 const SOURCE = /\.[cm]?[jt]sx?$/
 const IGNORED = /(^|[\\/])(node_modules|dist|cdk\.out|\.[^\\/]+)([\\/]|$)/

@@ -1,3 +1,4 @@
+import { given } from '../../base/options.ts'
 import { failureKind } from '../../ops/dead-letters/dead-item.ts'
 import type { Concern } from '../../ops/inspect/concern.ts'
 import { holdText, pauseText } from '../../ops/inspect/concerns.ts'
@@ -6,7 +7,6 @@ import type { OutboxStatus } from '../../ops/inspect/status.ts'
 import type { PauseState } from '../../ops/pause.ts'
 import { covers } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
-import { given } from '../../options.ts'
 
 /** One line of the banner: something to fix, with all that follows from it. */
 export type Cause = {

@@ -1,3 +1,4 @@
+import { given } from '../../base/options.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
 import { nextTry } from '../../ledger/state.ts'
 import { namesOf } from '../../ops/dead-letters/dead-item.ts'
@@ -12,7 +13,6 @@ import { type EventView, showEvent } from '../../ops/inspect/show-event.ts'
 import { nameInOutbox } from '../../ops/state-names.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { MaybeUnchecked } from '../../ops/unchecked.ts'
-import { given } from '../../options.ts'
 import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from '../api.ts'
 import { describeState, stackOf, statesOf, worstState } from '../describe-state.ts'
 

@@ -1,3 +1,4 @@
+import { given } from '../../base/options.ts'
 import { isName } from '../../event/validate.ts'
 import { scanRows } from '../../ops/dynamo-outbox-rows.ts'
 import { readRoutes } from '../../ops/dynamo-routes.ts'
@@ -5,7 +6,6 @@ import type { GroupRef } from '../../ops/forget/select.ts'
 import { type GroupView, hasGroup, showGroup } from '../../ops/inspect/show-group.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
-import { given } from '../../options.ts'
 import type { Answers, DevTools } from '../api.ts'
 import { uncheckedIn } from './event-details.ts'
 

@@ -6,8 +6,8 @@ import {
   TransactGetItemsCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb'
-import type { Clock } from '../../clock.ts'
-import { errorName, OutboxError } from '../../errors.ts'
+import type { Clock } from '../../base/clock.ts'
+import { errorName, OutboxError } from '../../base/errors.ts'
 import { formatSequence } from '../../event/event.ts'
 import { type Change, guardedUpdate } from '../../table/guard.ts'
 import { groupQuery, pairRead, shardQuery } from '../../table/queries.ts'

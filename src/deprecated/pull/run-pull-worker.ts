@@ -1,4 +1,4 @@
-import { invalidSetting } from '../../options.ts'
+import { invalidSetting } from '../../base/options.ts'
 import { runWorker, type WorkerOptions } from '../../worker/worker.ts'
 import { currentParts } from '../ledger.ts'
 import type { Puller } from './puller.ts'

@@ -1,5 +1,5 @@
+import { given } from '../../base/options.ts'
 import { hasFailed, stateOf } from '../../ledger/state.ts'
-import { given } from '../../options.ts'
 import type { CheckedSystem } from '../system.ts'
 import { type DeadItem, itemState } from './dead-item.ts'
 import { holdsBehind, stalledHolds } from './holds.ts'

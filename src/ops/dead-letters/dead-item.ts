@@ -1,6 +1,6 @@
+import { given } from '../../base/options.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { OpenState } from '../../ledger/state.ts'
-import { given } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'
 

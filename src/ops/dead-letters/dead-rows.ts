@@ -1,6 +1,6 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
-import { pagesOf } from '../../pages.ts'
-import { eachAtOnce } from '../../pool.ts'
+import { pagesOf } from '../../base/pages.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, keyText, type RowKey } from '../../table/row.ts'
 import { type IndexedRow, indexedRows, readSummaries } from '../dynamo-outbox-rows.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'

@@ -1,6 +1,6 @@
+import { checkOptionsLeniently } from '../../base/lenient-options.ts'
+import { given } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
-import { checkOptionsLeniently } from '../../lenient-options.ts'
-import { given } from '../../options.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { readPastedSelection } from '../inspect/resolve-ids.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'

@@ -1,5 +1,5 @@
+import { HANDLER } from '../../base/options.ts'
 import { isGivenUp } from '../../ledger/state.ts'
-import { HANDLER } from '../../options.ts'
 import { readRow } from '../dynamo-outbox-rows.ts'
 import { eventIdOf, mayHaveOtherId } from '../inspect/find-event.ts'
 import type { RowSummary } from '../inspect/row-summary.ts'

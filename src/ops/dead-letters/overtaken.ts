@@ -1,7 +1,7 @@
+import { isFifo } from '../../base/options.ts'
 import { formatSequence } from '../../event/event.ts'
 import { groupAt, placeOf } from '../../ledger/open-index.ts'
 import { isActive, stateOf } from '../../ledger/state.ts'
-import { isFifo } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import { groupRows } from '../dynamo-outbox-rows.ts'
 import { lastWith, typesIn } from '../handler-names.ts'

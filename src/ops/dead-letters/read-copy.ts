@@ -1,11 +1,11 @@
 import type { Message } from '@aws-sdk/client-sqs'
+import { given } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'
-import { roundFrom } from '../../event/hashed-id.ts'
 import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
 import type { Letter } from '../../ledger/letter.ts'
-import { given } from '../../options.ts'
+import { roundFrom } from '../../old-formats/hashed-id.ts'
 
 /** What a message in a dead-letter queue says about itself. */
 export type CopyFacts = {

@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { isOutboxError } from '../../errors.ts'
+import { isOutboxError } from '../../base/errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import { type Mark, markRedriven, moveHandling, recordAct, reopen, tidy } from '../../ledger/change-handling.ts'
 import { type Handling, readEvent, readHandling } from '../../ledger/handlings.ts'

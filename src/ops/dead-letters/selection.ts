@@ -1,4 +1,4 @@
-import { checkOptions, invalidSetting, isText } from '../../options.ts'
+import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 import { anyOf, checkSeveral, type Several, valuesOf } from '../several.ts'
 import { covers } from '../system.ts'
 import { type DeadItem, failureKind } from './dead-item.ts'

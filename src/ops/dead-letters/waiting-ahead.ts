@@ -1,7 +1,7 @@
+import { isFifo } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { OpenEntry } from '../../ledger/list-open.ts'
 import { groupHash } from '../../ledger/open-index.ts'
-import { isFifo } from '../../options.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { type CheckedSystem, consumerOf, ledgers } from '../system.ts'
 import type { DeadItem } from './dead-item.ts'

@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { isFifo } from '../../options.ts'
+import { isFifo } from '../../base/options.ts'
 import { countMessages, type DeadLetterQueue, receive, release } from '../sqs-queues.ts'
 import { groupOf } from './read-copy.ts'
 

@@ -1,4 +1,4 @@
-import { METRICS } from '../../telemetry.ts'
+import { METRICS } from '../../base/telemetry.ts'
 import { type AlarmFacts, type Deployment, type Finding, notChecked, type TopicFacts } from './deployment.ts'
 
 /** Each fault that stops events must raise an alarm, and the alarm must reach somebody. */

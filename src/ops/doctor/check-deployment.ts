@@ -1,4 +1,4 @@
-import { VARIABLES } from '../../settings.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
 import { checkAlarms } from './check-alarms.ts'
 import { checkHints } from './check-hints.ts'
 import { checkQueueMapping, checkRelayMapping } from './check-mappings.ts'

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
-import { memberOf } from '../../errors.ts'
-import { isText } from '../../options.ts'
-import { VARIABLES } from '../../settings.ts'
+import { memberOf } from '../../base/errors.ts'
+import { isText } from '../../base/options.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
 import { type StreamFilter, streamFilters } from '../../table/stream-filters.ts'
 import type { Deployment, Finding } from './deployment.ts'
 

@@ -1,5 +1,5 @@
-import { HINT_QUEUES, type HintSetting, hintBatchSize } from '../../deployed-settings.ts'
-import { VARIABLES } from '../../settings.ts'
+import { HINT_QUEUES, type HintSetting, hintBatchSize } from '../../deployment/deployed-settings.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
 import { checkHintMapping } from './check-mappings.ts'
 import { type Deployment, type Finding, missing } from './deployment.ts'
 

@@ -1,4 +1,4 @@
-import { VARIABLES } from '../../settings.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
 import { type ConsumerFacts, type Finding, missing, type QueueFacts } from './deployment.ts'
 
 /** The highest values that SQS allows. */

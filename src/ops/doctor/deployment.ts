@@ -1,4 +1,4 @@
-import type { DeployedOutbox } from '../../deployed-names.ts'
+import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
 import type { IndexFacts } from '../../table/definition.ts'
 
 /** A deployment as plain data, for `checkDeployment`. A resource that does not exist is undefined. */

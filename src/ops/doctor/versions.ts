@@ -1,6 +1,6 @@
-import { errorName } from '../../errors.ts'
+import { errorName } from '../../base/errors.ts'
+import { PACKAGE_VERSION } from '../../base/version.ts'
 import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
-import { PACKAGE_VERSION } from '../../version.ts'
 import { readHeartbeats } from '../dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
 import { readDeployed } from '../wiring.ts'

@@ -1,6 +1,6 @@
+import { given } from '../../base/options.ts'
 import type { Handling } from '../../ledger/handlings.ts'
 import { isGivenUp, type State, stateOf } from '../../ledger/state.ts'
-import { given } from '../../options.ts'
 import type { RowState } from '../../table/row.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
 import type { FoundEvent } from '../inspect/find-event.ts'

@@ -1,7 +1,7 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { plainItem } from '../../aws/marshal.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import { decodeBody } from '../../event/codec.ts'
-import { eachAtOnce } from '../../pool.ts'
 import { itemKey, KEEP_CANCELED_SECONDS, type RowKey } from '../../table/row.ts'
 import { type TimerRow, timerRowKey } from '../../table/timer-row.ts'
 import { type FoundRow, foundRow, readRow, readTableSize, scanItems } from '../dynamo-outbox-rows.ts'

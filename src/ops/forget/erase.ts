@@ -1,4 +1,4 @@
-import { OutboxError } from '../../errors.ts'
+import { OutboxError } from '../../base/errors.ts'
 import { forgetHandling, writeTombstone } from '../../ledger/change-handling.ts'
 import type { Handling } from '../../ledger/handlings.ts'
 import { isActive } from '../../ledger/state.ts'

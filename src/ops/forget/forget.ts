@@ -1,5 +1,5 @@
-import { checkOptions, given } from '../../options.ts'
-import { eachAtOnce } from '../../pool.ts'
+import { checkOptions, given } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import { wakeHolds } from '../dead-letters/holds.ts'
 import { checkRef, type EventRef, type FoundEvent } from '../inspect/find-event.ts'
 import { NO_LEDGER } from '../inspect/list-retries.ts'

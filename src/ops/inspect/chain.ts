@@ -1,6 +1,6 @@
+import { given } from '../../base/options.ts'
 import type { HandlerState, LedgerEvent } from '../../ledger/handlings.ts'
 import type { EventNames, WrittenEvent } from '../../ledger/ledger-row.ts'
-import { given } from '../../options.ts'
 import type { RowState } from '../../table/row.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
 import { readEverywhere } from '../ledger/read-event.ts'

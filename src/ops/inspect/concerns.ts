@@ -1,5 +1,5 @@
-import { errorName } from '../../errors.ts'
-import { given, isFifo } from '../../options.ts'
+import { errorName } from '../../base/errors.ts'
+import { given, isFifo } from '../../base/options.ts'
 import type { HeldGroup } from '../dead-letters/stored-letters.ts'
 import type { PauseState } from '../pause.ts'
 import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../sqs-queues.ts'

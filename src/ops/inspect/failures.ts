@@ -1,4 +1,4 @@
-import { given } from '../../options.ts'
+import { given } from '../../base/options.ts'
 import { type DeadItem, failureKind } from '../dead-letters/dead-item.ts'
 import { type HeldGroup, heldGroups, readStored } from '../dead-letters/stored-letters.ts'
 import { openEntries } from '../ledger/open-lists.ts'

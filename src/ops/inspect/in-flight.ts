@@ -1,4 +1,4 @@
-import { IN_FLIGHT } from '../../deployed-settings.ts'
+import { IN_FLIGHT } from '../../deployment/deployed-settings.ts'
 import type { QueueDepth } from '../sqs-queues.ts'
 import { count } from '../words.ts'
 import type { Concern } from './concern.ts'

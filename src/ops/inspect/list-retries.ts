@@ -1,7 +1,7 @@
+import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { OpenEntry } from '../../ledger/list-open.ts'
 import { nextTry } from '../../ledger/state.ts'
-import { checkOptions, given, invalidSetting, isText } from '../../options.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'

@@ -1,6 +1,6 @@
-import { OutboxError } from '../../errors.ts'
-import { checkOptions, invalidSetting } from '../../options.ts'
-import { eachAtOnce } from '../../pool.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import {
   ALL_DEAD_SHARDS,
   ALL_PENDING_SHARDS,

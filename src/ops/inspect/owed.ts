@@ -1,7 +1,7 @@
+import { given } from '../../base/options.ts'
 import type { Handling } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { isDone, stateOf } from '../../ledger/state.ts'
-import { given } from '../../options.ts'
 import { destinationHash } from '../../table/sent.ts'
 import { eventIn, firstDelivery } from '../replay/select-row.ts'
 import { type NameInHandler, nameInHandler } from '../state-names.ts'

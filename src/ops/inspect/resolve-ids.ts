@@ -1,5 +1,5 @@
-import { OutboxError } from '../../errors.ts'
-import { given, invalidSetting, isText } from '../../options.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { given, invalidSetting, isText } from '../../base/options.ts'
 import type { Selection } from '../dead-letters/selection.ts'
 import { readEverywhere } from '../ledger/read-event.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'

@@ -1,6 +1,6 @@
+import { eachAtOnce } from '../../base/pool.ts'
 import type { Handling } from '../../ledger/handlings.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
-import { eachAtOnce } from '../../pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
 import { eachCopy } from '../dead-letters/each-copy.ts'
 import type { Copy } from '../dead-letters/judge-copy.ts'

@@ -1,7 +1,7 @@
+import { checkOptions, given, inRange } from '../../base/options.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import { isDead, isDone, nextTry } from '../../ledger/state.ts'
-import { checkOptions, given, inRange } from '../../options.ts'
 import type { DeadItem } from '../dead-letters/dead-item.ts'
 import type { Copy } from '../dead-letters/judge-copy.ts'
 import { storedLetter } from '../dead-letters/stored-letters.ts'

@@ -1,6 +1,6 @@
+import { isFifo } from '../../base/options.ts'
 import { readMemory } from '../../ledger/dynamo-reads.ts'
 import { isDone } from '../../ledger/state.ts'
-import { isFifo } from '../../options.ts'
 import { scanItems } from '../dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'

@@ -1,4 +1,4 @@
-import { errorName } from '../../errors.ts'
+import { errorName } from '../../base/errors.ts'
 import type { CheckedSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { readVerifierState } from '../verify/dynamo-verifier-state.ts'

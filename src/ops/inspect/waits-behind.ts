@@ -1,6 +1,6 @@
+import { given, isFifo } from '../../base/options.ts'
 import { firstInHold } from '../../ledger/dynamo-reads.ts'
 import { isDone, openState, stateOf } from '../../ledger/state.ts'
-import { given, isFifo } from '../../options.ts'
 import { rowNames } from '../../table/row.ts'
 import { type Names, namesOf } from '../dead-letters/dead-item.ts'
 import { groupRows } from '../dynamo-outbox-rows.ts'

@@ -1,4 +1,4 @@
-import { errorName } from '../../errors.ts'
+import { errorName } from '../../base/errors.ts'
 import { readUnfinished, unfinishedNote } from '../replay/unfinished.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'

@@ -1,5 +1,5 @@
 import { GetItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
-import { given } from '../../options.ts'
+import { given } from '../../base/options.ts'
 import { numberOf } from '../../table/read-row.ts'
 import { itemKey } from '../../table/row.ts'
 import { type Attributes, type ItemUpdate, numberValue, updateItem } from '../dynamo-update.ts'

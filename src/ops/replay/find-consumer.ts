@@ -1,5 +1,5 @@
-import { OutboxError } from '../../errors.ts'
-import { invalidSetting } from '../../options.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { invalidSetting } from '../../base/options.ts'
 import { answersTo, consumerPart, didYouMean, handlersOf } from '../handler-names.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'

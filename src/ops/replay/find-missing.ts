@@ -1,6 +1,6 @@
-import { OutboxError } from '../../errors.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
 import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/state.ts'
-import { given } from '../../options.ts'
 import { lastWith, typesIn, WHY_UNKNOWN } from '../handler-names.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'

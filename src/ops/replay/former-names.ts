@@ -1,4 +1,4 @@
-import { handlerNames } from '../../declaration.ts'
+import { handlerNames } from '../../deployment/declaration.ts'
 import { handlersOf, hasHandler, lastWith, typesIn } from '../handler-names.ts'
 import type { WiredConsumer } from '../wiring.ts'
 import { ranUntil } from './ledger-memory.ts'

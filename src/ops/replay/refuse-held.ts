@@ -1,5 +1,5 @@
-import { OutboxError } from '../../errors.ts'
-import { given } from '../../options.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
 import { openEntries } from '../ledger/open-lists.ts'
 import { anyOf } from '../several.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'

@@ -1,6 +1,6 @@
+import { checkOptions, HANDLER, inRange, invalidSetting } from '../../base/options.ts'
 import { type Event, sha256 } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
-import { checkOptions, HANDLER, inRange, invalidSetting } from '../../options.ts'
 import type { ScanConsent } from '../inspect/list-rows.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'

@@ -1,6 +1,6 @@
+import { OutboxError } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
 import { withHidden } from '../../deprecated/hidden.ts'
-import { OutboxError } from '../../errors.ts'
-import { given } from '../../options.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { readTableSize } from '../dynamo-outbox-rows.ts'
 import { checkReceiver, lastWith, type MaybeWarned, typesIn } from '../handler-names.ts'

@@ -1,6 +1,6 @@
+import { isFifo } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import { placeInHold, stateOf } from '../../ledger/state.ts'
-import { isFifo } from '../../options.ts'
-import { eachAtOnce } from '../../pool.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
 import { typesIn } from '../handler-names.ts'

@@ -1,5 +1,5 @@
+import { given } from '../../base/options.ts'
 import { type Event, uniqueId } from '../../event/event.ts'
-import { given } from '../../options.ts'
 import { keyOf, numberOf, type RowImage, textOf, textsOf } from '../../table/read-row.ts'
 import { type RowKey, rowNames, rowState } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'

@@ -1,6 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
-import { OutboxError } from '../../errors.ts'
+import { OutboxError } from '../../base/errors.ts'
 import { VERIFIER_PK } from '../../table/definition.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { numberValue, updateItem } from '../dynamo-update.ts'

@@ -1,5 +1,5 @@
-import { OutboxError } from '../../errors.ts'
-import { eachAtOnce } from '../../pool.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { count } from '../words.ts'

@@ -1,4 +1,4 @@
-import { given } from '../../options.ts'
+import { given } from '../../base/options.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import type { UnknownReason } from './deliveries.ts'
 

@@ -1,5 +1,5 @@
-import { given } from '../../options.ts'
-import { eachAtOnce } from '../../pool.ts'
+import { given } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import { type EarlierLoss, stillLost } from './accept.ts'
 import type { Check, Loss } from './check.ts'
 import type { KeptEvent } from './deliveries.ts'

@@ -1,5 +1,5 @@
-import { handlerNames } from '../../declaration.ts'
-import { pagesOf } from '../../pages.ts'
+import { pagesOf } from '../../base/pages.ts'
+import { handlerNames } from '../../deployment/declaration.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'
 import { scanItems } from '../dynamo-outbox-rows.ts'

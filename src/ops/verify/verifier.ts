@@ -1,4 +1,4 @@
-import { VERIFIER } from '../../deployed-settings.ts'
+import { VERIFIER } from '../../deployment/deployed-settings.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { type Check, openCheck } from './check.ts'
 import { readVerifierState, type StoredState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'

@@ -1,6 +1,6 @@
 import { plainItem } from '../../aws/marshal.ts'
-import { memberOf, OutboxError } from '../../errors.ts'
-import { given } from '../../options.ts'
+import { memberOf, OutboxError } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
 import type { Call } from '../call.ts'
 import type { CommitOutcome, CommitResult, Session } from '../commit.ts'
 import type { Attempt, Findings } from '../plan-attempt.ts'

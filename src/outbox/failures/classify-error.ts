@@ -1,5 +1,5 @@
-import { errorName, memberOf } from '../../errors.ts'
-import { given } from '../../options.ts'
+import { errorName, memberOf } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
 
 /** What a canceled transaction says about one of its actions. */
 type CancellationReason = { readonly code: string; readonly item?: Readonly<Record<string, unknown>> }

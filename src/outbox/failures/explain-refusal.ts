@@ -1,5 +1,5 @@
-import { errorName, memberOf } from '../../errors.ts'
-import { DEV_VARIABLE } from '../../settings.ts'
+import { errorName, memberOf } from '../../base/errors.ts'
+import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 

@@ -1,7 +1,7 @@
 import { plainItem } from '../../aws/marshal.ts'
+import { repeatedEvent } from '../../old-formats/hashed-row.ts'
 import { rowState } from '../../table/row.ts'
 import type { Call } from '../call.ts'
-import { repeatedEvent } from '../hashed-row.ts'
 import type { StoredEvent } from '../plan-attempt.ts'
 import type { RowAction } from '../row-action.ts'
 import { type CancelState, cancelStateOf } from '../timers/cancel-row.ts'

@@ -1,4 +1,4 @@
-import { OutboxError } from '../../errors.ts'
+import { OutboxError } from '../../base/errors.ts'
 import type { Cancel, TimerKey } from '../../event/event.ts'
 import { invalidEvent, type ValidEvent } from '../../event/validate.ts'
 import { timerRowKey } from '../../table/timer-row.ts'

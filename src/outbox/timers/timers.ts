@@ -1,5 +1,5 @@
 import { plainItem } from '../../aws/marshal.ts'
-import { given } from '../../options.ts'
+import { given } from '../../base/options.ts'
 import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../../table/row.ts'
 import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../../table/timer-row.ts'
 import type { Call } from '../call.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, invalidSetting, isText } from '../../options.ts'
+import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 import { keyText, type RowKey } from '../../table/row.ts'
 
 /**

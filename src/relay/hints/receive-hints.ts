@@ -1,8 +1,8 @@
-import { errorName } from '../../errors.ts'
+import { errorName } from '../../base/errors.ts'
+import { relayGroup } from '../../engine/groups/relay-group.ts'
 import { formatSequence } from '../../event/event.ts'
 import { keyText } from '../../table/row.ts'
 import { fireTimers } from '../fire-timers.ts'
-import { relayGroup } from '../groups/relay-group.ts'
 import type { RelayRun } from '../run.ts'
 import { mergeHints, readHint } from './hint.ts'
 

@@ -1,5 +1,5 @@
 import { SendMessageCommand, type SQSClient } from '@aws-sdk/client-sqs'
-import { checkClient, checkOptions, checkQueueUrl, invalidSetting, isFifo } from '../../options.ts'
+import { checkClient, checkOptions, checkQueueUrl, invalidSetting, isFifo } from '../../base/options.ts'
 import type { HintQueues } from './hint.ts'
 
 export type SqsHintsOptions = {

@@ -1,11 +1,11 @@
-import { errorName } from '../../errors.ts'
-import { createPool } from '../../pool.ts'
+import { errorName } from '../../base/errors.ts'
+import { createPool } from '../../base/pool.ts'
+import type { ShardCursor } from '../../engine/sweep-index.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import { ALL_WAITING_SHARDS } from '../../table/row.ts'
 import { fireTimers, untilDue } from '../fire-timers.ts'
 import { NEAR_MS, sendWakeUps } from '../hints/send-hints.ts'
 import type { RelayRun } from '../run.ts'
-import type { ShardCursor } from './sweep-index.ts'
 
 /** More than one, so that a slow request does not delay the next timers. */
 const CONCURRENT_MOMENTS = 3

@@ -1,16 +1,10 @@
-import { errorName, OutboxError } from '../../errors.ts'
-import { given } from '../../options.ts'
-import { createPool } from '../../pool.ts'
-import type { IndexEntry } from '../../table/queries.ts'
-import type { RowImage } from '../../table/read-row.ts'
-import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
-import { routesHash } from '../../table/stored-routes.ts'
-import { PACKAGE_VERSION } from '../../version.ts'
-import { ACTIVE_MS, mayRead, relayGroup } from '../groups/relay-group.ts'
-import { openLane, relayRows } from '../relay-rows.ts'
-import { createRowPages } from '../row-pages.ts'
-import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
-import type { InvocationContext } from '../stream-record.ts'
+import { errorName, OutboxError } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
+import { createPool } from '../../base/pool.ts'
+import { PACKAGE_VERSION } from '../../base/version.ts'
+import { ACTIVE_MS, mayRead, relayGroup } from '../../engine/groups/relay-group.ts'
+import { openLane, relayRows } from '../../engine/relay-rows.ts'
+import { createRowPages } from '../../engine/row-pages.ts'
 import {
   ALL_CURSORS,
   isHeldUp,
@@ -20,7 +14,13 @@ import {
   planSweep,
   type ShardCursor,
   type SweepWork,
-} from './sweep-index.ts'
+} from '../../engine/sweep-index.ts'
+import type { IndexEntry } from '../../table/queries.ts'
+import type { RowImage } from '../../table/read-row.ts'
+import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
+import { routesHash } from '../../table/stored-routes.ts'
+import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
+import type { InvocationContext } from '../stream-record.ts'
 import { sweepTimers } from './sweep-timers.ts'
 
 /**

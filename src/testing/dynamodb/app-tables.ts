@@ -5,7 +5,7 @@ import {
   type KeySchemaElement,
   type ScalarAttributeType,
 } from '@aws-sdk/client-dynamodb'
-import { checkOptions, invalidSetting, isText } from '../../options.ts'
+import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 
 /** The names of the partition key and, if there is one, the sort key. `at:N` is a number, `hash:B` is bytes, others are text. */
 type Keys = readonly string[]

@@ -1,5 +1,5 @@
 import { BatchExecuteStatementCommand, DeleteItemCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { errorName } from '../../errors.ts'
+import { errorName } from '../../base/errors.ts'
 
 const KEY = { pk: { S: 'probe' }, sk: { S: 'probe' } }
 

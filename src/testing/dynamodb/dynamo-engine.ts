@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { createServer, type Server } from 'node:net'
 import { dirname, join } from 'node:path'
-import { OutboxError } from '../../errors.ts'
+import { OutboxError } from '../../base/errors.ts'
 
 export type Engine = {
   readonly endpoint: string

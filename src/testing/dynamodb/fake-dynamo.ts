@@ -6,8 +6,8 @@ import {
   type TableDescription,
   type UpdateTimeToLiveInput,
 } from '@aws-sdk/client-dynamodb'
-import type { Clock } from '../../clock.ts'
-import { checkOptions, invalidSetting } from '../../options.ts'
+import type { Clock } from '../../base/clock.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../table/definition.ts'
 import { createManualClock } from '../clocks.ts'
 import { inMemory, type ServiceFault } from '../fake-client.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, invalidSetting } from '../../options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import type { LocalQueue, LocalQueueInfo } from '../sqs/local-queue.ts'
 import type { Source } from '../wait.ts'
 import { connectionEnvironment, type LocalAwsConnection, streamArnOf } from './connection.ts'

@@ -1,4 +1,4 @@
-import { invalidSetting } from '../../options.ts'
+import { invalidSetting } from '../../base/options.ts'
 
 /**
  * A pattern of Lambda's event filtering: nested objects that end in lists of rules. A rule is a value, `prefix`,

@@ -1,6 +1,6 @@
-import type { Clock } from '../../clock.ts'
-import { REPORT, type Reporter } from '../../consumer/local-report.ts'
-import { errorName } from '../../errors.ts'
+import type { Clock } from '../../base/clock.ts'
+import { errorName } from '../../base/errors.ts'
+import { REPORT, type Reporter } from '../../handler/local-report.ts'
 import type { LambdaContext, LambdaHandler } from './lambda-events.ts'
 
 /** One invocation of a function. */

@@ -1,5 +1,5 @@
-import type { Clock } from '../../clock.ts'
-import { given } from '../../options.ts'
+import type { Clock } from '../../base/clock.ts'
+import { given } from '../../base/options.ts'
 import { createWaker } from '../clocks.ts'
 import type { LocalQueue } from '../sqs/local-queue.ts'
 import type { StoredMessage } from '../sqs/queue-state.ts'

@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import type { Source } from '../wait.ts'
 import type { InvokeOutcome, LocalFunction } from './function.ts'
 

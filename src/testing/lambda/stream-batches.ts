@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import type { FilterPattern } from './event-filter.ts'
 import type { InvokeOutcome, LocalFunction } from './function.ts'
 import type { StreamEvent, StreamRecord } from './lambda-events.ts'

@@ -1,6 +1,6 @@
 import { SQSClient } from '@aws-sdk/client-sqs'
-import type { Clock } from '../../clock.ts'
-import { checkOptions } from '../../options.ts'
+import type { Clock } from '../../base/clock.ts'
+import { checkOptions } from '../../base/options.ts'
 import { createManualClock } from '../clocks.ts'
 import { clientSettings } from '../fake-client.ts'
 import type { LocalQueue } from './local-queue.ts'

@@ -1,4 +1,4 @@
-import { invalidSetting } from '../../options.ts'
+import { invalidSetting } from '../../base/options.ts'
 import type { QueueDepth } from './queue-state.ts'
 
 type LateCounts = {

@@ -1,6 +1,6 @@
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
-import type { Clock } from '../../clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import { listen } from '../dynamodb/dynamo-engine.ts'
 import { createQueueRegistry, type QueueRegistry } from './local-queue.ts'
 import { createQueue, listQueues, SQS_ACTIONS, type SqsAnswer, type SqsInput } from './sqs-actions.ts'

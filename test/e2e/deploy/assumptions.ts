@@ -10,7 +10,7 @@ import {
   PutItemCommand,
   TransactWriteItemsCommand,
 } from '@aws-sdk/client-dynamodb'
-import { thrownReason } from '../../../src/errors.ts'
+import { thrownReason } from '../../../src/base/errors.ts'
 import { type Item, type Prepared, STATEMENT_CASES, type Tables } from './statement-cases.ts'
 import { changesOf, shapeOf } from './statement-shape.ts'
 

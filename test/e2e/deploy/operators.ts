@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
-import { systemClock } from '../../../src/clock.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'

@@ -13,7 +13,7 @@ import {
 import { DeleteCommand, DynamoDBDocumentClient, PutCommand, paginateScan } from '@aws-sdk/lib-dynamodb'
 import { ConfirmationRequested, SOURCE } from '../../../examples/shop/src/events.ts'
 import type { Order } from '../../../examples/shop/src/place-order.ts'
-import { systemClock } from '../../../src/clock.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { createOutbox } from '../../../src/index.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'
 import { outbox } from './outbox-command.ts'

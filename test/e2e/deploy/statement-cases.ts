@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { type AttributeValue, type DynamoDBClient, PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../../src/aws/marshal.ts'
-import { systemClock } from '../../../src/clock.ts'
+import { systemClock } from '../../../src/base/clock.ts'
+import { describeThrown } from '../../../src/base/thrown.ts'
+import { openLane, relayRows } from '../../../src/engine/relay-rows.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/decide-claim.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 import { FOREVER, NEVER } from '../../../src/ledger/ledger-row.ts'
 import { fireTimers } from '../../../src/relay/fire-timers.ts'
-import { openLane, relayRows } from '../../../src/relay/relay-rows.ts'
 import { beginRun, wireRelay } from '../../../src/relay/run.ts'
-import { describeThrown } from '../../../src/thrown.ts'
 import { keyOfRow, REGION, type RowOptions, unorderedRow } from '../../support/outbox-rows.ts'
 
 /*

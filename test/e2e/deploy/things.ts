@@ -7,7 +7,7 @@ import {
 } from '@aws-sdk/client-cloudformation'
 import { DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { DeleteQueueCommand, GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
-import { errorName, thrownReason } from '../../../src/errors.ts'
+import { errorName, thrownReason } from '../../../src/base/errors.ts'
 import { eventually, pace, run } from './shell.ts'
 
 /** Something that the test creates in the account. */

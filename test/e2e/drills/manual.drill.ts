@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { systemClock } from '../../../src/clock.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { MINUTE } from '../../support/on-call.ts'
 import { readPages } from '../../support/pages.ts'

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
-import { type Clock, systemClock } from '../../../src/clock.ts'
+import { type Clock, systemClock } from '../../../src/base/clock.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { fault } from '../../../src/testing/sqs/sqs-rules.ts'

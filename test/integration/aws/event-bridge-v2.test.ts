@@ -10,7 +10,7 @@ import type {
 } from '@aws-sdk/client-eventbridgev2'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { openBody } from '../../../src/consumer/formats.ts'
-import { createEventBridgeV2Publisher } from '../../../src/relay/event-bridge-v2-publisher.ts'
+import { createEventBridgeV2Publisher } from '../../../src/relay/publishers/event-bridge-v2-publisher.ts'
 
 /** The codec of the client's own protocol. */
 const { cbor } = createRequire(import.meta.resolve('@aws-sdk/client-eventbridgev2'))('@smithy/core/cbor')

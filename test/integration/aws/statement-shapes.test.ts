@@ -1,15 +1,15 @@
 import { globSync, readFileSync } from 'node:fs'
 import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
+import { describeThrown } from '../../../src/base/thrown.ts'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
+import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
 import type { Claim } from '../../../src/ledger/decide-claim.ts'
 import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
 import { NEVER } from '../../../src/ledger/ledger-row.ts'
-import { createDynamoRowStore } from '../../../src/relay/dynamo-row-store.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo, type FakeDynamo, type FakeDynamoOptions } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { describeThrown } from '../../../src/thrown.ts'
 import { type CaseResult, checkStatements } from '../../e2e/deploy/assumptions.ts'
 import { shapeOf } from '../../e2e/deploy/statement-shape.ts'
 import { openFailingShop } from '../../support/failing-shop.ts'
@@ -136,7 +136,7 @@ describe('the first part of the deployment test', { timeout: 30_000 }, () => {
     expect(places.toSorted(), `${HOW_TO_ADD} Let this test use the new place too, and list it here.`).toEqual([
       ...Array(2).fill('src/aws/execute-statements.ts'),
       'src/ledger/dynamo-ledger.ts',
-      'src/relay/dynamo-row-store.ts',
+      'src/engine/dynamo-row-store.ts',
       'src/table/guard.ts',
       ...Array(2).fill('src/table/transitions.ts'),
     ])

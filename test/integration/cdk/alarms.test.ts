@@ -3,7 +3,7 @@ import { Match, type Template } from 'aws-cdk-lib/assertions'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { type OutboxConsumerProps, TransactionalOutbox } from '../../../cdk/index.ts'
-import { METRICS, METRICS_NAMESPACE } from '../../../src/telemetry.ts'
+import { METRICS, METRICS_NAMESPACE } from '../../../src/base/telemetry.ts'
 import { proves } from '../../support/cases.ts'
 import { type Resource, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
 

@@ -19,7 +19,7 @@ import {
   ROUTES_RULES,
   type RoutesFacts,
 } from '../../../cdk/rules.ts'
-import { given } from '../../../src/options.ts'
+import { given } from '../../../src/base/options.ts'
 import { proves } from '../../support/cases.ts'
 import { createApp, someFunction } from '../../support/cdk.ts'
 

@@ -7,7 +7,7 @@ import type { Context } from 'aws-lambda'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { createVerifier } from '../../../functions/runtime/create-verifier.ts'
-import { VERIFIER } from '../../../src/deployed-settings.ts'
+import { VERIFIER } from '../../../src/deployment/deployed-settings.ts'
 import { redrive } from '../../../src/ops/index.ts'
 import {
   createApp,

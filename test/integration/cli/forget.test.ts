@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { on } from '../../../src/consumer/handler.ts'
-import { permanentError } from '../../../src/errors.ts'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo } from '../../support/dynamo.ts'

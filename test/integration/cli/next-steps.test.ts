@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { on } from '../../../src/consumer/handler.ts'
-import { permanentError } from '../../../src/errors.ts'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'

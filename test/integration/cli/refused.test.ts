@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vite
 import { renderStatus } from '../../../src/cli/commands/status.ts'
 import { explainError } from '../../../src/cli/explain-error.ts'
 import { EXIT } from '../../../src/cli/io.ts'
-import { SYSTEMS_PATH } from '../../../src/deployed-names.ts'
+import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { judgeStatus } from '../../../src/ops/inspect/concerns.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { awsError, networkError } from '../../support/faults.ts'

@@ -72,11 +72,11 @@ it('does not load changed code after the end', async () => {
 })
 
 it.each([
-  ['src/pool.ts src/pages.ts', ['src/pool.ts', 'src/pages.ts'], []],
-  ['src/pool.ts ./src/pool.ts', ['./src/pool.ts'], []],
-  ['src/pool.ts -- src/pages.ts', ['src/pool.ts'], ['src/pages.ts']],
-  ['src/pool.ts src/pages.ts node app.js', ['src/pool.ts', 'src/pages.ts'], ['node', 'app.js']],
-  ['src/pool.ts -- npm start -- x.ts', ['src/pool.ts'], ['npm', 'start', '--', 'x.ts']],
+  ['src/base/pool.ts src/base/pages.ts', ['src/base/pool.ts', 'src/base/pages.ts'], []],
+  ['src/base/pool.ts ./src/pool.ts', ['./src/pool.ts'], []],
+  ['src/base/pool.ts -- src/base/pages.ts', ['src/base/pool.ts'], ['src/base/pages.ts']],
+  ['src/base/pool.ts src/base/pages.ts node app.js', ['src/base/pool.ts', 'src/base/pages.ts'], ['node', 'app.js']],
+  ['src/base/pool.ts -- npm start -- x.ts', ['src/base/pool.ts'], ['npm', 'start', '--', 'x.ts']],
 ])('dev %s tells files from the command', (line, files, command) => {
   expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })
 })

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
 import { readDevMap } from '../../../src/console/views/dev-map.ts'
 import { readMap } from '../../../src/console/views/system-map.ts'
-import { on } from '../../../src/consumer/handler.ts'
+import { relayEnvironment } from '../../../src/deployment/settings.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
-import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
-import { relayEnvironment } from '../../../src/settings.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { openVerified } from '../../support/verified.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }

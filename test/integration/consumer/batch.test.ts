@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { type HandlerContext, on } from '../../../src/consumer/handler.ts'
+import { permanentError } from '../../../src/base/errors.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
-import { permanentError } from '../../../src/errors.ts'
 import type { Event } from '../../../src/event/event.ts'
+import { type HandlerContext, on } from '../../../src/handler/handler.ts'
 import { proves } from '../../support/cases.ts'
 import {
   createConsumerKit,

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { consoleLogger } from '../../../src/base/telemetry.ts'
 import { type ConsumerOptions, type HandleFunction, on } from '../../../src/consumer/index.ts'
-import { consoleLogger } from '../../../src/telemetry.ts'
 import { createFailureKit } from '../../support/failure-kit.ts'
 
 async function fail(handle: HandleFunction, consumer: Partial<ConsumerOptions> = {}) {

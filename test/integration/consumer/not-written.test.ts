@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { notWritten } from '../../../src/consumer/attempt/run-handler.ts'
+import { silentTelemetry } from '../../../src/base/telemetry.ts'
+import { notWritten } from '../../../src/handler/run-handler.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../src/ledger/ledger.ts'
 import type { LedgerRow } from '../../../src/ledger/ledger-row.ts'
-import { silentTelemetry } from '../../../src/telemetry.ts'
 import { testClock } from '../../support/clock.ts'
 import { silent } from '../../support/pipeline.ts'
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { type HandlerContext, on } from '../../../src/consumer/handler.ts'
-import { processOnce } from '../../../src/consumer/process-once.ts'
-import { permanentError } from '../../../src/errors.ts'
-import { silentTelemetry } from '../../../src/telemetry.ts'
+import { permanentError } from '../../../src/base/errors.ts'
+import { silentTelemetry } from '../../../src/base/telemetry.ts'
+import { type HandlerContext, on } from '../../../src/handler/handler.ts'
+import { processOnce } from '../../../src/handler/process-once.ts'
 import { createConsumerKit, START } from '../../support/consumer-kit.ts'
 
 const quiet = { info: () => {}, warn: () => {}, error: () => {} }

@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { DEFAULT_BACKOFF } from '../../../src/backoff.ts'
+import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/decide-claim.ts'
 import { createLedger, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import type { ClaimOutcome } from '../../../src/ledger/ledger.ts'

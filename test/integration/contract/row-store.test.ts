@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { systemClock } from '../../../src/clock.ts'
-import { createDynamoRowStore } from '../../../src/relay/dynamo-row-store.ts'
+import { systemClock } from '../../../src/base/clock.ts'
+import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
 import { HEARTBEAT_PK } from '../../../src/table/heartbeat.ts'
 import { type RowImage, storedIdOf } from '../../../src/table/read-row.ts'
 import type { RowStore } from '../../../src/table/row-store.ts'

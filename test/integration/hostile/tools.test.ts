@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from 'vitest'
+import { consoleLogger, type Logger, type Telemetry } from '../../../src/base/telemetry.ts'
 import { type ConsumerOptions, createConsumer } from '../../../src/consumer/consumer.ts'
-import { on } from '../../../src/consumer/handler.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
-import { consoleLogger, type Logger, type Telemetry } from '../../../src/telemetry.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { fail, SECRET, THROWN, textOf } from './hostile-things.ts'
 

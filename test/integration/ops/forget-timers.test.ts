@@ -3,7 +3,7 @@ import type { NewEvent } from '../../../src/event/event.ts'
 import { readMemory } from '../../../src/ledger/dynamo-reads.ts'
 import { FOREVER } from '../../../src/ledger/ledger-row.ts'
 import { type ForgetReport, forget, redrive, replay } from '../../../src/ops/index.ts'
-import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
 

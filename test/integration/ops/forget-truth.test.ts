@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { forget, redrive } from '../../../src/ops/index.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../../src/relay/relay.ts'
-import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { GRACE_MS } from '../../../src/table/row.ts'
 import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'

@@ -1,7 +1,7 @@
 import { DeleteItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
-import { on } from '../../../src/consumer/handler.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { discard, type ForgetReport, forget, listDeadLetters, pause, showEvent } from '../../../src/ops/index.ts'
 import { openFailingShop, upTo } from '../../support/failing-shop.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { systemClock } from '../../../src/clock.ts'
-import { on } from '../../../src/consumer/handler.ts'
+import { systemClock } from '../../../src/base/clock.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { readStatus, showEvent } from '../../../src/ops/index.ts'
 import { peek } from '../../../src/ops/sqs-queues.ts'
 import { startDynamo } from '../../support/dynamo.ts'

@@ -1,7 +1,7 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshall } from '@aws-sdk/util-dynamodb'
 import { expect, it } from 'vitest'
-import { on } from '../../../src/consumer/handler.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { GRACE_MS } from '../../../src/table/row.ts'
 import { LOCAL_REGION } from '../../../src/testing/lambda/lambda-events.ts'
 import { startLocalAws } from '../../../src/testing/local-aws.ts'

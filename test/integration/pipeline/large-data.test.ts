@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { on } from '../../../src/consumer/handler.ts'
-import { permanentError } from '../../../src/errors.ts'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/handler/handler.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
 import { redriveQueue } from '../../support/dead-letters.ts'

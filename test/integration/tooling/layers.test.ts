@@ -52,7 +52,7 @@ it('a worker needs no client of SQS, because it has no queue', () => {
   expect(loaded).not.toContain('@aws-sdk/client-sqs')
 })
 
-/** `src/relay/sweep.ts` is in `src/relay`, `src/clock.ts` in `src`, `cdk/tables.ts` in `cdk`. */
+/** `src/relay/sweep.ts` is in `src/relay`, `src/base/clock.ts` in `src`, `cdk/tables.ts` in `cdk`. */
 function layerOf(path: string): string {
   if (path === 'src/index.ts') return path
   const [top = '', folder = '', file] = path.split('/')

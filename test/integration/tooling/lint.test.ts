@@ -39,9 +39,9 @@ const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
 /** Similar files that it must accept. */
 const GOOD: Readonly<Record<string, string>> = {
   'src/event/identity.ts': `import { OutboxError } from '../errors.ts'\nexport const a = () => new OutboxError()`,
-  'src/relay/sqs-publisher.ts': `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = () => new SQSClient()`,
+  'src/relay/publishers/sqs-publisher.ts': `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = () => new SQSClient()`,
   'src/consumer/client-type.ts': `import type { SQSClient } from '@aws-sdk/client-sqs'\nexport type Client = SQSClient`,
-  'src/clock.ts': 'export const systemClock = { now: Date.now, random: Math.random }',
+  'src/base/clock.ts': 'export const systemClock = { now: Date.now, random: Math.random }',
   'src/consumer/awaits.ts': `
     export async function wait(what: Promise<void>, at: number): Promise<Date> {
       let waited = new Date(at)
@@ -54,7 +54,7 @@ const GOOD: Readonly<Record<string, string>> = {
 
 /** Files that others import. */
 const MORE = {
-  'src/errors.ts': 'export class OutboxError extends Error {}',
+  'src/base/errors.ts': 'export class OutboxError extends Error {}',
 }
 
 type Diagnostic = { readonly message: string; readonly location: { readonly path: string } }

@@ -4,7 +4,7 @@ import { beforeAll, expect, it } from 'vitest'
 import { buildReference } from '../../../.ci/docs/build-reference.ts'
 import { ENTRY_PAGES } from '../../../.ci/docs/entry-pages.ts'
 import { ACTIONS } from '../../../cdk/grants.ts'
-import { METRICS } from '../../../src/telemetry.ts'
+import { METRICS } from '../../../src/base/telemetry.ts'
 import { readPages } from '../../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')

@@ -1,5 +1,5 @@
+import { permanentError } from '../../../src/base/errors.ts'
 import { type HandlerContext, on, retryLater } from '../../../src/consumer/index.ts'
-import { permanentError } from '../../../src/errors.ts'
 import type { Event } from '../../../src/event/event.ts'
 import type { Process } from '../stage/process.ts'
 import { count, nameOf, openSite, type Site } from '../stage/site.ts'

@@ -1,6 +1,6 @@
 import type { Publisher } from '../../../src/relay/destinations.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import type { RelayOptions } from '../../../src/relay/run.ts'
-import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
 import { hintsOf } from '../stage/hints.ts'
 import type { Process } from '../stage/process.ts'
 import { REGION, silent } from '../stage/stage.ts'

@@ -1,4 +1,4 @@
-import { isOutboxError } from '../../../src/errors.ts'
+import { isOutboxError } from '../../../src/base/errors.ts'
 import { createSweeper, type SweepReport } from '../../../src/relay/sweep/sweeper.ts'
 import { DUE_HORIZON_MS, rowState } from '../../../src/table/row.ts'
 import type { Item } from '../stage/dynamo.ts'

@@ -1,5 +1,5 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
-import { isOutboxError } from '../../../src/errors.ts'
+import { isOutboxError } from '../../../src/base/errors.ts'
 import type { NewEvent } from '../../../src/event/event.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import type { AttributeWrite } from '../../../src/outbox/item-forms.ts'

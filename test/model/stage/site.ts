@@ -1,7 +1,7 @@
 import { createConsumer } from '../../../src/consumer/consumer.ts'
-import type { Handler, HandlerContext } from '../../../src/consumer/handler.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event } from '../../../src/event/event.ts'
+import type { Handler, HandlerContext } from '../../../src/handler/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import type { OutboxSystem } from '../../../src/ops/system.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'

@@ -1,5 +1,5 @@
 import type { SQSClient } from '@aws-sdk/client-sqs'
-import type { Clock } from '../../../src/clock.ts'
+import type { Clock } from '../../../src/base/clock.ts'
 import { abortable } from '../../../src/testing/fake-client.ts'
 import { createQueueRegistry, type LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import { failedEntry, md5, SQS_ACTIONS, type SqsInput } from '../../../src/testing/sqs/sqs-actions.ts'

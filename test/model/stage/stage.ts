@@ -1,4 +1,4 @@
-import type { Clock } from '../../../src/clock.ts'
+import type { Clock } from '../../../src/base/clock.ts'
 import { rowNames } from '../../../src/table/row.ts'
 import { shortName } from '../pipeline/books.ts'
 import { chance } from './chance.ts'

@@ -7,7 +7,7 @@ const IMPORT = /(?:^(?:import|export)( type)?\s[^'"`]*?\bfrom |^import |\bimport
 export type Import = {
   /** The file that imports: `src/relay/sweep.ts`. */
   readonly from: string
-  /** A file of the project, or a package: `src/clock.ts`, `node:http`. */
+  /** A file of the project, or a package: `src/base/clock.ts`, `node:http`. */
   readonly to: string
   readonly onlyTypes: boolean
 }

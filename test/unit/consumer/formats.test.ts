@@ -2,7 +2,7 @@ import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { CloudEvent } from 'cloudevents'
 import { describe, expect, it, vi } from 'vitest'
 import { checkReading, type ReadingOptions, readMessage } from '../../../src/consumer/message.ts'
-import { createEventBridgePublisher } from '../../../src/relay/event-bridge-publisher.ts'
+import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/fake-event-bridge.ts'
 import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
 

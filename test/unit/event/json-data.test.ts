@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
-import { isOutboxError } from '../../../src/errors.ts'
+import { isOutboxError } from '../../../src/base/errors.ts'
 import { jsonText, MAX_DATA_DEPTH } from '../../../src/event/json.ts'
 import { proves } from '../../support/cases.ts'
 

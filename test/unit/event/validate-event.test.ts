@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isOutboxError } from '../../../src/errors.ts'
+import { isOutboxError } from '../../../src/base/errors.ts'
 import { validateEvent } from '../../../src/event/validate.ts'
 
 const good = { source: 'shop', type: 'order.placed', key: 'o-1', data: null }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { DEFAULT_BACKOFF } from '../../../src/backoff.ts'
+import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import type { Claim } from '../../../src/ledger/decide-claim.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
 import type { LedgerStore } from '../../../src/ledger/ledger-row.ts'

@@ -1,7 +1,7 @@
 import type { BatchExecuteStatementCommandOutput, BatchGetItemCommandOutput } from '@aws-sdk/client-dynamodb'
 import { marshall } from '@aws-sdk/util-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { DEFAULT_BACKOFF } from '../../../src/backoff.ts'
+import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
 import type { LedgerRow, LedgerWrite } from '../../../src/ledger/ledger-row.ts'

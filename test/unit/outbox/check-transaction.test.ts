@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { AttributeItem } from '../../../src/aws/marshal.ts'
-import { isOutboxError } from '../../../src/errors.ts'
+import { isOutboxError } from '../../../src/base/errors.ts'
 import {
   checkTransaction,
   itemSize,

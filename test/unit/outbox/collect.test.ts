@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isOutboxError } from '../../../src/errors.ts'
+import { isOutboxError } from '../../../src/base/errors.ts'
 import { type Collector, gather } from '../../../src/outbox/collect.ts'
 import { proves } from '../../support/cases.ts'
 

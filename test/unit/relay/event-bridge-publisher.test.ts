@@ -5,7 +5,7 @@ import type { OutgoingMessage } from '../../../src/relay/destinations.ts'
 import {
   createEventBridgePublisher,
   type EventBridgePublisherOptions,
-} from '../../../src/relay/event-bridge-publisher.ts'
+} from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import type { ServiceFault } from '../../../src/testing/fake-client.ts'
 import { createFakeEventBridge, type FakeEventBridgeOptions } from '../../../src/testing/fake-event-bridge.ts'

@@ -1,7 +1,7 @@
 import type { SendMessageBatchCommandOutput, SendMessageBatchRequestEntry } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import type { OutgoingMessage } from '../../../src/relay/destinations.ts'
-import { createSqsPublisher } from '../../../src/relay/sqs-publisher.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { proves } from '../../support/cases.ts'
 import { awsError } from '../../support/faults.ts'
 

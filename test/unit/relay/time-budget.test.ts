@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createTimeBudget } from '../../../src/relay/time-budget.ts'
+import { createTimeBudget } from '../../../src/base/time-budget.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 
 const never = () => new Promise<never>(() => {})

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { systemClock } from '../../../src/clock.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { createManualClock, scaledClock } from '../../../src/testing/clocks.ts'
 
 describe('a manual clock', () => {

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { systemClock } from '../../../src/clock.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { scaledClock } from '../../../src/testing/clocks.ts'
 import { createFunction, inProcess } from '../../../src/testing/lambda/function.ts'
 import type { LambdaHandler, StreamEvent, StreamRecord } from '../../../src/testing/lambda/lambda-events.ts'

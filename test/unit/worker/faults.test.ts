@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { permanentError } from '../../../src/errors.ts'
+import { permanentError } from '../../../src/base/errors.ts'
 import { forget, listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import {
   asks,

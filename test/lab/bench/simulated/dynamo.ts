@@ -1,5 +1,5 @@
 import type { TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
-import type { Clock } from '../../../../src/clock.ts'
+import type { Clock } from '../../../../src/base/clock.ts'
 import { itemSize } from '../../../../src/outbox/check-transaction.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../../src/table/definition.ts'
 import { createFakeDynamo } from '../../../../src/testing/index.ts'

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import type { Clock } from '../../../../src/clock.ts'
+import type { Clock } from '../../../../src/base/clock.ts'
 import { FUNCTION_MS } from '../plan.ts'
 import { denied, jsonAnswer, serverError, throttled } from './aws-errors.ts'
 import { between, CALM, decideFault, type FaultRates, type Random, randomFor, weatherAt } from './decide-fault.ts'

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { connectRoutes } from '../../../../functions/runtime/destinations.ts'
-import type { DestinationSetting } from '../../../../src/settings.ts'
+import type { DestinationSetting } from '../../../../src/deployment/settings.ts'
 
 beforeEach(() => vi.stubEnv('AWS_REGION', 'eu-west-1'))
 afterEach(() => vi.unstubAllEnvs())

@@ -1,0 +1,103 @@
+import { checkShortName, given, HANDLER, invalidSetting, isText } from '../base/options.ts'
+
+/** The options of `createConsumer`. Only these members are read. */
+export type ConsumerDeclaration = {
+  readonly name: string
+  readonly handlers: readonly {
+    readonly name: string
+    readonly types: readonly string[]
+    readonly onDeadLetter?: 'continue' | 'hold'
+  }[]
+  readonly ignore?: readonly string[]
+  readonly decodeFirst?: boolean
+}
+
+/** Which types a consumer takes, as plain data. */
+export type ConsumerOutline = {
+  readonly name: string
+  readonly handlers: readonly { readonly name: string; readonly types: readonly string[] }[]
+  readonly ignore: readonly string[]
+  /** Its `decode` may give an event any type. So the types of its handlers do not say which events it needs. */
+  readonly decodeFirst?: true
+}
+
+const EXAMPLE = "export const shipping = { name: 'shipping', handlers: [ship] }"
+
+/**
+ * Throws `INVALID_SETTING` if this is not the options of `createConsumer`. It looks only at their shape, because ESM and
+ * CommonJS may have loaded two copies of this package.
+ */
+export function checkDeclaration(path: string, declaration: ConsumerDeclaration): void {
+  // Middleware would hide anything that `createConsumer` had put on its function.
+  if (typeof declaration === 'function')
+    throw invalidSetting(path, `must be the options of createConsumer, not a function. Export them: ${EXAMPLE}`)
+  const { name, handlers, ignore = [] } = (declaration ?? {}) as Partial<ConsumerDeclaration>
+  if (!Array.isArray(handlers) || handlers.length === 0)
+    throw invalidSetting(path, `must be the options of createConsumer, with at least one handler: ${EXAMPLE}`)
+  checkShortName(`${path}.name`, name as string)
+  for (const [n, handler] of handlers.entries()) {
+    if (!isTextList(handler?.types) || handler.types.length === 0)
+      throw invalidSetting(`${path}.handlers[${n}]`, 'must be made by on')
+    checkShortName(`${path}.handlers[${n}].name`, handler.name)
+  }
+  if (!isTextList(ignore)) throw invalidSetting(`${path}.ignore`, 'must be an array of types')
+}
+
+const isTextList = (value: unknown): boolean => Array.isArray(value) && value.every(isText)
+
+export function outlineOf({ name, handlers, ignore = [], decodeFirst }: ConsumerDeclaration): ConsumerOutline {
+  return {
+    name,
+    handlers: handlers.map(({ name, types }) => ({ name, types: [...types] })),
+    ignore: [...ignore],
+    ...(decodeFirst && { decodeFirst }),
+  }
+}
+
+/** Reads the JSON of an outline. Undefined if it is something else. */
+export function parseOutline(text: unknown): ConsumerOutline | undefined {
+  try {
+    const stored = JSON.parse(String(text)) as ConsumerOutline
+    const isSound = [stored.name, ...stored.handlers.map(({ name }) => name)].every(isText)
+    return isSound && [stored.ignore, ...stored.handlers.map(({ types }) => types)].every(isTextList)
+      ? outlineOf(stored)
+      : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** The names of the handlers, as the ledger and the commands have them: `shipping/ship`. */
+export function handlerNames({ name, handlers }: ConsumerOutline): string[] {
+  return [...new Set(handlers.map((handler) => `${name}/${handler.name}`))]
+}
+
+/** Whether this could be a result of {@link handlerNames}. */
+export function isHandlerList(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every((name) => typeof name === 'string' && HANDLER.test(name))
+}
+
+/** The types that must reach the consumer. Undefined if they are not known. Sorted, so that only a new type changes a stack. */
+export function handledTypes({ handlers, decodeFirst }: ConsumerOutline): string[] | undefined {
+  return decodeFirst ? undefined : [...new Set(handlers.flatMap(({ types }) => types))].sort()
+}
+
+/** Which events a route takes. */
+export type Selection = { readonly source?: string | readonly string[]; readonly type?: string | readonly string[] }
+
+/**
+ * The routes of one consumer. The constructs, `template`, `dev` and the test kit all use this function, so an event goes
+ * the same way in each. `selection.type` replaces the handled types. Ignored types get a route to nowhere: without a
+ * route, their rows would become dead.
+ */
+export function deriveRoutes<Destination>(
+  outline: ConsumerOutline,
+  destination: Destination,
+  { source, type = handledTypes(outline) }: { readonly [Key in keyof Selection]?: Selection[Key] | undefined } = {},
+): (Selection & { readonly to: readonly Destination[] })[] {
+  const route = { ...given({ source, type }), to: [destination] }
+  if (type === undefined || outline.decodeFirst) return [route]
+  const routed = [type].flat()
+  const ignored = [...new Set(outline.ignore)].filter((one) => !routed.includes(one)).sort()
+  return ignored.length === 0 ? [route] : [route, { ...given({ source }), type: ignored, to: [] }]
+}

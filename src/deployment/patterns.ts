@@ -1,0 +1,38 @@
+import type { Logger } from '../base/telemetry.ts'
+import type { ConsumerDeclaration, Selection } from './declaration.ts'
+
+const WILDCARDS: readonly RegExp[] = [
+  /\*/,
+  // Those of RabbitMQ, MQTT and NATS are a whole part of the name.
+  /(^|[./:])[#>+%?]($|[./:])/,
+  // Those of SQL and shells can also end a part.
+  /[%?]($|\.)/,
+  // Regular expressions, and ranges such as [0-9].
+  /^\^|\\[.dw]|\[\w-\w/,
+  // Alternatives.
+  /\{.*,.*\}|\(.*\|.*\)|\..*\|.*\./,
+]
+
+/** The sources and types of these routes that look like patterns. An object such as `{ prefix }` counts too. */
+export function patternsInRoutes(routes: readonly Selection[]): string[] {
+  return patternsAmong(routes.flatMap(({ source = [], type = [] }) => [source, type].flat()))
+}
+
+/** The handled and ignored types of a consumer or worker that look like patterns. */
+export function patternsInHandlers({ handlers, ignore = [] }: ConsumerDeclaration): string[] {
+  return patternsAmong([...handlers.flatMap(({ types }) => types), ...ignore])
+}
+
+function patternsAmong(names: readonly unknown[]): string[] {
+  const patterns = names.filter((name) => typeof name !== 'string' || WILDCARDS.some((form) => form.test(name)))
+  return [...new Set(patterns.map((name) => (name instanceof RegExp ? String(name) : JSON.stringify(name))))]
+}
+
+export function describePattern(pattern: string): string {
+  return `${pattern} looks like a pattern, but sources and types are compared literally. List each name instead.`
+}
+
+export function logPatterns(logger: Logger, patterns: readonly string[]): void {
+  for (const pattern of patterns)
+    logger.warn('a name looks like a pattern, but it is compared literally; list each name instead', { pattern })
+}

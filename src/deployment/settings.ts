@@ -1,0 +1,187 @@
+import { checkOptions, given, invalidSetting, isText } from '../base/options.ts'
+import { joinRoutes, type ReadFile } from './routes-file.ts'
+
+/** Environment variables of the functions. The deployment sets them, and the functions read them. */
+export const VARIABLES = {
+  /** Name of the outbox table. */
+  outboxTable: 'OUTBOX_TABLE',
+  /** JSON list of {@link RouteSetting}. For large routes, it names a file in a layer instead. */
+  routes: 'OUTBOX_ROUTES',
+  /** JSON list of Regions that have failed. This Region sends their events. Optional. */
+  takeOverRegions: 'OUTBOX_TAKE_OVER_REGIONS',
+  /** How long a relayed row is kept, in seconds. Optional. */
+  keepRelayedSeconds: 'OUTBOX_KEEP_RELAYED_SECONDS',
+  /** URL of the relay's FIFO queue for busy groups. Optional. */
+  handOverQueueUrl: 'OUTBOX_HAND_OVER_QUEUE_URL',
+  /** URL of the relay's standard queue for timers. Optional. */
+  wakeUpQueueUrl: 'OUTBOX_WAKE_UP_QUEUE_URL',
+  /** Name of the ledger table. */
+  ledgerTable: 'LEDGER_TABLE',
+  /** How long a ledger row is kept, in days. Optional. */
+  ledgerKeepDays: 'LEDGER_KEEP_DAYS',
+  /** URL of the consumer's queue. */
+  queueUrl: 'QUEUE_URL',
+  /** How long that queue keeps a message, in seconds. Optional. */
+  queueRetentionSeconds: 'QUEUE_RETENTION_SECONDS',
+  /** URL of its dead-letter queue. */
+  deadLetterQueueUrl: 'DEAD_LETTER_QUEUE_URL',
+} as const
+
+/** Set in every process that the command `dev` starts, so that messages can say how to start it. */
+export const DEV_VARIABLE = 'DYNAMODB_OUTBOX_DEV'
+
+/** The consumers that `dev` runs, for commands in its shell: values of `--consumer`, with spaces between them. */
+export const CONSUMERS_VARIABLE = 'DYNAMODB_OUTBOX_CONSUMERS'
+
+/** The address of a local AWS, as JSON. Set by the test kit and by `dev`. */
+export const ADDRESS_VARIABLE = 'LOCAL_AWS'
+
+/** Whether this process has the environment of the test kit or of `dev`. An app may use the variable for something else. */
+export function isLocal(): boolean {
+  return process.env[ADDRESS_VARIABLE]?.includes('"sqsEndpoint"') === true
+}
+
+/** Present on the global object once a process handles events. So `dev` never calls another function by mistake. */
+export const CONSUMER_MARK = 'dynamodb-outbox.consumer'
+
+export function markConsumer(): void {
+  Reflect.set(globalThis, Symbol.for(CONSUMER_MARK), true)
+}
+
+/**
+ * A destination as an object of texts: its `kind`, its `name`, and the options of its publisher. The name is stored
+ * with events, so never change it.
+ * @opaque
+ */
+export type DestinationSetting = Readonly<Record<string, string>> & { readonly kind: string; readonly name: string }
+
+export type RouteSetting = {
+  readonly source?: string | readonly string[]
+  readonly type?: string | readonly string[]
+  readonly to: readonly DestinationSetting[]
+}
+
+export type RelaySettings = {
+  readonly tableName: string
+  readonly routes: readonly RouteSetting[]
+  readonly takeOverRegions?: readonly string[]
+  readonly keepRelayedSeconds?: number
+}
+
+export type ConsumerSettings = {
+  readonly ledgerTable: string
+  readonly queueUrl: string
+  readonly deadLetterQueueUrl: string
+  readonly ledgerKeepDays?: number
+  /** Only if its handlers write events. */
+  readonly outboxTable?: string
+}
+
+export type Environment = Readonly<Record<string, string | undefined>>
+
+/**
+ * Reads the settings of relay and sweeper. Throws `INVALID_SETTING` with the name of the variable, but not its text.
+ * Without `readFile`, it also throws if the routes are in a layer.
+ */
+export function readRelaySettings(env: Environment, readFile?: ReadFile): RelaySettings {
+  const takeOverRegions = readJson(env, VARIABLES.takeOverRegions)
+  return {
+    tableName: required(env, VARIABLES.outboxTable),
+    routes: checkRoutes(joinRoutes(VARIABLES.routes, readJson(env, VARIABLES.routes), readFile)),
+    ...(takeOverRegions === undefined ? {} : { takeOverRegions: textList(VARIABLES.takeOverRegions, takeOverRegions) }),
+    ...given({ keepRelayedSeconds: optionalNumber(env, VARIABLES.keepRelayedSeconds) }),
+  }
+}
+
+/** The environment variables of relay and sweeper. Reverses {@link readRelaySettings}. */
+export function relayEnvironment(settings: RelaySettings): Record<string, string> {
+  const { tableName, routes, takeOverRegions = [], keepRelayedSeconds } = settings
+  return {
+    [VARIABLES.outboxTable]: tableName,
+    [VARIABLES.routes]: JSON.stringify(routes),
+    ...(takeOverRegions.length === 0 ? {} : { [VARIABLES.takeOverRegions]: JSON.stringify(takeOverRegions) }),
+    ...given({ [VARIABLES.keepRelayedSeconds]: keepRelayedSeconds?.toString() }),
+  }
+}
+
+/** The variables of a consumer's function. `createConsumer` reads them. */
+export function consumerEnvironment(settings: ConsumerSettings): Record<string, string> {
+  const { ledgerTable, queueUrl, deadLetterQueueUrl, ledgerKeepDays, outboxTable } = settings
+  return {
+    [VARIABLES.ledgerTable]: ledgerTable,
+    [VARIABLES.queueUrl]: queueUrl,
+    [VARIABLES.deadLetterQueueUrl]: deadLetterQueueUrl,
+    ...given({ [VARIABLES.ledgerKeepDays]: ledgerKeepDays?.toString(), [VARIABLES.outboxTable]: outboxTable }),
+  }
+}
+
+/** The text of a variable. Throws `INVALID_SETTING` if it is not set. */
+export function required(env: Environment, variable: string): string {
+  const text = env[variable]
+  if (!text) throw invalidSetting(variable, 'is not set in the environment of this function')
+  return text
+}
+
+/** The value of an option that was left out. Throws `INVALID_SETTING` if the variable is not set either. */
+export function fromEnvironment(option: string, variable: string): string {
+  const text = process.env[variable]
+  if (!text)
+    throw invalidSetting(
+      option,
+      `is missing. Set it, or ${variable} in the environment. In CDK, addProducer and addConsumer set that variable. On your machine, start your code with \`dynamodb-outbox dev\``,
+    )
+  return text
+}
+
+function readJson(env: Environment, variable: string): unknown {
+  const text = env[variable]
+  if (!text) return undefined
+  try {
+    return JSON.parse(text)
+  } catch {
+    throw invalidSetting(variable, `must be JSON; got other text, ${text.length} characters long`)
+  }
+}
+
+/** Undefined if the variable is not set. */
+export function optionalNumber(env: Environment, variable: string): number | undefined {
+  const text = env[variable]
+  if (!text) return undefined
+  if (!/^\d{1,15}$/.test(text)) throw invalidSetting(variable, 'must be a whole number in decimal digits')
+  return Number(text)
+}
+
+const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof RouteSetting, true>
+
+function checkRoutes(routes: unknown): readonly RouteSetting[] {
+  const path = VARIABLES.routes
+  if (!Array.isArray(routes) || routes.length === 0)
+    throw invalidSetting(path, 'must be a JSON list of routes, at least one')
+  for (const [index, route] of routes.entries()) checkRoute(`${path}[${index}]`, route)
+  return routes
+}
+
+function checkRoute(path: string, route: unknown): void {
+  const fields = fieldsOf(path, route)
+  checkOptions(path, fields, ROUTE)
+  const { source, type, to } = fields
+  if (source !== undefined) textList(`${path}.source`, [source].flat())
+  if (type !== undefined) textList(`${path}.type`, [type].flat())
+  if (!Array.isArray(to)) throw invalidSetting(`${path}.to`, 'must be a list of destinations')
+  for (const [index, destination] of to.entries()) checkDestination(`${path}.to[${index}]`, destination)
+}
+
+function checkDestination(path: string, destination: unknown): void {
+  const fields = { kind: undefined, name: undefined, ...fieldsOf(path, destination) }
+  for (const [field, value] of Object.entries(fields)) textList(`${path}.${field}`, [value])
+}
+
+function fieldsOf(path: string, value: unknown): Readonly<Record<string, unknown>> {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>
+  throw invalidSetting(path, 'must be a JSON object')
+}
+
+function textList(path: string, value: unknown): readonly string[] {
+  if (Array.isArray(value) && value.length > 0 && value.every(isText)) return value
+  throw invalidSetting(path, 'must be text or a list of texts, and not empty')
+}

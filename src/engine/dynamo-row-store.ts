@@ -1,0 +1,132 @@
+import {
+  type BatchExecuteStatementCommandInput,
+  type BatchStatementResponse,
+  type DynamoDBClient,
+  GetItemCommand,
+  QueryCommand,
+  TransactGetItemsCommand,
+  UpdateItemCommand,
+  type UpdateItemCommandInput,
+} from '@aws-sdk/client-dynamodb'
+import { batchRead } from '../aws/batch-read.ts'
+import { executeStatements } from '../aws/execute-statements.ts'
+import { refusalReason } from '../aws/refused-statement.ts'
+import type { Clock } from '../base/clock.ts'
+import { errorName } from '../base/errors.ts'
+import { type Change, type ExpectedRow, guardedUpdate } from '../table/guard.ts'
+import { heartbeatKey, heartbeatUpdate, readHeartbeat } from '../table/heartbeat.ts'
+import { countQuery, groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
+import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
+import { restoreUpdate } from '../table/replaced-row.ts'
+import { itemKey } from '../table/row.ts'
+import type { Explain, MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
+import { routesUpdate } from '../table/stored-routes.ts'
+import { fireStatements, markStatements, toDeadLetter, toProgress, toSchedule } from '../table/transitions.ts'
+
+type DynamoRowStoreOptions = {
+  readonly client: DynamoDBClient
+  readonly tableName: string
+  readonly clock: Clock
+}
+
+const READ_MODES = { bare: STATE_ONLY, consistent: { ConsistentRead: true } }
+
+/** Stores rows in DynamoDB. The client retries after throttling and lost connections, until the signal aborts. */
+export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStoreOptions): RowStore {
+  const write = async (input: UpdateItemCommandInput, signal: AbortSignal): Promise<WriteResult> => {
+    try {
+      await client.send(new UpdateItemCommand(input), { abortSignal: signal })
+      return 'written'
+    } catch (error) {
+      if (errorName(error) === 'ConditionalCheckFailedException') return 'stale'
+      throw error
+    }
+  }
+  const update = (guard: ExpectedRow, change: Change, signal: AbortSignal): Promise<WriteResult> =>
+    write(guardedUpdate(tableName, guard, change), signal)
+  const execute = async (
+    { Statements = [] }: BatchExecuteStatementCommandInput,
+    signal: AbortSignal,
+    explain?: Explain,
+  ): Promise<MarkAnswer[]> => {
+    const responses = await executeStatements(client, Statements, { abortSignal: signal })
+    return responses.map((response, n) => {
+      const answer = markAnswer(response)
+      if (answer !== 'written' && answer !== 'stale')
+        explain?.(n, response?.Error === undefined ? 'NoAnswer' : refusalReason(response.Error, Statements[n]))
+      return answer
+    })
+  }
+
+  return {
+    readRows: (keys, signal, mode) =>
+      batchRead({ client, tableName, clock, signal }, keys.map(itemKey), mode && READ_MODES[mode]),
+    readGroup: async (range, signal) => {
+      const { Items, LastEvaluatedKey } = await client.send(new QueryCommand(groupQuery(tableName, range)), {
+        abortSignal: signal,
+      })
+      return { images: Items ?? [], more: LastEvaluatedKey !== undefined }
+    },
+    readBefore: async (pair, signal) => {
+      try {
+        const command = new TransactGetItemsCommand(pairRead(tableName, pair))
+        const { Responses } = await client.send(command, { abortSignal: signal })
+        return Responses?.[0]?.Item === undefined ? 'absent' : 'present'
+      } catch (error) {
+        if (errorName(error) === 'TransactionCanceledException') return 'busy'
+        throw error
+      }
+    },
+    markRelayed: (marks, signal, explain) => execute(markStatements(tableName, marks), signal, explain),
+    addProgress: (guard, progress, signal) => update(guard, toProgress(progress), signal),
+    deadLetter: (guard, change, signal) => update(guard, toDeadLetter(guard, change), signal),
+    schedule: (guard, due, signal) => update(guard, toSchedule(due), signal),
+    fire: (rows, at, signal, explain) => execute(fireStatements(tableName, rows, at), signal, explain),
+    restore: (row, at, signal) => write(restoreUpdate(tableName, row, at), signal),
+    readIndex: async (range, signal) => {
+      const { Items, LastEvaluatedKey } = await client.send(new QueryCommand(indexQuery(tableName, range)), {
+        abortSignal: signal,
+      })
+      return { entries: (Items ?? []).flatMap(indexEntry), more: LastEvaluatedKey !== undefined }
+    },
+    countShard: async (shard, signal) => {
+      const { Count } = await client.send(new QueryCommand(countQuery(tableName, shard)), { abortSignal: signal })
+      return Count ?? 0
+    },
+    readHeartbeat: async (region, signal) => {
+      const command = new GetItemCommand({ TableName: tableName, Key: itemKey(heartbeatKey(region)) })
+      return readHeartbeat((await client.send(command, { abortSignal: signal })).Item)
+    },
+    writeHeartbeat: async (region, beat, signal) => {
+      await client.send(new UpdateItemCommand(heartbeatUpdate(tableName, region, beat)), { abortSignal: signal })
+    },
+    writeRoutes: async (routes, signal) => {
+      await client.send(new UpdateItemCommand(routesUpdate(tableName, routes)), { abortSignal: signal })
+    },
+  }
+}
+
+const PASSING_CODES: ReadonlyMap<string, MarkAnswer> = new Map([
+  ['TransactionConflict', 'busy'],
+  ['InternalServerError', 'busy'],
+  ['ThrottlingError', 'throttled'],
+  ['ProvisionedThroughputExceeded', 'throttled'],
+  ['RequestLimitExceeded', 'throttled'],
+])
+
+/** A mark without a response counts as failed. */
+function markAnswer(response: BatchStatementResponse | undefined): MarkAnswer {
+  if (response === undefined) return 'failed'
+  if (response.Error === undefined) return 'written'
+  const { Code = '' } = response.Error
+  if (Code === 'ConditionalCheckFailed') return 'stale'
+  return PASSING_CODES.get(Code) ?? 'failed'
+}
+
+function indexEntry(item: RowImage): IndexEntry[] {
+  const key = keyOf(item)
+  const due = numberOf(item['due'])
+  const type = textOf(item['type'])
+  if (key === undefined || due === undefined) return []
+  return [{ ...key, due, ...(type === undefined ? {} : { type }) }]
+}

@@ -1,0 +1,18 @@
+import type { RelayRun } from '../relay/run.ts'
+import { keyOf, type RowImage } from '../table/read-row.ts'
+import { keyText, type RowKey } from '../table/row.ts'
+
+/** Reads up to 100 rows, and returns them by `keyText`. Throws if the table does not answer. */
+export async function readImages(
+  run: RelayRun,
+  keys: readonly RowKey[],
+  mode?: 'bare',
+): Promise<ReadonlyMap<string, RowImage>> {
+  const images = await run.ask((store, signal) => store.readRows(keys, signal, mode))
+  return new Map(
+    images.flatMap((image) => {
+      const key = keyOf(image)
+      return key === undefined ? [] : [[keyText(key), image] as const]
+    }),
+  )
+}

@@ -1,0 +1,34 @@
+import type { Logger } from '../base/telemetry.ts'
+import { describeThrown, isError } from '../base/thrown.ts'
+
+/** The logger of a handler. `fields` is an object with your own fields, or an error. */
+export type HandlerLogger = {
+  info(message: string, fields?: unknown): void
+  warn(message: string, fields?: unknown): void
+  error(message: string, fields?: unknown): void
+}
+
+/** Adds `fields` to each line. Never throws. */
+export function createHandlerLogger(logger: Logger, fields: Readonly<Record<string, unknown>>): HandlerLogger {
+  const write = (level: keyof Logger, first: unknown, second: unknown): void => {
+    // Users of pino write the fields first, or only an error.
+    const [message, more] = typeof first === 'object' && first !== null ? [second, first] : [first, second]
+    try {
+      logger[level](String(message ?? ''), { ...fields, ...asFields(more) })
+    } catch {
+      logger[level](typeof message === 'string' ? message : '', { ...fields, fields: 'cannot be read' })
+    }
+  }
+  return {
+    info: (message, more) => write('info', message, more),
+    warn: (message, more) => write('warn', message, more),
+    error: (message, more) => write('error', message, more),
+  }
+}
+
+/** Spreading would lose an error, and split a text into its characters. */
+function asFields(value: unknown): object {
+  if (value === undefined || value === null) return {}
+  if (isError(value)) return { error: describeThrown(value) }
+  return typeof value === 'object' && !Array.isArray(value) ? value : { detail: value }
+}

@@ -1,0 +1,198 @@
+import type { Backoff } from '../base/backoff.ts'
+import { permanentError } from '../base/errors.ts'
+import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, RANGES } from '../base/options.ts'
+import type { Envelope } from '../consumer/formats.ts'
+import { type StandardSchema, validateData } from '../event/define-event.ts'
+import type { Cancel, Event, NewEvent } from '../event/event.ts'
+import { checkName } from '../event/validate.ts'
+import type { Ledger } from '../ledger/ledger.ts'
+import type { CommitResult, Committer } from '../outbox/commit.ts'
+import type { ClientWrite } from '../outbox/item-forms.ts'
+import type { HandlerLogger } from './handler-logger.ts'
+
+/** One handler, made by `on`. Pass it in `handlers` of `createConsumer` or `runWorker`. @opaque */
+export type Handler = {
+  readonly types: readonly string[]
+  /** @deprecated Use `types`. */
+  readonly type?: string | undefined
+  /** Never change it: a handler with another name gets all events again. */
+  readonly name: string
+  readonly maxAttempts: number
+  readonly backoff: Backoff
+  readonly onDeadLetter?: 'continue' | 'hold'
+  /** Validates the data, then runs the handler's function. */
+  readonly run: (event: Event, context: HandlerContext) => Promise<void>
+}
+
+export type HandlerOptions = {
+  /** After so many failed attempts, the event becomes a dead letter. 1–100. Default: 8. */
+  readonly maxAttempts?: number
+  /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
+  readonly backoff?: Partial<Backoff>
+  /**
+   * What this handler does with the later events of a group after a dead letter. `'hold'` parks them until you redrive
+   * or discard it, and needs a FIFO queue. Default: `'continue'`.
+   */
+  readonly onDeadLetter?: 'continue' | 'hold'
+}
+
+const OPTIONS = { maxAttempts: true, backoff: true, onDeadLetter: true } satisfies Record<keyof HandlerOptions, true>
+
+/** The events of a handler: a definition by `defineEvent`, or the name of a type. With a name alone, the data is `unknown`. */
+export type Handled = string | { readonly type: string; readonly schema: StandardSchema }
+
+/** The event that a handler gets. If the handler has several types of events, check `event.type` to tell them apart. */
+export type HandledEvent<What extends Handled> = What extends string
+  ? Event<unknown, What>
+  : What extends { readonly type: infer Type extends string; readonly schema: StandardSchema<unknown, infer Output> }
+    ? Event<Output, Type>
+    : never
+
+/**
+ * Handles one event. If it throws, an attempt is used up, and the event is retried. After a `permanentError`, it is not
+ * retried. After `retryLater`, it waits without using up an attempt. The return value is ignored.
+ */
+export type HandleFunction<Handling extends Event = Event> = (event: Handling, context: HandlerContext) => unknown
+
+/**
+ * Creates a handler for one or more types of events: `on(type, name, handle, options)`. If you pass a definition of
+ * `defineEvent` as the type, the data is checked first. Never change the name: a handler with another name gets all
+ * events again.
+ */
+export function on<const What extends Handled>(
+  events: What | readonly What[],
+  name: string,
+  handle: HandleFunction<HandledEvent<What>>,
+  options: HandlerOptions = {},
+): Handler {
+  const handled: readonly Handled[] = Array.isArray(events) ? events : [events]
+  if (handled.length === 0) throw invalidSetting('events', 'must contain at least one type')
+  const schemas = new Map(handled.map((one) => (typeof one === 'string' ? [one, undefined] : [one?.type, one?.schema])))
+  const types = [...schemas.keys()].map((type) => checkName('type', type, 'type'))
+  if (
+    [...schemas.values()].some(
+      (schema) => schema !== undefined && typeof schema?.['~standard']?.validate !== 'function',
+    )
+  )
+    throw invalidSetting('events', 'must be names of types, or definitions made by defineEvent')
+  checkShortName('handler name', name)
+  if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
+  checkOptions(`on("${name}")`, options, OPTIONS)
+  const { onDeadLetter = 'continue' } = options
+  if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
+    throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
+  return {
+    types,
+    type: types[0],
+    name,
+    onDeadLetter,
+    maxAttempts: inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts),
+    backoff: checkBackoff(options.backoff),
+    run: async (event, context) => {
+      const schema = schemas.get(event.type)
+      const data = schema === undefined ? event.data : await validated(schema, event.data)
+      await handle({ ...event, data } as HandledEvent<What>, context)
+    },
+  }
+}
+
+async function validated(schema: StandardSchema, data: unknown): Promise<unknown> {
+  const validation = await validateData({ schema }, data)
+  if (validation.ok) return validation.value
+  throw permanentError(`the data does not fit the schema at ${validation.paths.join(', ')}`)
+}
+
+/**
+ * Wraps each call of a handler, for example in a span. It must call `next` and await it. If the handler throws, the
+ * attempt has failed, even if this function catches the error. If this function throws, the attempt has failed too.
+ */
+export type Around = (event: Event, context: HandlerContext, next: () => Promise<void>) => unknown
+
+/** The second argument of a handler. */
+export type HandlerContext = {
+  /** 1 for the first attempt. */
+  readonly attempt: number
+  /** Aborts shortly before the function times out. */
+  readonly signal: AbortSignal
+  /**
+   * 64 hex digits that are the same for each attempt. Pass them to other services, so that they do the work only
+   * once.
+   */
+  readonly idempotencyKey: string
+  /** True if the event has been here before, and was sent again by a redrive or a replay. */
+  readonly redriven: boolean
+  /**
+   * Writes your items and events, and marks the event as handled, in one transaction. So the effect happens exactly
+   * once.
+   *
+   * The items are in the form of the client of the ledger. Conflicts are retried until shortly before the timeout.
+   * A new event that exists already with the same content is skipped. A handler can commit once, and one call runs
+   * at a time.
+   *
+   * Throws `CONDITION_FAILED` (the handler may commit again, or return), `EVENT_CONFLICT`, `CLAIM_LOST`,
+   * `TRANSACTION_BUSY`, `UNAVAILABLE`, `OUTCOME_UNKNOWN`. After the last four, the event comes back later, and no
+   * attempt is used up.
+   */
+  readonly commit: Commit
+  /** Writes log lines with the id of the event and the name of the handler. After the message, pass fields or an error. */
+  readonly logger: HandlerLogger
+  /** The SQS record, and the other wrappers that the event came in. Workers and `processOnce` have none. */
+  readonly envelope?: Envelope
+}
+
+/** The type of `ctx.commit`. `items` are your own actions, as in `writes` of a transaction. */
+export type Commit = (
+  items: readonly ClientWrite[],
+  options?: { readonly events?: readonly NewEvent[]; readonly cancels?: readonly Cancel[] },
+) => Promise<CommitResult>
+
+/** The handlers of a consumer or worker. The options of both fit. */
+export type Registry = {
+  /** The name of the consumer. */
+  readonly name: string
+  readonly handlers: readonly Handler[]
+  /** Types that need no handler. */
+  readonly ignore?: readonly string[]
+  readonly around?: Around
+  readonly maxDepth?: number
+}
+
+const DEPTH = { min: 1, max: 1_000_000, default: 0, unit: 'events' }
+
+/** Throws now for options that would fail at the first event. */
+export function checkRegistry(
+  { name, handlers, ignore, maxDepth }: Registry,
+  ledger: Ledger,
+  outbox?: Committer,
+): void {
+  checkShortName('name', name)
+  if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
+  if (!Array.isArray(handlers) || handlers.length === 0)
+    throw invalidSetting('handlers', 'must be an array with at least one handler')
+  if (ignore !== undefined && !Array.isArray(ignore)) throw invalidSetting('ignore', 'must be an array of types')
+  const seen = new Set<string>()
+  for (const [n, handler] of handlers.entries()) {
+    if (typeof handler?.run !== 'function') throw invalidSetting(`handlers[${n}]`, 'must be made by on')
+    for (const type of handler.types) {
+      const nameAndType = `${handler.name} ${type}`
+      if (seen.has(nameAndType))
+        throw invalidSetting(`handlers[${n}]`, 'has the same name and type as an earlier one; rename it')
+      seen.add(nameAndType)
+    }
+  }
+  inRange('maxDepth', maxDepth, DEPTH)
+  checkHolds(handlers, ledger)
+  const { kind } = ledger.committer
+  if (outbox !== undefined && outbox.kind !== kind) {
+    const rule = `must use the same kind of client as the ledger; it has ${outbox.kind}, and the ledger has ${kind}`
+    throw invalidSetting('outbox', rule)
+  }
+}
+
+function checkHolds(handlers: readonly Handler[], ledger: Ledger): void {
+  const holding = new Set(handlers.filter(({ onDeadLetter }) => onDeadLetter === 'hold').map(({ name }) => name))
+  if (holding.size > 0 && ledger.letters === undefined)
+    throw invalidSetting('ledger', "must be made by createLedger if a handler has onDeadLetter: 'hold'")
+  const n = handlers.findIndex(({ name, onDeadLetter }) => holding.has(name) && onDeadLetter !== 'hold')
+  if (n >= 0) throw invalidSetting(`handlers[${n}]`, "needs onDeadLetter: 'hold', like the other handler of this name")
+}

@@ -1,0 +1,35 @@
+import type { ReadingOptions } from '../consumer/message.ts'
+import { type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
+import type { Cancel, NewEvent } from '../event/event.ts'
+import type { ClientWrite } from '../outbox/item-forms.ts'
+import type { Registry } from './handler.ts'
+
+/**
+ * The name of a symbol. Under it, the test kit and `dev` put a function into the context of an invocation, and the consumer
+ * reports to it. So it also works for a consumer inside middleware. The context on AWS never has it.
+ */
+export const REPORT = 'dynamodb-outbox.report'
+
+/** What a handler has written with `ctx.commit`. */
+export type Committed = {
+  /** Its own actions, as it has passed them. */
+  readonly items: readonly ClientWrite[]
+  /** The events that it has passed. */
+  readonly events: readonly NewEvent[]
+  /** The events and timers that it has asked to cancel. */
+  readonly cancels: readonly Cancel[]
+}
+
+export type Report =
+  | { readonly outline: ConsumerOutline }
+  | { readonly id: string; readonly handler: string; readonly committed: Committed }
+
+export type Reporter = (report: Report) => void
+
+/** If the context asks for reports: reports the outline, and returns the function that takes further reports. */
+export function beginReports(registry: Registry & ReadingOptions, context: object): Reporter | undefined {
+  const report: Reporter | undefined = Reflect.get(context, Symbol.for(REPORT))
+  if (report === undefined) return undefined
+  report({ outline: outlineOf(registry) })
+  return report
+}

@@ -1,0 +1,62 @@
+import type { Clock } from '../base/clock.ts'
+import { errorName } from '../base/errors.ts'
+import { given } from '../base/options.ts'
+import type { Logger } from '../base/telemetry.ts'
+import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
+import { sha256 } from '../event/event.ts'
+import { MANIFEST_EVERY_MS, type Running } from '../ledger/dynamo-manifests.ts'
+import type { Ledger } from '../ledger/ledger.ts'
+
+const described = new WeakMap<ConsumerDeclaration, Running>()
+
+/** The outline of a consumer or worker, and its version. The order of handlers and types changes neither. */
+export function describeRunning(declaration: ConsumerDeclaration): Running {
+  let running = described.get(declaration)
+  if (running === undefined) {
+    const outline = sorted(outlineOf(declaration))
+    running = { outline, version: sha256(JSON.stringify(outline)).slice(0, 10) }
+    described.set(declaration, running)
+  }
+  return running
+}
+
+function sorted(outline: ConsumerOutline): ConsumerOutline {
+  const handlers = [...Map.groupBy(outline.handlers, ({ name }) => name)]
+    .sort(([one], [other]) => (one < other ? -1 : 1))
+    .map(([name, same]) => ({ name, types: same.flatMap(({ types }) => types).sort() }))
+  return { ...outline, handlers, ignore: outline.ignore.toSorted() }
+}
+
+type Noting = { readonly ledger: Ledger; readonly clock: Clock; readonly logger: Logger }
+
+/** Stores the manifest if that is due. Never rejects: after a failure, the next call tries again. */
+export type ManifestWriter = (noting: Noting, queueUrl?: () => string | undefined) => Promise<void>
+
+export function createManifestWriter(declaration: ConsumerDeclaration): ManifestWriter {
+  let quietUntil = 0
+  return async ({ ledger, clock, logger }, queueUrl) => {
+    try {
+      await ledger.noteManifest?.({ ...describeRunning(declaration), ...given({ queueUrl: queueUrl?.() }) })
+    } catch (error) {
+      if (clock.now() < quietUntil) return
+      quietUntil = clock.now() + MANIFEST_EVERY_MS
+      const fields = { reason: errorName(error), table: ledger.tableName }
+      logger.warn(
+        'the list of handlers was not stored, so `verify` may not know them; it needs dynamodb:UpdateItem',
+        fields,
+      )
+    }
+  }
+}
+
+/** How long an invocation that has finished its batch waits for its manifest, in ms. */
+const LAST_WAIT_MS = 1000
+const ENDED = new Error('the manifest is written')
+
+/** Lambda freezes a process after its answer. So wait for the write, but never let the function time out for it. */
+export async function awaitManifest(writing: Promise<unknown>, clock: Clock, deadline: number): Promise<void> {
+  const timer = new AbortController()
+  const limit = clock.sleep(Math.max(0, Math.min(LAST_WAIT_MS, deadline - clock.now())), timer.signal)
+  await Promise.race([writing, limit.catch(() => {})])
+  timer.abort(ENDED)
+}

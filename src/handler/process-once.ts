@@ -1,0 +1,165 @@
+import type { Backoff } from '../base/backoff.ts'
+import { type Clock, systemClock } from '../base/clock.ts'
+import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
+import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
+import { readVariables } from '../deployment/first-use.ts'
+import { currentLedger } from '../deprecated/ledger.ts'
+import type { Ledger } from '../ledger/ledger.ts'
+import type { Committer } from '../outbox/commit.ts'
+import type { HandlerContext } from './handler.ts'
+import { runHandler } from './run-handler.ts'
+
+export type ProcessOnceOptions = {
+  /** The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
+  readonly consumer: string
+  /** The name of the handler, with the same rules. */
+  readonly handler: string
+  /** Identifies the event: 1–1,024 bytes, the same for each delivery. */
+  readonly eventId: string
+  /**
+   * To run an event again that was handled or is dead, give a higher value than before: the time, in ms since 1970.
+   * Default: 0.
+   */
+  readonly round?: number
+  /** @deprecated Use `round`. */
+  readonly life?: number | undefined
+  /** If `round` runs a handled event again, `ctx.commit` also writes its events and cancels again. Default: false. */
+  readonly eventsAgain?: boolean
+  /** How often the event was delivered. Waits that use up no attempt grow with it. Default: 1. */
+  readonly receiveCount?: number
+  /**
+   * How long others wait before they take over the event. Your function must take less time. 1–3,600 seconds.
+   * Default: 60.
+   */
+  readonly leaseSeconds?: number
+  /** After so many failed attempts, the answer is `exhausted`. 1–100. Default: 8. */
+  readonly maxAttempts?: number
+  /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
+  readonly backoff?: Partial<Backoff>
+  /**
+   * Whether nothing else runs in this process at the same time. Only then a crash counts as an attempt. Default:
+   * true.
+   */
+  readonly alone?: boolean
+  /** Writes the events that you pass to `ctx.commit`. Default: none. */
+  readonly outbox?: Committer
+  /** Becomes the `signal` of the context. Default: one that never aborts. */
+  readonly signal?: AbortSignal
+  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
+  readonly logger?: Logger
+  /** Counts what happens, for your metrics. Default: nothing is counted. */
+  readonly telemetry?: Telemetry
+  /** The clock to use. Set it in tests. Default: the system clock. */
+  readonly clock?: Clock
+}
+
+/** Half of the length that DynamoDB allows for a partition key. */
+const MAX_ID_BYTES = 1024
+const RECEIVES = { min: 1, max: Number.MAX_SAFE_INTEGER, default: 1, unit: 'deliveries' }
+
+const OPTIONS = {
+  consumer: true,
+  handler: true,
+  eventId: true,
+  round: true,
+  life: true,
+  eventsAgain: true,
+  receiveCount: true,
+  leaseSeconds: true,
+  maxAttempts: true,
+  backoff: true,
+  alone: true,
+  outbox: true,
+  signal: true,
+  logger: true,
+  telemetry: true,
+  clock: true,
+} satisfies Record<keyof ProcessOnceOptions, true>
+
+export type OnceOutcome<Result> =
+  /** Your function has run, and the event is handled. */
+  | { readonly status: 'handled'; readonly result: Result | undefined }
+  /** The event was handled before. */
+  | { readonly status: 'duplicate' }
+  /** The event became a dead letter before. */
+  | { readonly status: 'dead' }
+  /** Deliver the event again, but not before `due` (ms since 1970). `error` is what your function threw, if it did. */
+  | { readonly status: 'later'; readonly due: number; readonly error?: unknown }
+  /**
+   * The process crashed while it handled this event, and the event may be the cause. Deliver it again with `alone:
+   * true`, while nothing else runs.
+   */
+  | { readonly status: 'suspect' }
+  /**
+   * All attempts are used up. Store the event as a dead letter, then call `markDead`. Until then, each delivery returns
+   * this again.
+   */
+  | {
+      readonly status: 'exhausted'
+      readonly reason: string
+      readonly attempts: number
+      readonly markDead: () => Promise<boolean>
+      /** @deprecated Use `markDead`. */
+      readonly bury: () => Promise<boolean>
+    }
+
+/**
+ * Runs a function once for each event, for batch loops of your own: `processOnce(ledger, options, fn)`.
+ *
+ * The same event never runs twice at the same time. Throws only for wrong options. If the ledger is down, the
+ * answer is `later`.
+ */
+export async function processOnce<Result>(
+  ledger: Ledger,
+  options: ProcessOnceOptions,
+  fn: (context: HandlerContext) => Promise<Result> | Result,
+): Promise<OnceOutcome<Result>> {
+  checkOptions('processOnce', options, OPTIONS)
+  if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
+  if (typeof fn !== 'function') throw invalidSetting('fn', 'must be a function')
+  const { consumer, handler, eventId, life = 0, round = life, alone = true, outbox, eventsAgain } = options
+  readVariables(ledger, outbox)
+  const { clock = systemClock } = options
+  const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
+  if (!isText(eventId) || Buffer.byteLength(eventId) > MAX_ID_BYTES) {
+    throw invalidSetting('eventId', `must be text of 1–${MAX_ID_BYTES} bytes`)
+  }
+  if (!Number.isSafeInteger(round) || round < 0) throw invalidSetting('round', 'must be whole milliseconds since 1970')
+  const backoff = checkBackoff(options.backoff)
+  const maxAttempts = inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
+  const receiveCount = inRange('receiveCount', options.receiveCount, RECEIVES)
+  const leaseMs = inRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds) * 1000
+  const lease = clock.now() + leaseMs
+  const deadline = lease - Math.min(1000, leaseMs / 5)
+  const ran: { result?: Result; error?: unknown } = {}
+  const run = async (context: HandlerContext): Promise<void> => {
+    try {
+      ran.result = await fn(context)
+    } catch (error) {
+      ran.error = error
+      throw error
+    }
+  }
+  const dependencies = { ledger: currentLedger(ledger), ...unfailing(options), clock, outbox }
+  const { signal = new AbortController().signal } = options
+  const job = { name, maxAttempts, backoff, run }
+  const once = { job, id: eventId, eventsAgain, round, receiveCount, redriven: false, lease, deadline, signal, alone }
+  const outcome = await runHandler(dependencies, once)
+  switch (outcome.status) {
+    case 'handled':
+      return { status: 'handled', result: ran.result }
+    case 'done':
+      return { status: 'duplicate' }
+    case 'dead':
+      return { status: 'dead' }
+    case 'suspect':
+      return outcome
+    case 'retry':
+      return { status: 'later', due: outcome.due, ...('error' in ran ? { error: ran.error } : {}) }
+    case 'exhausted': {
+      const { exhausted } = outcome
+      const markDead = async () => (await dependencies.ledger.markDead(exhausted)).status === 'written'
+      return { status: 'exhausted', reason: exhausted.failure, attempts: exhausted.attempts, markDead, bury: markDead }
+    }
+  }
+}

@@ -1,0 +1,78 @@
+import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
+import type { Clock } from '../base/clock.ts'
+import { failureReason, memberOf } from '../base/errors.ts'
+import { checkOptions, invalidSetting } from '../base/options.ts'
+
+export type RetryLaterOptions = {
+  /**
+   * How long to wait at least: 0–1,209,600 seconds (14 days), or the text of a `Retry-After` header, with seconds or a
+   * date. A missing or unreadable header counts as not set. Default: 5 seconds, doubling up to 300.
+   */
+  readonly seconds?: number | string | null | undefined
+  /** Also pauses this handler for all other events, in all processes. Default: false. */
+  readonly all?: boolean | undefined
+  /** Shown to operators, and cut to 512 bytes. Put no personal data in it. Default: none. */
+  readonly reason?: string | undefined
+}
+
+const OPTIONS = { seconds: true, all: true, reason: true } satisfies Record<keyof RetryLaterOptions, true>
+
+/** SQS keeps no message for longer. */
+const MAX_SECONDS = 14 * 86_400
+const NAME = 'RetryLater'
+
+/**
+ * Creates an error for your handler to throw if the event has to wait, for example while another service is down. The
+ * event comes back later, and no attempt is used up. Later events of its group wait behind it.
+ *
+ * @example
+ * if (response.status === 503) throw retryLater({ seconds: response.headers.get('Retry-After'), all: true })
+ */
+export function retryLater(options: RetryLaterOptions = {}): Error {
+  checkOptions('retryLater', options, OPTIONS)
+  const { seconds = null, all = false, reason = 'the handler asked to retry later' } = options
+  // `Number(header)` is NaN for a date, and the time until a date can be negative. Neither may cost an attempt.
+  const isInRange = typeof seconds === 'number' && (Number.isNaN(seconds) || seconds <= MAX_SECONDS)
+  if (!isInRange && seconds !== null && typeof seconds !== 'string')
+    throw invalidSetting('retryLater: seconds', `must be from 0 to ${MAX_SECONDS}, or the text of a Retry-After header`)
+  if (typeof all !== 'boolean') throw invalidSetting('retryLater: all', 'must be true or false')
+  if (typeof reason !== 'string') throw invalidSetting('retryLater: reason', 'must be text')
+  return Object.assign(new Error(reason), { name: NAME, seconds, all })
+}
+
+/** Times are in ms since 1970. */
+type Wait = {
+  readonly due: number
+  /** Only with `all`. */
+  readonly pauseUntil: number | undefined
+  readonly reason: string
+}
+
+/** Plans the wait that a handler has asked for. Undefined if `thrown` does not come from {@link retryLater}. */
+export function planWait(thrown: unknown, receiveCount: number, clock: Clock): Wait | undefined {
+  const [name, seconds, all, message] = ['name', 'seconds', 'all', 'message'].map((one) => memberOf(thrown, one))
+  if (name !== NAME || typeof all !== 'boolean' || typeof message !== 'string') return undefined
+  const now = clock.now()
+  const asked = Math.min(MAX_SECONDS, Math.max(1, secondsOf(seconds, now) ?? waitSeconds(receiveCount)))
+  // The longer events have waited, the longer the pause. Otherwise most of them would come between two short pauses.
+  const least = all ? Math.max(asked, waitSeconds(receiveCount) / 10) : asked
+  return {
+    due: spread(Math.max(least, yieldSeconds(receiveCount)), clock),
+    pauseUntil: all ? now + Math.ceil(least * 1000) : undefined,
+    reason: failureReason(message),
+  }
+}
+
+function secondsOf(given: unknown, now: number): number | undefined {
+  if (typeof given !== 'string') return Number.isFinite(given) ? Number(given) : undefined
+  if (/^\s*-?\d+(\.\d+)?\s*$/.test(given)) return Number(given)
+  const date = Date.parse(given)
+  return Number.isNaN(date) ? undefined : (date - now) / 1000
+}
+
+const MAX_SPREAD_SECONDS = 60
+
+/** When a wait ends, in ms since 1970. It is up to a fifth longer, so that events do not all come back at once. */
+export function spread(seconds: number, clock: Clock): number {
+  return clock.now() + Math.ceil((seconds + clock.random() * Math.min(MAX_SPREAD_SECONDS, seconds / 5)) * 1000)
+}

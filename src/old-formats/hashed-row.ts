@@ -1,0 +1,24 @@
+import { given } from '../base/options.ts'
+import { decodeBody } from '../event/codec.ts'
+import { canonicalJson } from '../event/json.ts'
+import type { Draft } from '../outbox/call.ts'
+import type { StoredEvent } from '../outbox/plan-attempt.ts'
+
+/**
+ * Returns the event in a row with a hashed id, if the draft repeats it. Such a row has no `id` and no `hash`, so its body
+ * is compared. A sequence that the caller gave counts as its key.
+ */
+export function repeatedEvent(
+  body: unknown,
+  { event, dataText }: Draft,
+): Pick<StoredEvent, 'id' | 'sequence'> | undefined {
+  const decoded = typeof body === 'string' ? decodeBody(body) : undefined
+  if (!decoded?.ok || decoded.event.life === undefined) return undefined
+  const { id, type, key, group, sequence, data } = decoded.event
+  const isSame =
+    key === (event.key ?? `${event.group} ${event.sequence}`) &&
+    group === event.group &&
+    type === event.type &&
+    canonicalJson(data) === canonicalJson(JSON.parse(dataText))
+  return isSame ? { id, ...given({ sequence }) } : undefined
+}
