@@ -1,17 +1,14 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import { NO_ACCOUNT } from './test/support/tooling/no-account.ts'
-import { unitTests } from './test/support/tooling/unit-tests.ts'
-
-const unit = (await unitTests()).filter((file) => !file.startsWith('test/e2e/'))
 
 /**
- * Runs all tests that need no deployment. `--mode quick` tries fewer random plans.
+ * Runs all tests that need no deployment.
  *
- * A test that starts an engine, another process or CDK is an integration test. Its imports show that. Engines listen on
- * free ports of 127.0.0.1.
+ * The folder decides what a unit test is. A test that starts an engine, a server, another process or CDK belongs in
+ * `test/integration`. Engines listen on free ports of 127.0.0.1.
  */
-export default defineConfig(({ mode }) => ({
+export default defineConfig({
   test: {
     // Integration tests mostly wait for engines.
     maxWorkers: 2 * availableParallelism(),
@@ -26,7 +23,7 @@ export default defineConfig(({ mode }) => ({
     projects: [
       {
         extends: true,
-        test: { name: 'unit', include: unit, env: mode === 'quick' ? { MODEL_RUNS: '0.02' } : {} },
+        test: { name: 'unit', include: ['test/unit/**/*.test.ts'] },
       },
       {
         extends: true,
@@ -34,9 +31,9 @@ export default defineConfig(({ mode }) => ({
           name: 'integration',
           globalSetup: './test/support/tooling/test-files.ts',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/e2e/deploy/**', 'test/e2e/upgrade/**', ...unit],
+          exclude: ['test/e2e/**', 'test/unit/**'],
         },
       },
     ],
   },
-}))
+})

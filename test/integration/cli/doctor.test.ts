@@ -1,82 +1,202 @@
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
-import { LambdaClient } from '@aws-sdk/client-lambda'
-import { SNSClient } from '@aws-sdk/client-sns'
-import { afterEach, describe, expect, it, vi } from 'vitest'
-import { fixDeployment } from '../../../src/cli/doctor/fix-deployment.ts'
-import { readAlarms, readTopics } from '../../../src/cli/doctor/read-alarms.ts'
-import { checkAlarms } from '../../../src/ops/doctor/check-alarms.ts'
-import { checkQueueMapping } from '../../../src/ops/doctor/check-mappings.ts'
-import { awsError } from '../../support/faults.ts'
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { PACKAGE_VERSION } from '../../../src/base/version.ts'
+import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
+import { queueName } from '../../../src/ops/sqs-queues.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
+import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
+import { serveParameters } from '../../support/commanded.ts'
+import { type Operated, openOperated } from '../../support/operated.ts'
 
-afterEach(() => vi.restoreAllMocks())
+let world: Operated
+beforeAll(async () => {
+  world = await openOperated()
+})
+afterAll(() => world.aws.stop())
+afterEach(() => {
+  vi.restoreAllMocks()
+  vi.unstubAllEnvs()
+})
 
-const REGION = 'eu-west-1'
-const TOPIC = `arn:aws:sns:${REGION}:1:pager`
-const policy = (Effect: string, Principal: unknown) =>
-  JSON.stringify({ Statement: [{ Effect, Principal, Action: ['SNS:Publish'] }] })
-
-async function findings({ alarm = {}, topic = {}, CompositeAlarms = [] as object[] }) {
-  const ours = { AlarmName: 'Dead', MetricName: 'M', Dimensions: [{ Value: 'q' }], AlarmActions: [TOPIC], ...alarm }
-  const MetricAlarms = [ours, { AlarmName: 'OfAnotherTeam', Dimensions: [{ Value: 'other' }] }]
-  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms, CompositeAlarms }))
-  vi.spyOn(SNSClient.prototype, 'send').mockImplementation(async () => {
-    if (topic instanceof Error) throw topic
-    return { Attributes: { SubscriptionsConfirmed: '1', Policy: policy('Allow', { AWS: '*' }), ...topic } }
+/** Lambda's management API. Like AWS, it refuses the 16th request within a second. Each function reads the one queue. */
+async function serveLambda() {
+  const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>() }
+  const EventSourceArn = world.aws.queue(world.queue.url).arn
+  const answer = (method: string, { pathname, searchParams }: URL): object => {
+    const UUID = searchParams.get('FunctionName') ?? pathname.split('/').at(-1) ?? ''
+    if (method === 'PUT') lambda.disabled.delete(UUID)
+    if (pathname.endsWith('/configuration')) return { Runtime: 'nodejs99.x', Timeout: 30 }
+    const State = lambda.disabled.has(UUID) ? 'Disabled' : 'Enabled'
+    return {
+      EventSourceMappings: [{ UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'] }],
+    }
+  }
+  const server = createServer((request, response) => {
+    const now = performance.now()
+    request.resume()
+    if (lambda.accepted.filter((at) => at > now - 1000).length >= 15) {
+      lambda.refused += 1
+      response.writeHead(429, { 'x-amzn-errortype': 'TooManyRequestsException' }).end('{"message":"Rate exceeded"}')
+      return
+    }
+    lambda.accepted.push(now)
+    response.end(JSON.stringify(answer(request.method ?? '', new URL(request.url ?? '', 'http://127.0.0.1'))))
   })
-  const alarms = await readAlarms(REGION, ['q'])
-  const deployment = { names: {}, consumers: [], alarms, topics: await readTopics(REGION, alarms) }
-  return checkAlarms(deployment as never).map(
-    ({ resource, wrong, advice }) => `${resource} ${wrong}${advice ? ' (advice)' : ''}`,
-  )
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  vi.stubEnv('AWS_ENDPOINT_URL_LAMBDA', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  onTestFinished(() => {
+    server.close()
+    server.closeAllConnections()
+  })
+  return lambda
 }
 
-describe('alarms', () => {
-  const silent = { AlarmActions: [] }
-  const composite = (AlarmRule: string) => [
-    { AlarmName: 'Outer', AlarmRule: 'ALARM(Inner)', AlarmActions: [TOPIC] },
-    { AlarmName: 'Inner', AlarmRule },
+const setQueue = (Attributes: Record<string, string>) =>
+  world.system.sqs.send(new SetQueueAttributesCommand({ QueueUrl: world.queue.url, Attributes }))
+
+/** Sound consumers, whose alarm has no topic. */
+async function deploy(amount: number, others: Record<string, object> = {}) {
+  await connectCommand(world.system)
+  const Attributes = {
+    MessageRetentionPeriod: '1209600',
+    DeduplicationScope: 'messageGroup',
+    FifoThroughputLimit: 'perMessageGroupId',
+  }
+  for (const QueueUrl of [world.queue.url, world.queue.deadLetterUrl])
+    await world.system.sqs.send(new SetQueueAttributesCommand({ QueueUrl, Attributes }))
+  await setQueue({ VisibilityTimeout: '1800' })
+  const shop = world.system.consumers[0] ?? expect.fail()
+  const consumers = Array.from({ length: amount }, (_, n) => ({ ...shop, name: `c${n}`, handler: `function-${n}` }))
+  const parameters = consumers.map((one) => [`Shop/${one.name}`, { kind: 'consumer', ...one }])
+  await serveParameters({ ...Object.fromEntries(parameters), ...others })
+  const Dimensions = [{ Value: queueName(shop.deadLetterQueueUrl) }]
+  const MetricAlarms = [{ AlarmName: 'Dead', MetricName: 'ApproximateNumberOfMessagesVisible', Dimensions }]
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  return { consumers, lambda: await serveLambda() }
+}
+
+const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
+
+it('exits with 0 for advice, and with 1 for it if you add --strict', async () => {
+  await deploy(1)
+  const { code, out } = await doctor()
+  expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
+    EXIT.ok,
+    expect.stringMatching(/notifies no one.*\(advice\).*No problems found. 1 finding is advice.*--strict/),
+  ])
+  const strict = await doctor('--strict', '--json')
+  expect(strict.code).toBe(EXIT.incomplete)
+  expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
+})
+
+it('sees an alarm with metric math, and names it once', async () => {
+  const { consumers } = await deploy(1)
+  const Dimensions = [{ Value: queueName(consumers[0]?.deadLetterQueueUrl ?? '') }]
+  const stat = (MetricName: string, of = Dimensions) => ({ MetricStat: { Metric: { MetricName, Dimensions: of } } })
+  const MetricAlarms = [
+    { AlarmName: 'Dead', AlarmActions: ['page'], Metrics: [stat('ApproximateNumberOfMessagesVisible')] },
+    { AlarmName: 'New', Metrics: [{ Expression: 'm0 + m1' }, stat('NumberOfMessagesSent'), stat('SentMessageSize')] },
+    { AlarmName: 'Foreign', Metrics: [stat('NumberOfMessagesSent', [{ Value: 'another-queue' }])] },
   ]
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  const { code, out } = await doctor('--json')
+  expect([code, JSON.parse(out).findings]).toMatchObject([EXIT.ok, [{ resource: 'alarm New', advice: true }]])
+})
 
-  it.each([
-    ['the default policy', {}],
-    ['a policy for CloudWatch', { topic: { Policy: policy('Allow', { Service: 'cloudwatch.amazonaws.com' }) } }],
-    ['a function as action', { alarm: { AlarmActions: ['arn:aws:lambda:eu-west-1:1:function:page'] } }],
-    ['a composite alarm', { alarm: silent, CompositeAlarms: composite('ALARM("Dead") OR ALARM(x)') }],
-  ])('reach somebody with %s', async (_, given) => {
-    expect(await findings(given)).toEqual([])
+it('exits with 1 for an error, and for a warning about a wrong setting, until they are fixed', async () => {
+  const { lambda } = await deploy(1)
+  lambda.disabled.add('function-0')
+  expect((await doctor()).code).toBe(EXIT.incomplete)
+  expect(await doctor('--fix', '--yes')).toMatchObject({
+    code: EXIT.ok,
+    out: expect.stringMatching(/^System: .* Region: /),
   })
+  await setQueue({ DeduplicationScope: 'queue', FifoThroughputLimit: 'perQueue' })
+  expect((await doctor()).code).toBe(EXIT.incomplete)
+})
 
-  it.each([
-    ['alarm Dead notifies no one', { alarm: silent, CompositeAlarms: composite('ALARM("DeadRows")') }],
-    ['actions are disabled', { alarm: { ActionsEnabled: false } }],
-    ['no confirmed subscription', { topic: { SubscriptionsConfirmed: '0' } }],
-    ['does not let CloudWatch publish', { topic: { Policy: policy('Deny', '*') } }],
-    ['CloudWatch cannot use', { topic: { KmsMasterKeyId: 'alias/aws/sns' } }],
-    ['does not exist', { topic: awsError('NotFoundException') }],
-    ['could not be checked (AuthorizationErrorException)', { topic: awsError('AuthorizationErrorException') }],
-  ])('are reported: %s', async (text, given) => {
-    expect(await findings(given)).toEqual([expect.stringContaining(text)])
-  })
+it('--fix leaves a consumer alone that may belong to another outbox', async () => {
+  const outbox = { kind: 'outbox', outboxTable: world.aws.outboxTable, relay: 'relay', sweeper: 'sweeper' }
+  const { lambda } = await deploy(1, { 'Blue/Outbox': outbox, 'Green/Outbox': outbox })
+  lambda.disabled.add('function-0')
+  expect((await doctor('--system', 'Blue', '--fix', '--yes')).out).toContain('--with-consumer Shop/c0')
+  expect(lambda.disabled.size).toBe(1)
+  await doctor('--system', 'Blue', '--fix', '--yes', '--with-consumer', 'Shop/c0')
+  expect(lambda.disabled.size).toBe(0)
+})
 
-  it.each([
-    ['has no subscription', true, { SubscriptionsConfirmed: '0' }],
-    ['refuses CloudWatch', false, { Policy: policy('Deny', '*') }],
-    ['has a key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
-    ['is gone', false, awsError('NotFoundException')],
-  ])('a topic that %s is only advice: %s', async (_, isAdvice, topic) => {
-    expect((await findings({ topic })).map((text) => text.endsWith('(advice)'))).toEqual([isAdvice])
+it('prints a forgotten route as a note, which changes no exit code', async () => {
+  const { dynamo: client, sqs, outboxTable, ledgerTable, clock } = world.aws
+  const { url: queueUrl } = world.queue
+  const outbox = { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [queueUrl] }
+  await deploy(1, { 'Shop/Outbox': outbox })
+  const before = await doctor()
+  expect(before.err).toMatch(/Routes were not compared with handlers/)
+
+  const outline = { name: 'c0', handlers: [{ name: 'pay', types: ['order.placed', 'order.paid'] }], ignore: [] }
+  await createLedger({ client, tableName: ledgerTable }).noteManifest?.({ outline, version: 'one', queueUrl })
+  const routes = [{ type: 'order.placed', to: createSqsPublisher({ client: sqs, queueUrl }) }]
+  await createSweeper({ client, tableName: outboxTable, routes, clock })()
+  const note = expect.stringContaining('c0 handles order.paid, but no route')
+  expect(await doctor()).toEqual({ code: before.code, out: note, err: expect.not.stringContaining('Routes were') })
+  expect(JSON.parse((await doctor('--json')).out).notes).toEqual([note])
+})
+
+it('shows the versions, and a mix of them is a note that changes no exit code', async () => {
+  const { dynamo: client, outboxTable, clock } = world.aws
+  await deploy(1, { 'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper' } })
+  const beat = async (more: Partial<Heartbeat>) => {
+    const heartbeat = { at: clock.now(), pending: 0, oldestPendingMs: 0, ...more }
+    await client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, await client.config.region(), heartbeat)))
+    const { code, out } = await doctor('--json')
+    return { code, ...JSON.parse(out) }
+  }
+  const same = await beat({ packageVersion: PACKAGE_VERSION })
+  expect(String(same.notes)).not.toContain('versions')
+  expect((await doctor()).out).toMatch(
+    new RegExp(`^Versions of dynamodb-outbox:\\n +${PACKAGE_VERSION} +this command, sweeper`),
+  )
+  const mixed = await beat({ packageVersion: '9.0.0' })
+  expect(mixed).toMatchObject({ code: same.code, findings: same.findings })
+  expect(mixed.versions).toContainEqual(expect.objectContaining({ part: 'sweeper', version: '9.0.0' }))
+  expect(mixed.notes).toContainEqual(expect.stringContaining(`were seen: ${PACKAGE_VERSION}, 9.0.0.`))
+})
+
+it('passes --strict beside a consumer of another version', async () => {
+  const { consumers } = await deploy(1)
+  const { queueUrl, deadLetterQueueUrl } = consumers[0] ?? expect.fail()
+  const Dimensions = [{ Value: queueName(deadLetterQueueUrl) }]
+  const MetricAlarms = [
+    { AlarmName: 'Dead', AlarmActions: ['page'], MetricName: 'ApproximateNumberOfMessagesVisible', Dimensions },
+  ]
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  const { dynamo: client, ledgerTable: tableName, clock } = world.aws
+  const outline = { name: 'c0', handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
+  await createManifests({ client, tableName, clock }, 86_400, '9.0.0')({ outline, version: 'canary', queueUrl })
+  expect(await doctor('--strict')).toMatchObject({
+    code: EXIT.ok,
+    out: expect.stringMatching(/9\.0\.0 +consumer c0.*No problems found.*Several versions/s),
   })
 })
 
-it('--fix changes a mapping in one request, and says "fixed" only after a second look', async () => {
-  const check = (state: string) => checkQueueMapping('c', 'q', [{ id: 'm', sourceArn: 'q', state } as never])
-  const send = vi.spyOn(LambdaClient.prototype, 'send').mockRejectedValue(awsError('ResourceInUseException') as never)
-  const system = { dynamo: { config: { region: async () => REGION } } } as never
-  const fix = async () =>
-    (await fixDeployment(system, check('Disabled'), async () => check('Enabled'))).map(({ outcome }) => outcome)
-  send.mockResolvedValueOnce({} as never)
-  expect(await fix()).toEqual(['fixed', 'unconfirmed'])
-  const input = { UUID: 'm', Enabled: true, FunctionResponseTypes: ['ReportBatchItemFailures'] }
-  expect(send.mock.calls).toMatchObject([[{ input }]])
-  expect(await fix()).toEqual(['refused', 'refused'])
+it('checks 25 consumers under the rate of Lambda', async () => {
+  const { lambda } = await deploy(25)
+  lambda.disabled.add('function-24')
+  const { code, out } = await doctor('--json')
+  expect([code, lambda.refused, lambda.accepted.length]).toEqual([EXIT.incomplete, 0, 50])
+  expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
+})
+
+it('stays under that rate if the console reads the deployment twice at once', async () => {
+  const { lambda, consumers } = await deploy(5)
+  await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
+  expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
 })

@@ -70,7 +70,7 @@ class Judges extends BaseSequencer {
 export default defineConfig({
   test: {
     include: [...new Set(Object.values(JUDGES).flat())].map((judge) => `test/{,unit/,integration/}${judge}*test.ts`),
-    exclude: ['test/unit/relay/sweep-volume.test.ts'],
+    exclude: ['test/unit/relay/sweep/sweep-volume.test.ts'],
     setupFiles: ['test/lab/mutation/fixed-chance.ts'],
     isolate: false,
     testTimeout: 20_000,

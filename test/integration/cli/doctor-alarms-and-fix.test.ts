@@ -1,0 +1,82 @@
+import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
+import { LambdaClient } from '@aws-sdk/client-lambda'
+import { SNSClient } from '@aws-sdk/client-sns'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { fixDeployment } from '../../../src/cli/doctor/fix-deployment.ts'
+import { readAlarms, readTopics } from '../../../src/cli/doctor/read-alarms.ts'
+import { checkAlarms } from '../../../src/ops/doctor/check-alarms.ts'
+import { checkQueueMapping } from '../../../src/ops/doctor/check-mappings.ts'
+import { awsError } from '../../support/faults.ts'
+
+afterEach(() => vi.restoreAllMocks())
+
+const REGION = 'eu-west-1'
+const TOPIC = `arn:aws:sns:${REGION}:1:pager`
+const policy = (Effect: string, Principal: unknown) =>
+  JSON.stringify({ Statement: [{ Effect, Principal, Action: ['SNS:Publish'] }] })
+
+async function findings({ alarm = {}, topic = {}, CompositeAlarms = [] as object[] }) {
+  const ours = { AlarmName: 'Dead', MetricName: 'M', Dimensions: [{ Value: 'q' }], AlarmActions: [TOPIC], ...alarm }
+  const MetricAlarms = [ours, { AlarmName: 'OfAnotherTeam', Dimensions: [{ Value: 'other' }] }]
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms, CompositeAlarms }))
+  vi.spyOn(SNSClient.prototype, 'send').mockImplementation(async () => {
+    if (topic instanceof Error) throw topic
+    return { Attributes: { SubscriptionsConfirmed: '1', Policy: policy('Allow', { AWS: '*' }), ...topic } }
+  })
+  const alarms = await readAlarms(REGION, ['q'])
+  const deployment = { names: {}, consumers: [], alarms, topics: await readTopics(REGION, alarms) }
+  return checkAlarms(deployment as never).map(
+    ({ resource, wrong, advice }) => `${resource} ${wrong}${advice ? ' (advice)' : ''}`,
+  )
+}
+
+describe('alarms', () => {
+  const silent = { AlarmActions: [] }
+  const composite = (AlarmRule: string) => [
+    { AlarmName: 'Outer', AlarmRule: 'ALARM(Inner)', AlarmActions: [TOPIC] },
+    { AlarmName: 'Inner', AlarmRule },
+  ]
+
+  it.each([
+    ['the default policy', {}],
+    ['a policy for CloudWatch', { topic: { Policy: policy('Allow', { Service: 'cloudwatch.amazonaws.com' }) } }],
+    ['a function as action', { alarm: { AlarmActions: ['arn:aws:lambda:eu-west-1:1:function:page'] } }],
+    ['a composite alarm', { alarm: silent, CompositeAlarms: composite('ALARM("Dead") OR ALARM(x)') }],
+  ])('reach somebody with %s', async (_, given) => {
+    expect(await findings(given)).toEqual([])
+  })
+
+  it.each([
+    ['alarm Dead notifies no one', { alarm: silent, CompositeAlarms: composite('ALARM("DeadRows")') }],
+    ['actions are disabled', { alarm: { ActionsEnabled: false } }],
+    ['no confirmed subscription', { topic: { SubscriptionsConfirmed: '0' } }],
+    ['does not let CloudWatch publish', { topic: { Policy: policy('Deny', '*') } }],
+    ['CloudWatch cannot use', { topic: { KmsMasterKeyId: 'alias/aws/sns' } }],
+    ['does not exist', { topic: awsError('NotFoundException') }],
+    ['could not be checked (AuthorizationErrorException)', { topic: awsError('AuthorizationErrorException') }],
+  ])('are reported: %s', async (text, given) => {
+    expect(await findings(given)).toEqual([expect.stringContaining(text)])
+  })
+
+  it.each([
+    ['has no subscription', true, { SubscriptionsConfirmed: '0' }],
+    ['refuses CloudWatch', false, { Policy: policy('Deny', '*') }],
+    ['has a key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
+    ['is gone', false, awsError('NotFoundException')],
+  ])('a topic that %s is only advice: %s', async (_, isAdvice, topic) => {
+    expect((await findings({ topic })).map((text) => text.endsWith('(advice)'))).toEqual([isAdvice])
+  })
+})
+
+it('--fix changes a mapping in one request, and says "fixed" only after a second look', async () => {
+  const check = (state: string) => checkQueueMapping('c', 'q', [{ id: 'm', sourceArn: 'q', state } as never])
+  const send = vi.spyOn(LambdaClient.prototype, 'send').mockRejectedValue(awsError('ResourceInUseException') as never)
+  const system = { dynamo: { config: { region: async () => REGION } } } as never
+  const fix = async () =>
+    (await fixDeployment(system, check('Disabled'), async () => check('Enabled'))).map(({ outcome }) => outcome)
+  send.mockResolvedValueOnce({} as never)
+  expect(await fix()).toEqual(['fixed', 'unconfirmed'])
+  const input = { UUID: 'm', Enabled: true, FunctionResponseTypes: ['ReportBatchItemFailures'] }
+  expect(send.mock.calls).toMatchObject([[{ input }]])
+  expect(await fix()).toEqual(['refused', 'refused'])
+})

@@ -1,0 +1,186 @@
+import { Writable } from 'node:stream'
+import { Logger as Powertools } from '@aws-lambda-powertools/logger'
+import { GetItemCommand } from '@aws-sdk/client-dynamodb'
+import pino from 'pino'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import winston from 'winston'
+import { consoleLogger, type Logger } from '../../../src/base/telemetry.ts'
+import { describeThrown } from '../../../src/base/thrown.ts'
+import { type HandleFunction, on } from '../../../src/consumer/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
+import { eventId } from '../../support/identity.ts'
+
+afterEach(() => {
+  vi.restoreAllMocks()
+  vi.unstubAllEnvs()
+})
+
+type Write = (line: string) => void
+
+function captureConsole(write: Write): void {
+  for (const level of ['info', 'warn', 'error'] as const) vi.spyOn(console, level).mockImplementation(write)
+}
+
+const streamTo = (write: Write) =>
+  new Writable({
+    write: (chunk, _, done) => {
+      write(String(chunk))
+      done()
+    },
+  })
+
+const LOGGERS: Record<string, (write: Write) => Logger> = {
+  pino: (write) => pino({}, { write }),
+  'a child of pino': (write) => pino({}, { write }).child({ team: 'shop' }),
+  winston: (write) => winston.createLogger({ transports: new winston.transports.Stream({ stream: streamTo(write) }) }),
+  Powertools: (write) => {
+    // Only then does it use the global console. It also indents its lines.
+    vi.stubEnv('POWERTOOLS_DEV', 'true')
+    captureConsole(write)
+    return new Powertools()
+  },
+  'the default': (write) => {
+    captureConsole(write)
+    return consoleLogger
+  },
+}
+
+class OutOfStock extends Error {}
+const EVENT = { n: 1, data: { card: 'the payload' } }
+const ABOUT = { eventId: eventId(rowNames(EVENT)), handler: 'shop/ship', attempt: 1 }
+
+describe.each(Object.entries(LOGGERS))('with %s', (_, create) => {
+  const run = async (handle: HandleFunction) => {
+    const texts: string[] = []
+    const logger = create((text) => void texts.push(text))
+    const kit = createConsumerKit({ handlers: [on('order.placed', 'ship', handle)], consumer: { logger } })
+    await kit.send(EVENT)
+    await kit.invoke()
+    const lines = texts.map((text) => JSON.parse(text)).map((line) => ({ ...line, text: line.msg ?? line.message }))
+    return { lines, all: texts.join(''), row: kit.row(EVENT, 'ship') }
+  }
+
+  it('a failure names the event, the handler and the class of the error, but no payload', async () => {
+    const { lines, all, row } = await run(({ data }) => Promise.reject(new OutOfStock(JSON.stringify(data))))
+    expect(lines).toMatchObject([{ text: 'handler failed', ...ABOUT, error: 'OutOfStock' }])
+    expect(all).not.toContain('the payload')
+    expect(row?.failure).toBe('Error: {"card":"the payload"}')
+  })
+
+  it('ctx.logger prints an error, wherever it stands', async () => {
+    const error = Object.assign(new Error('no paper', { cause: new RangeError('tray 2') }), { code: 'EMPTY' })
+    const { lines } = await run((_, { logger }) => {
+      logger.error('failed', error)
+      logger.error('failed', { error })
+      logger.warn('failed', { tries: [{ error }] })
+      logger.error('failed', { err: error })
+    })
+    const shown = { message: expect.stringContaining('no paper') }
+    expect(lines).toMatchObject([
+      { text: 'failed', ...ABOUT, error: { ...shown, code: 'EMPTY', causes: [{ message: 'tray 2' }] } },
+      { ...ABOUT, error: shown },
+      { ...ABOUT, tries: [{ error: shown }] },
+      { ...ABOUT, err: shown },
+    ])
+  })
+
+  it('ctx.logger does not fail the handler for fields that cannot be read', async () => {
+    const fields = Object.defineProperty({}, 'kg', { enumerable: true, get: () => expect.fail() })
+    const { lines } = await run((_, { logger }) => logger.info('weighed', fields))
+    expect(lines).toMatchObject([{ text: 'weighed', ...ABOUT, fields: 'cannot be read' }])
+  })
+
+  it('ctx.logger takes a message alone, a text after it, and the order of pino', async () => {
+    const { lines } = await run((_, { logger }) => {
+      logger.info('alone')
+      logger.info('text', 'abc')
+      logger.info({ kg: 2 } as never, 'swapped')
+      logger.error(new Error('no paper') as never)
+    })
+    expect(lines).toMatchObject([
+      { text: 'alone', ...ABOUT },
+      { text: 'text', detail: 'abc' },
+      { text: 'swapped', ...ABOUT, kg: 2 },
+      { ...ABOUT, error: { message: 'no paper' } },
+    ])
+  })
+})
+
+it('a logger of your own, and a format of winston, still get errors as errors', async () => {
+  const error = new OutOfStock('no tea')
+  const got: unknown[] = []
+  const note = (_: string, fields: Record<string, unknown>) => void got.push(fields['error'])
+  const format = winston.format((line) => note('', line) ?? false)()
+  const loggers = [
+    { info: note, warn: note, error: note },
+    winston.createLogger({ format, transports: new winston.transports.Console() }),
+  ]
+  for (const logger of loggers) {
+    const handlers = [on('order.placed', 'ship', (_, ctx) => ctx.logger.error('failed', { error }))]
+    const kit = createConsumerKit({ handlers, consumer: { logger } })
+    await kit.send(EVENT)
+    await kit.invoke()
+  }
+  expect(got[0]).toBe(error)
+  expect(got[1]).toBeInstanceOf(OutOfStock)
+  expect(got[1]).toMatchObject({ message: 'no tea', stack: error.stack })
+})
+
+it("handlers of a batch run at the same time, so Powertools' appendKeys names the wrong tenant, and ctx.logger does not", async () => {
+  const lines: Record<string, unknown>[] = []
+  const logger = LOGGERS['Powertools']?.((text) => void lines.push(JSON.parse(text))) as Powertools
+  const both = Promise.withResolvers<void>()
+  const ship = on('order.placed', 'ship', async ({ data }, ctx) => {
+    logger.appendKeys({ appended: data })
+    if (data === 'green') both.resolve()
+    await both.promise
+    ctx.logger.info('shipped', { tenant: data })
+  })
+  const kit = createConsumerKit({ handlers: [ship], consumer: { logger } })
+  await kit.send({ n: 1, data: 'blue' }, { n: 2, data: 'green' })
+  await kit.invoke()
+  expect(lines).toContainEqual(expect.objectContaining({ tenant: 'blue', eventId: ABOUT.eventId, appended: 'green' }))
+})
+
+describe('a description of an error', () => {
+  class Late extends TypeError {}
+  class Named extends Error {
+    override name = 'Chosen'
+  }
+  class e extends Error {}
+
+  it.each([
+    [new Late(), 'Late'],
+    [new Named(), 'Chosen'],
+    [new RangeError(), 'RangeError'],
+    [Object.assign(new Error(), { name: 'TypeError' }), 'TypeError'],
+    [new e(), 'Error'],
+    [new (class extends Error {})(), 'Error'],
+    [new DOMException('late', 'AbortError'), 'AbortError'],
+    [{ message: 'plain' }, 'Error'],
+  ])('names the class of %o, also as a cause', (error, name) => {
+    expect(describeThrown(error).name).toBe(name)
+    expect(describeThrown(new Error('outer', { cause: error })).causes).toMatchObject([{ name }])
+  })
+
+  it('has the line of the handler that called the AWS SDK', async () => {
+    await using aws = await startLocalAws()
+    async function readStock(): Promise<void> {
+      await aws.dynamo.send(new GetItemCommand({ TableName: 'missing', Key: { pk: { S: 'a' } } }))
+    }
+    const own = expect.stringMatching(/readStock .*handler-logger\.test\.ts.*:\d+/)
+    const kit = createConsumerKit({ handlers: [on('order.placed', 'ship', readStock)] })
+    await kit.send(EVENT)
+    await kit.invoke()
+    const frames = kit.row(EVENT, 'ship')?.errors?.[0]?.frames
+    expect(frames?.slice(0, 2)).toEqual([expect.stringContaining('node_modules'), own])
+    expect(kit.lines).toMatchObject([{ fields: { frames } }])
+
+    const error = await readStock().catch((thrown) => thrown)
+    expect(describeThrown(new Error('no stock', { cause: error })).causes).toMatchObject([{ frames: [own] }])
+    // In a bundle, no path tells the SDK from the handler.
+    error.stack = error.stack.replaceAll('node_modules', 'bundle')
+    expect(describeThrown(error).frames).toContainEqual(own)
+  })
+})

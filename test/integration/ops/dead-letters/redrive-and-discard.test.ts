@@ -1,0 +1,456 @@
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { readRows } from '../../../../src/ledger/dynamo-reads.ts'
+import { stateOf } from '../../../../src/ledger/state.ts'
+import { toClosed } from '../../../../src/ledger/transitions.ts'
+import { hashedId } from '../../../../src/old-formats/hashed-id.ts'
+import { discard, forget, listDeadLetters, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
+import { asks, atEachRequest, precededBy, refused, unanswered } from '../../../support/wire.ts'
+import {
+  ANN,
+  entriesRefused,
+  fail,
+  HOUR,
+  MINUTE,
+  openWiredShop,
+  WHY,
+  type WiredShop,
+} from '../../../support/wired-shop.ts'
+
+const ALL = { ...WHY, select: { all: true } } as const
+const HOLD = { handler: { onDeadLetter: 'hold' } } as const
+const named = (...ids: string[]) => ({ ...WHY, select: { ids } })
+const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
+/** Spares the many queries for dead rows. */
+const messagesOf = ({ system: { outboxTable: _, ...system } }: WiredShop) => system
+const ledgerOf = ({ direct }: WiredShop) => ({ client: direct.dynamo, tableName: 'ledger-c', clock: direct.clock })
+const rowOf = async (shop: WiredShop, id: string, name = 'c/pay') => (await readRows(ledgerOf(shop), [{ id, name }]))[0]
+const purge = ({ queue }: WiredShop): void => {
+  for (let [one] = queue.receive(1); one !== undefined; [one] = queue.receive(1)) queue.delete(one.handle ?? '')
+}
+const dropRow = (shop: WiredShop, id: string): Promise<unknown> =>
+  shop.direct.dynamo.send(new DeleteItemCommand({ TableName: 'ledger-c', Key: { pk: { S: id }, sk: { S: 'c/pay' } } }))
+
+describe('discard without ids', () => {
+  it.for([{}, { withoutLetters: true }])('leaves what was redriven and has not run yet: %j', async (options) => {
+    const shop = openWiredShop(options)
+    const ids = await shop.order(upTo(10))
+    shop.fix()
+    // Without letters, only a copy that stays can lead a discard to a redriven event.
+    const restore = options.withoutLetters && shop.operator.always(asks('DeleteMessage'), entriesRefused)
+    await redrive(shop.system, named(...ids.slice(1)))
+    if (restore) restore()
+    const { items } = await listDeadLetters(shop.system)
+    expect(items.filter(({ state = 'dead', redriven }) => state === 'dead' && redriven)).toHaveLength(9)
+
+    const counts = { left: 9, kept: 0, counts: { 'c/pay': { dead: 1 } }, spared: { 'c/pay': { redriven: 9 } } }
+    expect(await discard(shop.system, { ...ALL, dryRun: true })).toMatchObject({ ...counts, planned: 1 })
+    expect(await discard(shop.system, ALL)).toMatchObject({ ...counts, done: 1 })
+    await shop.run()
+    expect(shop.done).toHaveLength(9)
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it('leaves a redriven event that is being retried, and takes it after it has died again', async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: 2 } })
+    await shop.order([1])
+    await shop.run(MINUTE)
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 0, left: 1, spared: { 'c/pay': { retrying: 1 } } })
+    await shop.run(MINUTE)
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 1, left: 0 })
+  })
+
+  it.for(['with retrying', 'by its id'])('takes a redriven event %s, and its message runs nothing', async (how) => {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1])
+    shop.fix()
+    await redrive(shop.system, ALL)
+    const options = how === 'by its id' ? named(id) : { ...ALL, retrying: true }
+    expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
+    await shop.run()
+    expect(shop.done).toEqual([])
+  })
+
+  it.for(['a letter', 'only a copy', 'a letter without a row'])('checks again at the write, for %s', async (kind) => {
+    const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
+    const [id] = await shop.order([1])
+    if (kind === 'a letter without a row') await dropRow(shop, id)
+    shop.fix()
+    const other = async () => {
+      // The copy comes back to the queue while the discard is frozen.
+      shop.skip(3 * MINUTE)
+      expect(await redrive(shop.direct, named(id))).toMatchObject({ done: 1 })
+    }
+    shop.operator.once(asks('TransactWrite'), precededBy(other))
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 0, left: 1 })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('leaves an event that has died of another cause since it was listed', async () => {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1])
+    const other = async () => {
+      shop.handle = () => Promise.reject(new Error('another cause'))
+      await redrive(shop.direct, named(id))
+      await shop.run()
+    }
+    shop.operator.once(asks('TransactWrite'), precededBy(other))
+    expect(await discard(shop.system, { ...WHY, select: { failure: 'refused' } })).toMatchObject({ done: 0 })
+    expect(await shop.listed()).toEqual(['1 dead'])
+  })
+
+  it('ends all that a removed handler holds with `parked`, and lets the hold expire', async () => {
+    const shop = openWiredShop(HOLD)
+    await shop.order(upTo(50), 'g')
+    shop.deploy({ names: ['mail'] })
+    const options = { ...WHY, select: { handler: 'c/pay' } }
+    expect(await discard(shop.system, { ...options, dryRun: true })).toMatchObject({
+      planned: 1,
+      left: 49,
+      spared: { 'c/pay': { parked: 49 } },
+    })
+    const counts = { 'c/pay': { dead: 1, parked: 49 } }
+    expect(await discard(shop.system, { ...options, parked: true, dryRun: true })).toMatchObject({
+      planned: 50,
+      counts,
+    })
+    expect(await discard(shop.system, { ...options, parked: true })).toMatchObject({ done: 50, counts })
+    await shop.run(HOUR)
+    expect(await shop.listed()).toEqual([])
+    expect(shop.rows.items().filter(({ expires }) => Number(expires?.N) > 1e11)).toEqual([])
+    await expect(discard(shop.system, { ...options, parked: 'no' as never })).rejects.toThrow('parked must be true or')
+  })
+})
+
+describe('the mark of a redrive', () => {
+  it('is written before the message is sent, and keeps the row in its round', async () => {
+    const shop = openWiredShop(HOLD)
+    const [id] = await shop.order([1, 2], 'g')
+    shop.fix()
+    const before = await rowOf(shop, id)
+    const check = async () => {
+      const row = await rowOf(shop, id)
+      expect([stateOf(row), row?.round, row?.token === before?.token]).toEqual(['redriven', 0, false])
+      await shop.order([3], 'g')
+      expect(shop.done, 'the group is still held').toEqual([])
+    }
+    shop.operator.once(asks('SendMessage'), precededBy(check))
+    await redrive(shop.system, named(id))
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
+  })
+
+  it('stops the redrive if it cannot be written', async () => {
+    const shop = openWiredShop()
+    await shop.order([1])
+    shop.operator.once(asks('TransactWrite'), refused('AccessDeniedException'))
+    await expect(redrive(shop.system, ALL)).rejects.toThrow()
+    expect(shop.queue.receive(1)).toEqual([])
+  })
+
+  it('is taken back if the queue refuses the message, unless an earlier redrive has sent it', async () => {
+    const shop = openWiredShop()
+    const [, , sent] = await shop.order([1, 2, 3], 'g')
+    await redrive(shop.system, named(sent))
+    shop.operator.once(asks('SendMessage'), entriesRefused)
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0, kept: 3 })
+    expect((await listDeadLetters(shop.system)).items.map(({ redriven }) => redriven)).toEqual([
+      undefined,
+      undefined,
+      true,
+    ])
+  })
+
+  it('does not keep a second redrive from sending the event again after a purge', async () => {
+    const shop = openWiredShop()
+    await shop.order([1])
+    shop.fix()
+    await redrive(shop.system, ALL)
+    purge(shop)
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('makes an exhausted row dead, and the consumer then acknowledges its message', async () => {
+    const shop = openWiredShop()
+    shop.consumer.once(
+      asks('SendMessage'),
+      precededBy(async () => {
+        shop.fix()
+        expect(await redrive(shop.direct, ALL)).toMatchObject({ done: 1 })
+        expect((await listDeadLetters(shop.direct)).items).toMatchObject([{ state: 'dead', redriven: true }])
+      }),
+    )
+    await shop.order([1], 'g')
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
+  })
+
+  it('is not written, and nothing is sent, if a discard was faster', async () => {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1])
+    shop.operator.once(
+      asks('TransactWrite'),
+      precededBy(() => discard(shop.direct, named(id))),
+    )
+    expect(await redrive(shop.system, named(id))).toMatchObject({ done: 0, left: 1 })
+    expect([stateOf(await rowOf(shop, id)), shop.queue.receive(1)]).toEqual(['discarded', []])
+  })
+})
+
+describe('discard of an id that is dead in one handler and parked in another', () => {
+  const open = async () => {
+    const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
+    shop.handle = (run) => ['pay 2', 'mail 1'].includes(`${run.handler} ${run.event.key}`) && fail(run)
+    const [, id] = await shop.order([1, 2], 'g')
+    return { shop, id }
+  }
+
+  it('takes only the failure, however often it is run', async () => {
+    const { shop, id } = await open()
+    expect(await discard(shop.system, named(id))).toMatchObject({ done: 1, counts: { 'c/pay': { dead: 1 } } })
+    for (const select of [{ ids: [id] }, { ids: [id], handler: 'c' }])
+      expect(await discard(shop.system, { ...WHY, select })).toMatchObject({
+        done: 0,
+        spared: { 'c/mail': { parked: 1 } },
+      })
+    expect(stateOf(await rowOf(shop, id, 'c/mail'))).toBe('parked')
+  })
+
+  it.for([{ handler: 'c/mail' }, { parked: true }])('takes the parked one with %j', async ({ handler, parked }) => {
+    const { shop, id } = await open()
+    await discard(shop.system, named(id))
+    const options = { ...WHY, select: { ids: [id], ...(handler && { handler }) }, ...(parked && { parked }) }
+    expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/mail': { parked: 1 } } })
+  })
+
+  it('takes an event that was only parked everywhere', async () => {
+    const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
+    const [, id] = await shop.order([1, 2], 'g')
+    await discard(shop.system, { ...WHY, select: { ids: [id], handler: 'c/pay' } })
+    expect(await discard(shop.system, named(id))).toMatchObject({ done: 1, counts: { 'c/mail': { parked: 1 } } })
+  })
+})
+
+describe('a discard holds', () => {
+  const REPLAY = { ...ANN, source: 'shop', handlers: ['c/pay'], onEstimate: () => true }
+
+  it('against a replay that is in the queue', async () => {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1])
+    shop.fix()
+    shop.skip(MINUTE)
+    expect(await replay(shop.system, REPLAY)).toMatchObject({ replayed: 1 })
+    await discard(shop.system, named(id))
+    await shop.run()
+    expect(shop.done).toEqual([])
+  })
+
+  it('but not against the next rebuild, if only a rebuild had failed', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    const [id] = await shop.order([1])
+    shop.handle = fail
+    shop.skip(MINUTE)
+    await replay(shop.system, REPLAY)
+    await shop.run()
+    shop.fix()
+    shop.skip(MINUTE)
+    await replay(shop.system, { ...REPLAY, again: true })
+    shop.skip(MINUTE)
+    await discard(shop.system, named(id))
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1', 'pay 1'])
+  })
+
+  it('but not against a later event with the same hashed id', async () => {
+    const shop = openWiredShop()
+    const row = await rowOf(shop, (await shop.order([1]))[0])
+    const hashed = row && { ...row, id: hashedId('shop', '1'), round: 500 }
+    const [change] = toClosed({ id: hashedId('shop', '1'), name: 'c/pay', row: hashed }, { as: 'discarded', now: 9000 })
+    expect(change?.set['round']).toBe(501)
+  })
+
+  it.for(['c', 'TheConstruct'])('for a message that SQS moved before any handler of %s had a row', async (name) => {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.order([1])
+    await shop.write({ key: '2' })
+    await shop.relayPending()
+    for (const { body, groupId, handle = '' } of shop.queue.receive(1)) {
+      shop.deadLetters.accept({ MessageBody: body, MessageGroupId: groupId, MessageDeduplicationId: 'moved' })
+      shop.queue.delete(handle)
+    }
+    const system = { ...shop.system, consumers: shop.system.consumers.map((one) => ({ ...one, name })) }
+    shop.operator.once(asks('TransactWrite'), refused())
+    await expect(discard(system, ALL), 'the message stays until the row is written').rejects.toThrow()
+    expect(await discard(system, ALL)).toMatchObject({ done: 1, counts: { sqs: { dead: 1 } } })
+    shop.skip(HOUR)
+    expect(await replay(shop.system, { ...REPLAY, missing: true })).toMatchObject({ replayed: 0 })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+  })
+})
+
+describe('a held group goes on', () => {
+  const open = async () => {
+    const shop = openWiredShop(HOLD)
+    const [id] = await shop.order([1, 2, 3], 'g')
+    shop.fix()
+    return { shop, id }
+  }
+  type World = Awaited<ReturnType<typeof open>>
+  const COMMANDS: Record<string, (world: World) => Promise<unknown>> = {
+    'discard of an id': ({ shop, id }) => discard(messagesOf(shop), named(id)),
+    'discard of a failure': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { failure: 'refused' } }),
+    'discard of a group': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { handler: 'c', group: 'g' } }),
+    forget: ({ shop, id }) => forget(shop.system, { id }, ANN),
+  }
+
+  it.for(Object.entries(COMMANDS))('if a %s fails at any request, and is run again', async ([, act]) => {
+    for (const trouble of [refused(), unanswered])
+      await atEachRequest(
+        open,
+        ({ shop }) => shop.operator,
+        act,
+        async (world, match, where) => {
+          world.shop.operator.once(match, trouble)
+          await act(world).catch(() => {})
+          world.shop.skip(3 * MINUTE)
+          await act(world)
+          await world.shop.run(MINUTE)
+          expect([world.shop.done, await world.shop.listed()], where).toEqual([['pay 2', 'pay 3'], []])
+        },
+      )
+  })
+
+  it('only if the selection names its handler and group, and never by a redrive or a dry run', async () => {
+    const { shop, id } = await open()
+    shop.operator.once(asks('SendMessage'), entriesRefused)
+    await expect(discard(shop.system, named(id))).rejects.toThrow('its next event was not sent to queue c.fifo')
+    await discard(shop.system, { ...WHY, select: { group: 'other' } })
+    await discard(shop.system, { ...WHY, select: { ids: [id], handler: 'c/mail' } })
+    await discard(shop.system, { ...ALL, dryRun: true })
+    await redrive(shop.system, { ...ANN, select: { failure: 'refused' } })
+    await shop.run(MINUTE)
+    expect(shop.done).toEqual([])
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 0, woken: 1 })
+  })
+})
+
+describe('redrive with a new name', () => {
+  const open = async () => {
+    const shop = openWiredShop(HOLD)
+    const [id] = await shop.order([1, 2, 3], 'g')
+    await shop.order([4], 'other')
+    shop.fix()
+    shop.deploy({ names: ['charge'] })
+    return { shop, id }
+  }
+  type World = Awaited<ReturnType<typeof open>>
+  const move = (select: object) => ({ ...ANN, select: { handler: 'c/pay', ...select }, as: 'c/charge' })
+  const IN_ORDER = ['charge 1', 'charge 2', 'charge 3']
+
+  it('takes the whole hold, and lists its events until they are handled, even after a purge', async () => {
+    const { shop, id } = await open()
+    const counts = { 'c/pay': { dead: 1, parked: 2 } }
+    expect(await redrive(shop.system, { ...move({ ids: [id] }), dryRun: true })).toMatchObject({ planned: 3, counts })
+    expect(await redrive(shop.system, move({ ids: [id] }))).toMatchObject({ done: 3, counts })
+    purge(shop)
+    const { items } = await listDeadLetters(shop.system, { select: { group: 'g' } })
+    expect(items).toMatchObject(['1', '2', '3'].map((key) => ({ key, handler: 'c/charge', redriven: true })))
+    expect(await discard(shop.system, { ...WHY, select: { group: 'g' } })).toMatchObject({ done: 0 })
+    await redrive(shop.system, { ...ANN, select: { handler: 'c/charge' } })
+    await shop.run()
+    expect([shop.done, await shop.listed()]).toEqual([IN_ORDER, ['4 dead']])
+  })
+
+  it('holds the group under the new name if its first event dies again', async () => {
+    const { shop, id } = await open()
+    shop.handle = fail
+    await redrive(shop.system, move({ ids: [id] }))
+    await shop.run()
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked', '3 parked', '4 dead'])
+    shop.fix()
+    await redrive(shop.system, named(id))
+    await shop.run()
+    expect(shop.done).toEqual(IN_ORDER)
+  })
+
+  it('does not bring back an event that the consumer has handled before the old row was closed', async () => {
+    const { shop, id } = await open()
+    shop.operator.once(
+      asks('TransactWrite', 'movedTo'),
+      precededBy(() => shop.run()),
+    )
+    await redrive(shop.system, move({ ids: [id] }))
+    await shop.run()
+    expect([shop.done, await shop.listed()]).toEqual([IN_ORDER, ['4 dead']])
+  })
+
+  it.for(['id', 'failure'])(
+    'runs each event once and in order if it fails at any request, selected by %s',
+    async (by) => {
+      const act = ({ shop, id }: World) =>
+        redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))
+      for (const trouble of [refused(), unanswered])
+        await atEachRequest(
+          open,
+          ({ shop }) => shop.operator,
+          act,
+          async (world, match, where) => {
+            world.shop.operator.once(match, trouble)
+            await act(world).catch(() => {})
+            await world.shop.run(3 * MINUTE)
+            await act(world)
+            await world.shop.run(MINUTE)
+            expect([world.shop.done, await world.shop.listed()], where).toEqual([IN_ORDER, ['4 dead']])
+          },
+        )
+    },
+  )
+})
+
+describe('a redrive behind a waiting event', () => {
+  const open = async () => {
+    const shop = openWiredShop({ names: ['place', 'ship'] })
+    let isFixed = false
+    shop.handle = (run) => {
+      const step = `${run.handler} ${run.event.key}`
+      if (['place 1', 'place 9'].includes(step) && !isFixed) fail(run)
+      if (step === 'ship 2' && !shop.done.includes('place 1')) throw retryLater()
+    }
+    const [placed, shipped] = await shop.order([1, 2], 'g')
+    await shop.order([9], 'other')
+    isFixed = true
+    return { shop, placed, shipped }
+  }
+
+  it.for([true, false])('warns, and only for that group. Dry run: %s', async (dryRun) => {
+    const { shop, placed, shipped } = await open()
+    for (const select of [{ ids: [placed] }, { all: true } as const]) {
+      const warned: object[] = []
+      const onOutcome = ({ id, queuedBehind }: RedriveOutcome) =>
+        void (queuedBehind && warned.push({ id, queuedBehind }))
+      await redrive(shop.system, { ...ANN, select, dryRun, onOutcome })
+      expect(warned).toEqual([{ id: placed, queuedBehind: { id: shipped, handler: 'c/ship' } }])
+    }
+  })
+
+  it('runs after the steps of the runbook', async () => {
+    const { shop, placed, shipped } = await open()
+    await redrive(shop.system, named(placed))
+    await shop.run(HOUR)
+    expect(shop.done).not.toContain('place 1')
+    await discard(shop.system, { ...WHY, select: { ids: [shipped], handler: 'c/ship' }, retrying: true })
+    shop.skip(1000)
+    await replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/ship'], withDiscarded: true })
+    await shop.run(10 * MINUTE)
+    expect(shop.done.filter((step) => ['place 1', 'ship 2'].includes(step))).toEqual(['place 1', 'ship 2'])
+  })
+})

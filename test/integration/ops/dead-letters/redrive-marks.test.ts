@@ -1,0 +1,103 @@
+import { describe, expect, it } from 'vitest'
+import { writeTombstone } from '../../../../src/ledger/change-handling.ts'
+import { discard, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { awsError } from '../../../support/faults.ts'
+import { asks, precededBy, refused, type Trouble, unanswered } from '../../../support/wire.ts'
+import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+
+const ALL = { ...WHY, select: { all: true } } as const
+const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
+
+/** The listed dead letters, as `handler key`, that have the mark of a redrive. */
+async function marked({ direct }: WiredShop): Promise<string[]> {
+  const { items } = await listDeadLetters(direct)
+  return items.flatMap(({ handler, key, redriven }) => (redriven ? `${handler} ${key}` : [])).sort()
+}
+
+/** The SDK's first try has arrived, and its second one is throttled. */
+const throttledLater: Trouble = async (send) => {
+  await send()
+  throw awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 2 } })
+}
+
+describe.each([{}, { withoutLetters: true }])('the mark of a redrive, with %j', (options) => {
+  const open = async () => {
+    const shop = openWiredShop(options)
+    const ids = await shop.order([1, 2])
+    shop.fix()
+    return { shop, ids }
+  }
+
+  it.for([
+    ['each entry', entriesRefused],
+    ['the request', refused('AccessDenied')],
+  ] as const)('is taken back if SQS refuses %s', async ([, trouble]) => {
+    const { shop } = await open()
+    shop.operator.once(asks('SendMessage'), trouble)
+    await redrive(shop.system, ALL).catch((error) => expect(error.name).toBe('AccessDenied'))
+    expect(await marked(shop)).toEqual([])
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 2 })
+  })
+
+  it.for([
+    ['does not answer', unanswered],
+    ['refuses only a repeated request', throttledLater],
+  ] as const)('stays if SQS %s', async ([, trouble]) => {
+    const { shop } = await open()
+    shop.operator.once(asks('SendMessage'), trouble)
+    await expect(redrive(shop.system, ALL)).rejects.toThrow()
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 0 })
+    await shop.run()
+    expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('is taken back if that of another letter cannot be written', async () => {
+    const { shop, ids } = await open()
+    shop.operator.once(asks('TransactWrite', ids[1]), refused('AccessDeniedException'))
+    await expect(redrive(shop.system, ALL)).rejects.toThrow('AccessDeniedException')
+    expect([await marked(shop), shop.queue.receive(1)]).toEqual([[], []])
+  })
+
+  it('is taken back under the new name, where the event has died too', async () => {
+    const shop = openWiredShop({ ...options, names: ['pay', 'charge'] })
+    await shop.order([1])
+    shop.operator.once(asks('SendMessage'), entriesRefused)
+    expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 0, kept: 1 })
+    expect(await marked(shop)).toEqual([])
+    expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 1 })
+    expect(await marked(shop)).toEqual(['c/charge 1'])
+  })
+})
+
+it('a refused redrive leaves the mark of another one that has sent the event meanwhile', async () => {
+  const shop = openWiredShop()
+  const ids = await shop.order([1])
+  shop.operator.once(asks('SendMessage'), async (send, request) => {
+    expect(await redrive(shop.direct, { ...ANN, select: { ids } })).toMatchObject({ done: 1 })
+    return entriesRefused(send, request)
+  })
+  expect(await redrive(shop.system, ALL)).toMatchObject({ kept: 1 })
+  expect(await marked(shop)).toEqual(['c/pay 1'])
+})
+
+it('a slow redrive does not mark an event that has died again', async () => {
+  const shop = openWiredShop()
+  const ids = await shop.order([1])
+  const other = async () => {
+    await redrive(shop.direct, { ...ANN, select: { ids } })
+    await shop.run()
+  }
+  shop.operator.once(asks('TransactWrite'), precededBy(other))
+  expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0 })
+  expect([await marked(shop), await shop.listed()]).toEqual([[], ['1 dead']])
+})
+
+it('a letter is not stored under the new name if its event was forgotten meanwhile', async () => {
+  const shop = openWiredShop()
+  const [id] = await shop.order([1])
+  const { dynamo: client, clock } = shop.direct
+  const forgetting = () => writeTombstone({ client, tableName: 'ledger-c', clock }, id, clock.now(), true)
+  shop.operator.once(asks('SendMessage'), precededBy(forgetting))
+  expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 1 })
+  expect(shop.inTables('secret-1')).not.toContain('ledger-c')
+})

@@ -1,0 +1,131 @@
+import { type AttributeValue, PutItemCommand } from '@aws-sdk/client-dynamodb'
+import { SQSClient } from '@aws-sdk/client-sqs'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { sha256 } from '../../../../src/event/event.ts'
+import { redrive } from '../../../../src/ops/dead-letters/redrive.ts'
+import { deadShard, pendingShard, rowKey } from '../../../../src/table/row.ts'
+import { proves } from '../../../support/cases.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
+import type { FakeQueue } from '../../../support/fake-queue.ts'
+import { addFaults, networkError } from '../../../support/faults.ts'
+import { openSweptTable, type SweptTable } from '../../../support/swept-table.ts'
+
+let dynamo: TestDynamo
+beforeAll(async () => {
+  dynamo = await startDynamo()
+})
+afterAll(() => dynamo.stop())
+
+let world: SweptTable
+beforeEach(async () => {
+  world = await openSweptTable(dynamo)
+})
+
+const order = { source: 'shop', type: 'order.placed', key: 'order/1', data: {} }
+const step = (sequence: number) => ({ source: 'shop', type: 'step', group: 'g', sequence, data: {} })
+const ids = ({ delivered }: FakeQueue) => delivered.map(({ deduplicationId }) => deduplicationId)
+
+const redriveRow = async (id = '', client = world.table.client) => {
+  const system = { dynamo: client, sqs: new SQSClient(), outboxTable: world.table.tableName, consumers: [] }
+  return (await redrive(system, { select: { ids: [id] }, by: 'me' })).done
+}
+
+async function writeDeadOrder(): Promise<string> {
+  for (const queue of world.queues) queue.refuses = () => 'too odd'
+  const [id = ''] = await world.write(order)
+  await world.sweep()
+  return id
+}
+
+describe('redrive of a dead row', () => {
+  it(
+    'sends a dead row again, under a new deduplication id, to the destinations that have not accepted it',
+    proves('redrive-within-dedup', 'refused-for-content', 'no-ttl-on-pending', 'ids-on-every-path'),
+    async () => {
+      const { queues, write, sweep, row } = world
+      const [one, two] = queues
+      const [first, id, third] = await write(step(1), step(2), step(3))
+      two.refuses = ({ deduplicationId }) => (deduplicationId === id ? 'not today' : undefined)
+      await sweep()
+      await sweep()
+      const key = rowKey(step(2))
+      const dead = await row(step(2))
+      expect(dead).toMatchObject({ shard: deadShard(key), failure: 'not today' })
+
+      two.refuses = () => undefined
+      const began = Date.now()
+      expect(await redriveRow(id)).toBe(1)
+      const pending = await row(step(2))
+      expect(pending).toMatchObject({ shard: pendingShard(key), redrives: 1, accepted: new Set(['one']) })
+      expect(pending).not.toHaveProperty('expires')
+      expect(pending['due']).toBeGreaterThanOrEqual(began)
+
+      await sweep()
+      expect(ids(one)).toEqual([first, id, third])
+      expect(ids(two)).toEqual([first, third, `${id}-r1`])
+      expect(two.delivered.at(-1)).toMatchObject({ groupId: 'shop/g', body: dead['body'] })
+      expect(await row(step(2))).not.toHaveProperty('shard')
+    },
+  )
+
+  it('counts redrives, and a row that is refused again becomes dead again', async () => {
+    const id = await writeDeadOrder()
+    for (const redrives of [1, 2]) {
+      expect(await redriveRow(id)).toBe(1)
+      await world.sweep()
+      expect(await world.row(order)).toMatchObject({ shard: deadShard(rowKey(order)), redrives })
+    }
+  })
+
+  it('changes nothing if the event is unknown, pending or relayed', async () => {
+    const expectUnchanged = async (id = '') => {
+      const before = await world.row(order)
+      expect(await redriveRow(id)).toBe(0)
+      expect(await world.row(order)).toEqual(before)
+    }
+    await expectUnchanged('unknown')
+    const [id] = await world.write(order)
+    await expectUnchanged(id)
+    await world.sweep()
+    await expectUnchanged(id)
+    expect(await world.row(order)).toHaveProperty('expires')
+  })
+
+  it('throws errors of the AWS SDK, and the row is pending even if the answer was lost', async () => {
+    const id = await writeDeadOrder()
+    const client = dynamo.newClient()
+    const faults = addFaults(client)
+    faults.next('QueryCommand', { before: networkError() })
+    faults.next('UpdateItemCommand', { after: networkError() })
+    const attempt = () => redriveRow(id, client)
+    await expect(attempt()).rejects.toThrow('socket hang up')
+    await expect(attempt()).rejects.toThrow('socket hang up')
+    expect(await attempt()).toBe(0)
+    expect(await world.row(order)).toMatchObject({ redrives: 1 })
+  })
+
+  it('finds a foreign row by the id in its message', async () => {
+    const { table, queues, sweep } = world
+    const { client, tableName: TableName } = table
+    const region = { S: await client.config.region() }
+    const put = async (pk: string, more: Record<string, AttributeValue>) => {
+      const shard = { S: pendingShard({ pk, sk: 'x' }) }
+      const Item = { pk: { S: pk }, sk: { S: 'x' }, region, body: { S: pk }, shard, due: { N: '1' }, ...more }
+      await client.send(new PutItemCommand({ TableName, Item }))
+    }
+    await put('bare', {})
+    await put('named', { id: { S: 'my-id' } })
+    await put('odd', { id: { S: 'my id' } })
+    // These have keys like our own rows, but no `v`: they are sent under ids of their own too.
+    const likeOurs = { sk: { S: '-' }, created: { N: '1' }, type: { S: 't' } }
+    await put('K#shop/like-ours', likeOurs)
+    await put('K#shop/named', { ...likeOurs, id: { S: 'your-id' } })
+    for (const queue of queues) queue.refuses = () => 'too odd'
+    await sweep()
+    for (const queue of queues) queue.refuses = () => undefined
+    const sentUnder = [sha256('bare|x'), 'my-id', sha256('my id'), sha256('K#shop/like-ours|-'), 'your-id']
+    for (const id of sentUnder) expect(await redriveRow(id)).toBe(1)
+    await sweep()
+    expect(ids(queues[0]).toSorted()).toEqual(sentUnder.map((id) => `${id}-r1`).toSorted())
+  })
+})

@@ -1,0 +1,383 @@
+import { describe, expect, it } from 'vitest'
+import { discard, forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { transactionCanceled } from '../../../support/faults.ts'
+import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
+import {
+  ANN,
+  DAY,
+  entriesRefused,
+  HOUR,
+  MINUTE,
+  openWiredShop,
+  WHY,
+  type WiredShop,
+} from '../../../support/wired-shop.ts'
+
+const ALL = { ...ANN, select: { all: true } } as const
+const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
+
+describe('a letter that is going to run under another name or id', () => {
+  describe.each([
+    ['its entry', entriesRefused],
+    ['the request', refused()],
+  ])('is not lost if SQS refuses %s', (_, trouble) => {
+    it.each([false, true])('for a renamed handler (without letters: %s)', async (withoutLetters) => {
+      const shop = openWiredShop({ withoutLetters })
+      await shop.order([1, 2], 'g')
+      shop.fix()
+      shop.deploy({ names: ['charge'] })
+      shop.operator.once(asks('SendMessage'), trouble)
+      const first = await redrive(shop.system, RENAME).catch(() => ({ done: 0 }))
+      await shop.run(HOUR)
+      expect([first.done, shop.done]).toEqual([0, []])
+      expect(await shop.listed()).toHaveLength(2)
+      expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 2, kept: 0 })
+      await shop.run()
+      expect([shop.done, await shop.listed()]).toEqual([['charge 1', 'charge 2'], []])
+    })
+
+    it('for a message without an id of its own', async () => {
+      const shop = openWiredShop()
+      shop.send('not an event')
+      await shop.run()
+      shop.operator.once(asks('SendMessage'), trouble)
+      await redrive(shop.system, ALL).catch(() => {})
+      shop.deadLetters.purge()
+      expect(await shop.listed()).toHaveLength(1)
+    })
+  })
+})
+
+describe('a letter of unknown outcome', () => {
+  async function withoutRow() {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1], 'g')
+    shop.rows.delete(id, 'c/pay')
+    shop.fix()
+    return { shop, id }
+  }
+
+  it.each([
+    { all: true },
+    { handler: 'c/pay' },
+    { handler: 'c' },
+    { source: 'shop', group: 'g' },
+    { failure: 'unknown' },
+  ] as const)('is kept by a redrive of %j', async (select) => {
+    const { shop } = await withoutRow()
+    expect(await redrive(shop.system, { ...ANN, select, dryRun: true })).toMatchObject({ planned: 0, kept: 1 })
+    expect(await redrive(shop.system, { ...ANN, select })).toMatchObject({ done: 0, kept: 1 })
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([[], ['1 unknown']])
+  })
+
+  it('is kept by a redrive to a renamed handler', async () => {
+    const { shop } = await withoutRow()
+    shop.deploy({ names: ['charge'] })
+    expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 0, kept: 1 })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual([])
+  })
+
+  it('runs once if its id is redriven twice', async () => {
+    const { shop, id } = await withoutRow()
+    for (const _ of [1, 2]) await redrive(shop.system, { ...ANN, select: { ids: [id] } })
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
+  })
+
+  it('is not run by its copy after a discard', async () => {
+    const { shop, id } = await withoutRow()
+    shop.operator.once(asks('DeleteMessage'), entriesRefused)
+    await discard(shop.system, { ...WHY, select: { ids: [id] } })
+    expect(shop.moveCopies()).toBe(1)
+    await shop.run(HOUR)
+    expect(shop.done).toEqual([])
+  })
+})
+
+/** Two dead letters of one group. The handler is fixed. */
+async function twoDead(options?: Parameters<typeof openWiredShop>[0]) {
+  const shop = openWiredShop(options)
+  const ids = await shop.order([1, 2], 'g')
+  shop.fix()
+  shop.runs.length = 0
+  return Object.assign(shop, { ids })
+}
+
+const copies = ({ deadLetters }: WiredShop): number => deadLetters.depth().visible + deadLetters.depth().invisible
+
+describe.each([
+  ['fails', refused()],
+  ['loses its answer', unanswered],
+])('if any one request %s', (_, trouble) => {
+  it.each([
+    ['letters', {}, ALL],
+    ['copies without letters', { withoutLetters: true }, ALL],
+    ['letters of a renamed handler', {}, RENAME],
+  ])('the alarm stays on for the %s that a redrive has left, and the next one ends the work', (_, options, select) => {
+    const name = select === RENAME ? 'charge' : 'pay'
+    return atEachRequest(
+      async () => {
+        const shop = await twoDead(options)
+        shop.deploy({ names: [name] })
+        return shop
+      },
+      (shop) => shop.operator,
+      (shop) => redrive(shop.system, select),
+      async (shop, match, where) => {
+        shop.operator.once(match, trouble)
+        const first = await redrive(shop.system, select).catch(() => undefined)
+        await shop.run(10 * MINUTE)
+        expect(shop.runs.length, where).toBeGreaterThanOrEqual(first?.done ?? 0)
+        expect(shop.runs.length + copies(shop), where).toBeGreaterThanOrEqual(2)
+        await redrive(shop.system, select)
+        await shop.run(HOUR)
+        expect([shop.runs, await shop.listed(), copies(shop)], where).toEqual([[`${name} 1`, `${name} 2`], [], 0])
+      },
+      readsIndex,
+    )
+  })
+
+  it.each([false, true])('a discard reports only what it has done (without letters: %s)', (withoutLetters) =>
+    atEachRequest(
+      () => twoDead({ withoutLetters }),
+      (shop) => shop.operator,
+      (shop) => discard(shop.system, { ...ALL, ...WHY }),
+      async (shop, match, where) => {
+        shop.operator.once(match, trouble)
+        const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
+        shop.skip(10 * MINUTE)
+        const left = await shop.listed()
+        expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
+        await discard(shop.system, { ...ALL, ...WHY })
+        expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
+        expect(
+          shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
+          where,
+        ).toHaveLength(2)
+      },
+      readsIndex,
+    ),
+  )
+})
+
+describe('while a redrive runs', () => {
+  const during = (other: (shop: Awaited<ReturnType<typeof twoDead>>) => Promise<unknown>, runs: readonly string[][]) =>
+    atEachRequest(
+      twoDead,
+      (shop) => shop.operator,
+      (shop) => redrive(shop.system, ALL),
+      async (shop, match, where) => {
+        shop.operator.once(
+          match,
+          precededBy(() => other(shop)),
+        )
+        await redrive(shop.system, ALL)
+        await shop.run(HOUR)
+        expect(runs, where).toContainEqual(shop.runs)
+        expect(await shop.listed(), where).toEqual([])
+      },
+      readsIndex,
+    )
+
+  it('an event that is discarded before its handler starts does not run', () =>
+    during((shop) => discard(shop.direct, { ...WHY, select: { ids: [shop.ids[0]] } }), [['pay 2']]))
+
+  it('an event that is forgotten does not run', () =>
+    during((shop) => forget(shop.direct, { id: shop.ids[0] }, { ...ANN, undelivered: true }), [['pay 2']]))
+
+  it('another redrive and its handlers cause no second run', () =>
+    during((shop) => redrive(shop.direct, ALL).then(() => shop.run()), [['pay 1', 'pay 2']]))
+})
+
+describe('a redrive', () => {
+  it.each([false, true])('sends nothing behind an event that SQS has refused (copies are gone: %s)', async (gone) => {
+    const shop = await twoDead()
+    if (gone) shop.deadLetters.purge()
+    shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
+    expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
+    expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
+  })
+
+  it('sends a letter whose copy is gone before the later one that has a copy', async () => {
+    const shop = await twoDead()
+    shop.deadLetters.delete(shop.deadLetters.receive(1)[0]?.handle ?? '')
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(shop.runs).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('keeps the letter of an interrupted `forget`', async () => {
+    const shop = await twoDead()
+    shop.operator.once(asks('TransactWriteItems', 'c/pay'), refused())
+    await expect(forget(shop.system, { id: shop.ids[1] }, ANN)).rejects.toThrow()
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 1, kept: 1 })
+    await shop.run()
+    expect(shop.runs).toEqual(['pay 1'])
+  })
+
+  it('reports a copy that SQS did not delete, and a later one deletes it without a run', async () => {
+    const shop = await twoDead()
+    const end = shop.operator.always(asks('DeleteMessage'), entriesRefused)
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, leftover: 2 })
+    end()
+    await shop.run(HOUR)
+    expect(await redrive(shop.system, { ...ALL, dryRun: true })).toMatchObject({ planned: 0, leftover: 2 })
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0, cleared: 2 })
+    await shop.run(HOUR)
+    expect([shop.runs, copies(shop)]).toEqual([['pay 1', 'pay 2'], 0])
+  })
+
+  it('leaves an event that has died again since it was listed', async () => {
+    const shop = openWiredShop()
+    await shop.order([1])
+    shop.operator.once(
+      asks('ReceiveMessage'),
+      precededBy(() => redrive(shop.direct, ALL).then(() => shop.run())),
+    )
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0 })
+    await shop.run(HOUR)
+    expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
+  })
+
+  it('of a message without room for its round counts it only if it runs, even if any one write is refused', () =>
+    atEachRequest(
+      async () => {
+        const shop = openWiredShop({ decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
+        shop.send('x'.repeat(1_048_576))
+        await shop.run(HOUR)
+        shop.fix()
+        return shop
+      },
+      (shop) => shop.operator,
+      (shop) => redrive(shop.system, ALL),
+      async (shop, match, where) => {
+        shop.operator.once(match, () => Promise.reject(transactionCanceled('ConditionalCheckFailed')))
+        const { done } = await redrive(shop.system, ALL)
+        await shop.run(HOUR)
+        expect([shop.done.length, copies(shop)], where).toEqual([done, 1 - done])
+      },
+      (request) => !asks('TransactWriteItems')(request),
+    ))
+
+  it('says that messages may be hidden if SQS does not count them', async () => {
+    const shop = openWiredShop({ withoutLetters: true })
+    await shop.order([...Array(11).keys()], 'g')
+    shop.operator.always(asks('GetQueueAttributes'), refused('AccessDenied'))
+    expect((await redrive(shop.system, { ...ALL, dryRun: true })).hidden).toBeGreaterThan(0)
+  })
+
+  it('gives an event that is being retried no new attempts', async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: 2, backoff: { firstSeconds: 600 } } })
+    await shop.order([1])
+    await shop.run(HOUR)
+    await redrive(shop.system, ALL)
+    await shop.run(6 * MINUTE)
+    await redrive(shop.system, ALL)
+    await shop.run(2 * HOUR)
+    expect([shop.runs.length, await shop.listed()]).toEqual([4, ['1 dead']])
+  })
+
+  it('reports success for a renamed handler only if the event runs, also after a rename back', async () => {
+    const shop = openWiredShop()
+    await shop.order([1])
+    shop.deploy({ names: ['charge'] })
+    await redrive(shop.system, RENAME)
+    await shop.run(HOUR)
+    shop.fix()
+    shop.deploy()
+    await redrive(shop.system, { ...ANN, select: { handler: 'c/charge' }, as: 'c/pay' })
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
+  })
+
+  it('leaves the letters of a queue that is not part of the system', async () => {
+    const shop = await twoDead({ consumers: ['c', 'd'] })
+    const system = { ...shop.system, consumers: shop.system.consumers.slice(0, 1), ledgerTables: ['ledger-d'] }
+    expect(await discard(system, { ...ALL, ...WHY })).toMatchObject({ done: 2, kept: 2 })
+    expect(await redrive(system, ALL)).toMatchObject({ done: 0, kept: 2 })
+    expect(await shop.listed()).toEqual(['1 dead', '2 dead'])
+  })
+})
+
+describe('a copy without a letter', () => {
+  const NOTHING = { ...ANN, select: { handler: 'c/other' } }
+  const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
+
+  it('is not stored by a dry run or a listing', async () => {
+    const shop = await twoDead({ withoutLetters: true })
+    await redrive(shop.system, { ...NOTHING, dryRun: true })
+    await listDeadLetters(shop.system)
+    expect(letters(shop)).toBe(0)
+    await redrive(shop.system, NOTHING)
+    expect(letters(shop)).toBe(2)
+  })
+
+  it('is not stored if its event is forgotten or discarded just before', async () => {
+    for (const end of [
+      (shop: WiredShop, id: string) => forget(shop.direct, { id }, ANN),
+      (shop: WiredShop, id: string) => shop.rows.put({ ...shop.rows.get(id, 'c/pay'), status: { S: 'done' } }),
+    ]) {
+      const shop = await twoDead({ withoutLetters: true })
+      shop.operator.once(
+        asks('TransactWriteItems', shop.ids[0]),
+        precededBy(() => end(shop, shop.ids[0])),
+      )
+      await redrive(shop.system, NOTHING)
+      expect(letters(shop)).toBe(1)
+    }
+  })
+
+  it('is not stored while its event runs again, or after its row has expired', async () => {
+    const shop = await twoDead({ withoutLetters: true })
+    shop.rows.delete(shop.ids[0], 'c/pay')
+    shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })
+    await redrive(shop.system, NOTHING)
+    expect([letters(shop), copies(shop)]).toEqual([0, 2])
+  })
+
+  it('of a forgotten event is deleted, and not sent, even if its row has expired', async () => {
+    const shop = await twoDead({ withoutLetters: true })
+    shop.operator.once(asks('DeleteMessage'), entriesRefused)
+    await forget(shop.system, { id: shop.ids[0] }, ANN)
+    shop.rows.delete(shop.ids[0], 'c/pay')
+    await redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    expect([shop.runs, copies(shop)]).toEqual([['pay 2'], 0])
+  })
+})
+
+describe('a discard', () => {
+  it('stops the handler that is running, and the copy', async () => {
+    const shop = await twoDead()
+    const [id] = shop.ids
+    shop.handle = async ({ event, ctx }) => {
+      await discard(shop.direct, { ...WHY, select: { ids: [id] } })
+      await ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', key: `after ${event.key}`, data: {} }] })
+    }
+    shop.operator.always(asks('DeleteMessage'), entriesRefused)
+    await redrive(shop.system, { ...ANN, select: { ids: [id] } })
+    await shop.run(HOUR)
+    expect([shop.runs, shop.inTables('after 1')]).toEqual([['pay 1'], []])
+  })
+
+  it('does not count an event that its handler finishes first', async () => {
+    const shop = await twoDead()
+    const select = { ids: [shop.ids[0]] }
+    await redrive(shop.system, { ...ANN, select })
+    shop.operator.once(asks('TransactWriteItems'), precededBy(shop.run))
+    expect(await discard(shop.system, { ...WHY, select })).toMatchObject({ done: 0 })
+    expect(shop.rows.get(shop.ids[0], 'c/pay')?.['closed']?.S).toBeUndefined()
+  })
+
+  it('lets the row and the emptied letter expire, the row not before its copy', async () => {
+    const shop = await twoDead()
+    shop.skip(40 * DAY)
+    await discard(shop.system, { ...ALL, ...WHY })
+    const days = (sk: string) =>
+      Math.round((Number(shop.rows.get(shop.ids[0], sk)?.['expires']?.N) * 1000 - shop.clock.now()) / DAY)
+    expect([days('c/pay'), Math.abs(days('! letter c/pay 0'))]).toEqual([30, 0])
+    expect(shop.rows.items().filter(({ data, openShard }) => data ?? openShard)).toEqual([])
+  })
+})

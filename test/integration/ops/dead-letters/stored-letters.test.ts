@@ -1,0 +1,337 @@
+import { randomBytes } from 'node:crypto'
+import { describe, expect, it } from 'vitest'
+import type { RedriveOutcome } from '../../../../src/ops/index.ts'
+import {
+  discard,
+  forget,
+  listDeadLetters,
+  listRetries,
+  readStatus,
+  redrive,
+  showEvent,
+} from '../../../../src/ops/index.ts'
+import { consoleRedrive } from '../../../support/dead-letters.ts'
+import { openFailingShop, upTo } from '../../../support/failing-shop.ts'
+import { addFaults, networkError } from '../../../support/faults.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { deadAs } from '../../../support/operated.ts'
+import { unorderedRow } from '../../../support/outbox-rows.ts'
+
+const ALL = { select: { all: true }, by: 'ann', reason: 'a test' } as const
+const only = (...ids: string[]) => ({ ...ALL, select: { ids } })
+const NONE = { items: [], groups: [], hidden: 0 }
+const paid = (keys: readonly number[]) => keys.map((key) => `pay ${key}`)
+
+describe('redrive', () => {
+  it('takes its round from the row, after a second death in a consumer that stores no letters', async () => {
+    const shop = await openFailingShop()
+    await shop.order([1])
+    shop.deploy({ withoutLetters: true })
+    await redrive(shop.system, ALL)
+    await shop.run()
+    shop.deadLetters.purge()
+    shop.fix()
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 1 })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+    expect(await listDeadLetters(shop.system)).toEqual(NONE)
+    const parts = () => shop.rows.items().filter(({ data }) => data !== undefined)
+    expect(parts(), 'that consumer leaves the letter').toHaveLength(1)
+    await redrive(shop.system, ALL)
+    expect(parts()).toEqual([])
+  })
+
+  it('can be repeated if its message is lost, and handles the event once', async () => {
+    const shop = await openFailingShop()
+    await shop.order([1])
+    await redrive(shop.system, ALL)
+    shop.queue.purge()
+    shop.fix()
+    for (const _ of [1, 2]) {
+      expect(await redrive(shop.system, ALL)).toMatchObject({ done: 1 })
+      shop.skip(10 * MINUTE)
+    }
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('closes the old row of a renamed handler only when the queue has the message', async () => {
+    const shop = await openFailingShop()
+    const [id] = await shop.order([1])
+    shop.deploy({ handlers: [shop.named('charge')] })
+    shop.fix()
+    const renamed = { by: 'ann', select: { handler: 'c/pay' }, as: 'c/charge' }
+    addFaults(shop.system.sqs).next('SendMessageBatchCommand', { after: networkError() })
+    await expect(redrive(shop.system, renamed)).rejects.toThrow()
+    await shop.run()
+    expect((await listDeadLetters(shop.system)).items).toHaveLength(1)
+    await redrive(shop.system, renamed)
+    await shop.run()
+    expect(shop.done).toEqual(['charge 1'])
+    expect(await showEvent(shop.system, { id })).toMatchObject({
+      handlers: [{ runs: 1 }, { closed: 'moved' }],
+      deadLetters: [],
+    })
+  })
+
+  it('sends a letter that has lost its row only if its id is named', async () => {
+    const shop = await openFailingShop()
+    const [id] = await shop.order([1])
+    shop.rows.delete(id, 'c/pay')
+    shop.fix()
+    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ id, state: 'unknown' }])
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0, kept: 1 })
+    for (const _ of [1, 2]) expect(await redrive(shop.system, only(id))).toMatchObject({ done: 1 })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+    expect(await listDeadLetters(shop.system)).toEqual(NONE)
+  })
+
+  it.each([
+    ['its content', true],
+    ['its message id', false],
+  ])('knows the copy of a message of 1 MiB, whose id comes from %s', async (_, fifo) => {
+    const shop = await openFailingShop({
+      fifo,
+      decode: (body, { messageId }) => ({
+        id: fifo ? body.slice(0, 9) : messageId,
+        source: 's3',
+        type: 'order.placed',
+        key: 'big',
+        data: 1,
+      }),
+    })
+    shop.send(randomBytes(786_432).toString('base64'))
+    await shop.run()
+    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
+    shop.fix()
+    expect(await redrive(shop.system, ALL)).toEqual({
+      done: 1,
+      kept: 0,
+      planned: 0,
+      left: 0,
+      hidden: 0,
+      counts: { 'c/pay': { dead: 1 } },
+    })
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(shop.done).toEqual(['pay big'])
+    expect(await listDeadLetters(shop.system)).toEqual(NONE)
+  })
+
+  it('keeps a damaged letter and the rest of its group, and sends the others', async () => {
+    const shop = await openFailingShop()
+    const [id] = await shop.order([1, 2], 'g')
+    await shop.order([3])
+    shop.rows.put({ ...shop.rows.get(id, '! letter c/pay 0'), data: { B: Buffer.from('damaged') } })
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 1, kept: 2 })
+    expect(await discard(shop.system, only(id))).toMatchObject({ done: 1 })
+  })
+
+  it('takes one group at a pace, and leaves the copies of what an abort has not sent', async () => {
+    const shop = await openFailingShop()
+    await shop.order(upTo(8), 'São Paulo')
+    await shop.order([9], 'Lima')
+    const end = new AbortController()
+    const onOutcome = ({ key }: RedriveOutcome) => key === '6' && end.abort()
+    const start = shop.clock.now()
+    const options = { by: 'ann', select: { group: 'São Paulo' }, perSecond: 2, signal: end.signal, onOutcome }
+    expect(await redrive(shop.system, options)).toMatchObject({ done: 6, aborted: true })
+    expect(shop.queue.receive(10).at(-1)?.sentAt).toBeGreaterThanOrEqual(start + 2000)
+    expect(shop.deadLetters.depth().visible).toBe(3)
+  })
+
+  it('warns only of events that later ones have overtaken, or may have', async () => {
+    const shop = await openFailingShop()
+    shop.fails = (run) => run !== 'pay 2'
+    await shop.order([1, 2, 3], 'g')
+    const warnings = async () => {
+      const found: unknown[] = []
+      await redrive(shop.system, { ...ALL, dryRun: true, onOutcome: ({ overtaken }) => found.push(overtaken) })
+      return found
+    }
+    expect(await warnings()).toEqual(['yes', undefined])
+    const outbox = shop.fake.table(shop.system.outboxTable)
+    for (const { pk, sk } of outbox.items()) outbox.delete(pk?.S ?? '', sk?.S)
+    expect(await warnings()).toEqual(['unknown', 'unknown'])
+  })
+})
+
+describe('discard', () => {
+  it('stops a redriven event that is between two attempts', async () => {
+    const shop = await openFailingShop({ handler: { maxAttempts: 2 } })
+    const [id] = await shop.order([1])
+    await shop.run(MINUTE)
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ state: 'retrying' }])
+    expect(await discard(shop.system, only(id))).toMatchObject({ done: 1 })
+    shop.fix()
+    await shop.run(MINUTE)
+    expect([shop.done, shop.queue.depth().invisible]).toEqual([[], 0])
+    expect(await showEvent(shop.system, { id })).toMatchObject({ handlers: [{ closed: 'discarded' }], deadLetters: [] })
+  })
+
+  it('ends a first retry only on request, and its group goes on', async () => {
+    const shop = await openFailingShop({ handler: { maxAttempts: 8 } })
+    const [id] = await shop.order([1, 2], 'g')
+    expect(await discard(shop.system, only(id))).toMatchObject({ done: 0, missing: [id] })
+    expect(await discard(shop.system, { ...only(id), retrying: true })).toMatchObject({ done: 1 })
+    shop.fix()
+    await shop.run(10 * MINUTE)
+    expect(shop.done).toEqual(['pay 2'])
+  })
+
+  it('says that a hidden copy stays, which then runs nothing in a redrive of the AWS console', async () => {
+    const shop = await openFailingShop()
+    const ids = await shop.order(upTo(11), 'g')
+    expect(await discard(shop.system, only(ids[10] ?? ''))).toMatchObject({ done: 1, leftover: 1 })
+    expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 10 }, hidden: 0, leftover: 1 })
+    shop.fix()
+    for (const _ of ids) await consoleRedrive(shop.system.sqs, { from: shop.deadLetters.url, to: shop.queue.url })
+    await shop.run()
+    expect(shop.done).toEqual(paid(upTo(10)))
+  })
+})
+
+describe('copies without a letter', () => {
+  it('are stored by a command that changes things, and then outlive their queue', async () => {
+    const shop = await openFailingShop({ withoutLetters: true })
+    const [first, second] = await shop.order([1, 2])
+    await discard(shop.system, only(first))
+    shop.deadLetters.purge()
+    shop.skip(60 * DAY)
+    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ id: second, state: 'dead' }])
+    shop.fix()
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(shop.done).toEqual(['pay 2'])
+  })
+
+  it('are counted if SQS hides them, and keep their place among stored letters', async () => {
+    const shop = await openFailingShop()
+    await shop.order([1], 'g')
+    shop.deadLetters.purge()
+    shop.skip(DAY)
+    shop.deploy({ withoutLetters: true })
+    await shop.order(upTo(13, 2), 'g')
+    shop.deploy({ withoutLetters: false })
+    await shop.order([14], 'g')
+    expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 12 }, hidden: 2 })
+    shop.fix()
+    expect(await redrive(shop.system, ALL)).toEqual({
+      done: 14,
+      kept: 0,
+      planned: 0,
+      left: 0,
+      hidden: 0,
+      counts: { 'c/pay': { dead: 14 } },
+    })
+    await shop.run()
+    expect(shop.done).toEqual(paid(upTo(14)))
+  })
+
+  it('are counted while somebody else reads them', async () => {
+    const shop = await openFailingShop({ withoutLetters: true, fifo: false })
+    await shop.order([1])
+    shop.deadLetters.receive(1)
+    expect(await listDeadLetters(shop.system)).toEqual({ ...NONE, hidden: 1 })
+  })
+})
+
+describe('a held group', () => {
+  const openHeld = async () => {
+    const shop = await openFailingShop({ handler: { onDeadLetter: 'hold' } })
+    const ids = await shop.order([1, 2, 3], 'g')
+    shop.fix()
+    return { shop, ids }
+  }
+
+  it.each(['discard', 'forget'])(
+    'goes on after %s, even if its next event was just redriven in vain',
+    async (command) => {
+      const { shop, ids } = await openHeld()
+      await redrive(shop.system, only(ids[1]))
+      await shop.run()
+      expect((await readStatus(shop.system)).holds).toMatchObject([{ id: ids[0], group: 'g', parked: 2 }])
+      await (command === 'discard' ? discard(shop.system, ALL) : forget(shop.system, { id: ids[0] }, { by: 'ann' }))
+      await shop.run()
+      expect(shop.done).toEqual(paid([2, 3]))
+      expect(await listDeadLetters(shop.system)).toEqual(NONE)
+    },
+  )
+
+  it('stays listed if the command dies before its message, and a redrive lets it go on', async () => {
+    const { shop, ids } = await openHeld()
+    addFaults(shop.system.sqs).next('SendMessageBatchCommand', { before: networkError() })
+    await expect(discard(shop.system, ALL)).rejects.toThrow()
+    expect((await readStatus(shop.system)).concerns).toContainEqual(
+      expect.objectContaining({ command: `redrive ${ids[1]}` }),
+    )
+    await redrive(shop.system, only(ids[1]))
+    await shop.run()
+    expect(shop.done).toEqual(paid([2, 3]))
+  })
+
+  it('loses a parked event only by its id', async () => {
+    const { shop, ids } = await openHeld()
+    await expect(forget(shop.system, { id: ids[1] }, { by: 'ann' })).rejects.toMatchObject({ code: 'INVALID_USE' })
+    await discard(shop.system, only(ids[1]))
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(shop.done).toEqual(paid([1, 3]))
+  })
+})
+
+it('pages list each dead row, letter and message once', async () => {
+  const shop = await openFailingShop()
+  await shop.order(upTo(5))
+  shop.deploy({ withoutLetters: true })
+  await shop.order(upTo(8, 6))
+  for (const key of upTo(19, 9))
+    shop.fake.table(shop.system.outboxTable).put(deadAs(unorderedRow(`${key}`), 'no') as never)
+  const keys = []
+  for (let after = {}; ; ) {
+    const { items, next } = await listDeadLetters(shop.system, { limit: 2, ...after })
+    keys.push(...items.map(({ key }) => Number(key)))
+    if (next === undefined) break
+    after = { after: next }
+  }
+  expect(keys.sort((a, b) => a - b)).toEqual(upTo(19))
+  await expect(listDeadLetters(shop.system, { after: 'nonsense' })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+})
+
+it.each([
+  ['has no index', 'ValidationException'],
+  ['may only be queried and updated', 'AccessDeniedException'],
+])('all commands work if the ledger %s, and say what they could not check', async (_, refusal) => {
+  const shop = await openFailingShop()
+  const [first, second, third] = await shop.order([1, 2, 3, 4])
+  shop.refuses = (action, input) => {
+    const isDenied =
+      JSON.stringify(input).includes(shop.ledger.tableName) && !/Query|UpdateItem|TransactWrite/.test(action)
+    return (
+      (input.IndexName === 'open' || (isDenied && refusal.includes('Denied'))) && [
+        refusal,
+        'The table does not have the specified index',
+      ]
+    )
+  }
+  const unchecked = [expect.stringContaining('index `open`')]
+  expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 4 }, unchecked })
+  expect(await readStatus(shop.system)).toMatchObject({ unchecked })
+  expect(await listRetries(shop.system)).toEqual({ items: [], unchecked })
+  expect(await showEvent(shop.system, { id: third })).toMatchObject({ row: { key: '3' }, deadLetters: [{}] })
+  expect(await discard(shop.system, only(first))).toMatchObject({ done: 1 })
+  expect(await forget(shop.system, { id: second }, { by: 'ann' })).toEqual({
+    row: 'forgotten',
+    entries: 1,
+    messages: 1,
+  })
+  expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, unchecked })
+  shop.refuses = () => false
+  shop.fix()
+  await shop.run()
+  expect(shop.done.sort()).toEqual(paid([3, 4]))
+  expect(await listDeadLetters(shop.system)).toEqual(NONE)
+})

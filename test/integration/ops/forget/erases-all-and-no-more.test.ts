@@ -1,0 +1,374 @@
+import { randomBytes } from 'node:crypto'
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { discard, type ForgetReport, forget, readStatus, redrive, showEvent } from '../../../../src/ops/index.ts'
+import { deadAs } from '../../../support/operated.ts'
+import { unorderedRow } from '../../../support/outbox-rows.ts'
+import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+
+const K = { source: 'shop', key: 'k' }
+const G = { source: 'shop', group: 'g' }
+const UNDELIVERED = { ...ANN, undelivered: true }
+const RELATED = { ...ANN, related: true }
+const isComplete = (report?: ForgetReport) => report !== undefined && !report.remains && !report.unchecked
+const stored = ({ outboxRows, rows }: WiredShop) => JSON.stringify([outboxRows.items(), rows.items()])
+const cloudEvent = (source: string, id: string, data: string) =>
+  JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data })
+const expireOutbox = ({ outboxRows }: WiredShop): void => {
+  for (const { pk, sk } of outboxRows.items()) outboxRows.delete(pk?.S ?? '', sk?.S)
+}
+
+/** `k` causes `kk`, which causes `kkk`. All have the same data. */
+async function withChain(shop = openWiredShop()) {
+  shop.handle = ({ event: { key = '', data }, ctx }) =>
+    ctx.commit([], { events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data }] : [] })
+  await shop.order(['k'])
+  return shop
+}
+
+describe.each([
+  ['fails', refused()],
+  ['loses its answer', unanswered],
+])('if any one request %s, `forget` does not claim success, and a second run deletes all', (_, trouble) => {
+  const interrupt = (open: () => Promise<WiredShop>, ref: Parameters<typeof forget>[1], options = ANN) =>
+    atEachRequest(
+      open,
+      (shop) => shop.operator,
+      (shop) => forget(shop.system, ref, options),
+      async (shop, match, where) => {
+        shop.operator.once(match, trouble)
+        const first = await forget(shop.system, ref, options).catch(() => undefined)
+        // Messages that the first run has received come back.
+        shop.skip(3 * MINUTE)
+        if (!isComplete(first)) expect(isComplete(await forget(shop.system, ref, options)), where).toBe(true)
+        expect([shop.search('secret'), shop.inTables('"hash"')], where).toEqual([[], []])
+      },
+      readsIndex,
+    )
+
+  it('of a group with dead letters of two handlers', () =>
+    interrupt(async () => {
+      const shop = openWiredShop({ names: ['mail', 'pay'] })
+      await shop.order([1, 2], 'g')
+      return shop
+    }, G))
+
+  it('of an event and its effects', () => interrupt(withChain, K, RELATED))
+
+  it('of a foreign row, whose body has the only link to the ledger', () =>
+    interrupt(async () => {
+      const shop = openWiredShop()
+      shop.outboxRows.put(unorderedRow('k', { body: cloudEvent('crm', '7', 'secret') }) as never)
+      await shop.run()
+      return shop
+    }, K))
+})
+
+describe('an event that is not finished', () => {
+  const STATES: Record<string, () => Promise<WiredShop>> = {
+    pending: async (shop = openWiredShop()) => shop.write({ key: 'k' }).then(() => shop),
+    'waiting for its time': async (shop = openWiredShop()) =>
+      shop.write({ key: 'k', deliverAt: new Date(shop.clock.now() + HOUR) }).then(() => shop),
+    retried: async (shop = openWiredShop({ handler: { maxAttempts: 8 } })) => shop.order(['k']).then(() => shop),
+    'told to wait': async (shop = openWiredShop()) => {
+      shop.handle = () => Promise.reject(retryLater({ reason: 'secret-k', all: true, seconds: 600 }))
+      return shop.order(['k']).then(() => shop)
+    },
+    'left by a crash': async (shop = openWiredShop()) => {
+      shop.handle = shop.crash
+      return shop.order(['k']).then(() => shop)
+    },
+    parked: async (shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })) =>
+      shop.order(['head', 'k'], 'g').then(() => shop),
+  }
+
+  it.each(Object.entries(STATES))('is refused, and nothing changes: %s', async (_, open) => {
+    const shop = await open()
+    const before = stored(shop)
+    await expect(forget(shop.system, K, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
+    for (const options of [ANN, UNDELIVERED])
+      expect((await forget(shop.system, K, { ...options, dryRun: true })).events).toMatchObject([
+        { key: 'k', undelivered: true },
+      ])
+    expect(stored(shop)).toBe(before)
+  })
+
+  it.each(Object.entries(STATES))('never runs again after `undelivered`, and leaves nothing: %s', async (_, open) => {
+    const shop = await open()
+    await forget(shop.system, K, UNDELIVERED)
+    expect(shop.inTables('secret-k')).toEqual([])
+    expect(JSON.stringify(await readStatus(shop.direct))).not.toContain('secret-k')
+    shop.fix()
+    shop.runs.length = 0
+    await redrive(shop.direct, { ...ANN, select: { all: true } })
+    await shop.run(2 * HOUR)
+    expect(shop.runs).not.toContain('pay k')
+    expect(shop.outboxRows.items().filter(({ shard }) => shard !== undefined)).toEqual([])
+    expect(isComplete(await forget(shop.system, K, ANN))).toBe(true)
+    expect(shop.search('secret-k')).toEqual([])
+  })
+
+  it('is not dropped if it is redriven while `forget` runs', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    shop.outboxRows.put(deadAs(unorderedRow('k', { body: cloudEvent('shop', '7', 'secret') }), 'refused') as never)
+    shop.operator.once(
+      asks('UpdateItem', 'K#shop/k', 'forgotten'),
+      precededBy(() => redrive(shop.direct, { ...ANN, select: { all: true } })),
+    )
+    await expect(forget(shop.system, K, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
+    await shop.run()
+    expect(shop.done).toHaveLength(1)
+  })
+
+  it('is reported, and not dropped, if its handler starts while `forget` runs', async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: 8 } })
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    shop.operator.once(asks('TransactWriteItems'), precededBy(shop.deliver))
+    const report = await forget(shop.system, K, ANN)
+    expect(report).toMatchObject({
+      entries: 0,
+      remains: expect.arrayContaining([expect.objectContaining({ where: 'ledger' })]),
+    })
+    shop.fix()
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay k'])
+  })
+
+  it('cannot commit in the handler that is running', async () => {
+    const shop = openWiredShop()
+    shop.handle = async ({ event: { data }, ctx }) => {
+      await forget(shop.system, K, UNDELIVERED)
+      await ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data }] })
+    }
+    await shop.order(['k'])
+    await shop.run(HOUR)
+    expect([shop.runs, shop.search('secret')]).toEqual([['pay k'], []])
+  })
+})
+
+describe('a message that is still in the queue', () => {
+  it.each([
+    [[ANN], ['c', 'd']],
+    [[UNDELIVERED], []],
+    [[ANN, UNDELIVERED], []],
+    [[UNDELIVERED, ANN], []],
+  ])('after `forget` with %j runs in %j', async (calls, consumers) => {
+    const shop = openWiredShop({ consumers: ['c', 'd'] })
+    shop.fix()
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    for (const options of calls) await forget(shop.system, K, options)
+    shop.skip(6000)
+    await shop.run(HOUR)
+    expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
+  })
+
+  it('meets a tombstone for 30 days', async () => {
+    const shop = openWiredShop()
+    const [id] = await shop.order(['k'])
+    await forget(shop.system, K, ANN)
+    const left = Number(shop.rows.get(id, '! forgotten')?.['expires']?.N) * 1000 - shop.clock.now()
+    expect(Math.round(left / DAY)).toBe(30)
+  })
+})
+
+describe('the data goes', () => {
+  it('from a dead row, with its hash, its failure and the reasons of operators', async () => {
+    const shop = openWiredShop()
+    const extra = { hash: { S: 'secret hash' } }
+    const row = unorderedRow('k', { body: cloudEvent('shop', '7', 'secret'), extra })
+    shop.outboxRows.put(deadAs(row, 'secret is invalid') as never)
+    await redrive(shop.system, { ...ANN, reason: 'secret', select: { all: true } })
+    shop.outboxRows.put(deadAs(shop.outboxRows.get('K#shop/k', '-') as never, 'secret is invalid') as never)
+    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 0, messages: 0 })
+    expect([shop.inTables('secret'), await shop.listed()]).toEqual([[], []])
+    expect(shop.outboxRows.get('K#shop/k', '-')).toHaveProperty('expires')
+  })
+
+  it('from a discarded letter, with its errors and the reason of the operator', async () => {
+    const shop = openWiredShop()
+    await shop.order(['k'])
+    await discard(shop.system, { ...ANN, reason: 'secret', select: { all: true } })
+    expect(await forget(shop.system, K, WHY)).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+    expect(shop.search('secret')).toEqual([])
+    expect((await showEvent(shop.system, K))?.handlers).toMatchObject([{ history: [{ action: 'forget', ...WHY }] }])
+  })
+
+  it('from the row that keeps its key, however the event is named', async () => {
+    for (const by of ['id', 'group', 'key after the row has expired']) {
+      const shop = openWiredShop()
+      const [id] = await shop.order(['k'], 'g')
+      const ordered = shop.outboxRows.items().find(({ pk }) => pk?.S === 'G#shop/g')
+      if (by.startsWith('key')) shop.outboxRows.delete('G#shop/g', ordered?.['sk']?.S)
+      await forget(shop.system, by === 'id' ? { id } : by === 'group' ? G : K, ANN)
+      expect(
+        shop.outboxRows.items().filter(({ hash }) => hash !== undefined),
+        by,
+      ).toEqual([])
+    }
+  })
+
+  it.each([true, false])('from each part of a large letter, and with its copy (FIFO: %s)', async (fifo) => {
+    const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
+    // The copy has no room for the attribute that names its event.
+    shop.send(`secret ${randomBytes(800_000).toString('base64')}`.slice(0, 1_048_576))
+    await shop.run()
+    expect(await forget(shop.system, { id: 'crm/7' }, { ...ANN, onEstimate: () => true })).toEqual({
+      row: 'not-found',
+      entries: 1,
+      messages: 1,
+    })
+    expect(shop.rows.items().filter(({ data }) => data !== undefined)).toEqual([])
+    expect(shop.deadLetters.depth().visible).toBe(0)
+  })
+
+  it.each([
+    ['a finished row with an error text', { handler: { maxAttempts: 8 } }],
+    ['a copy without a letter', { withoutLetters: true }],
+  ])('with its group, if only %s is left of the event', async (_, options) => {
+    const shop = openWiredShop(options)
+    await shop.order([1], 'g')
+    shop.fix()
+    await shop.run(HOUR)
+    expireOutbox(shop)
+    if ('withoutLetters' in options) for (const { pk, sk } of shop.rows.items()) shop.rows.delete(pk?.S ?? '', sk?.S)
+    expect((await forget(shop.system, G, ANN)).events).toHaveLength(1)
+    expect(shop.search('secret')).toEqual([])
+  })
+
+  it('from both ids of an event, if only one handler has seen another source with its id first', async () => {
+    const shop = openWiredShop({ names: ['pay'] })
+    const id = await shop.write({ key: 'k', group: 'g' })
+    shop.send(cloudEvent('crm', id, 'of-crm'))
+    await shop.deliver()
+    shop.deploy({ names: ['mail', 'pay'] })
+    await shop.run()
+    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 2, messages: 2 })
+    expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
+  })
+
+  it('from an event that has a longer id, because another source had its id first', async () => {
+    const shop = openWiredShop()
+    const id = await shop.write({ key: 'k' })
+    shop.send(cloudEvent('crm', id, 'of-crm'))
+    await shop.deliver()
+    await shop.run()
+    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+    expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
+  })
+})
+
+describe('nothing else goes:', () => {
+  it('other groups, and the same group of another source, keep their letters and copies', async () => {
+    const shop = openWiredShop()
+    await shop.write({ source: 'crm', key: 'crm', group: 'g' })
+    await shop.order(['other'], 'g2')
+    await shop.order([1, 2], 'g')
+    expect(await forget(shop.system, G, ANN)).toMatchObject({ entries: 2, messages: 2 })
+    expect([await shop.listed(), shop.deadLetters.depth().visible]).toEqual([['crm dead', 'other dead'], 2])
+    expect(shop.inTables('secret-crm')).toEqual(['outbox', 'ledger-c'])
+  })
+
+  it('a dry run changes no table and no queue', async () => {
+    const shop = openWiredShop()
+    await shop.order(['k', 2], 'g')
+    const before = stored(shop)
+    for (const ref of [K, G])
+      expect(await forget(shop.system, ref, { ...RELATED, dryRun: true })).toMatchObject({
+        row: 'forgotten',
+        entries: 0,
+        events: ref === K ? [{ key: 'k' }] : [{ key: 'k' }, { key: '2' }],
+      })
+    expect([stored(shop), shop.deadLetters.depth().visible]).toEqual([before, 2])
+  })
+
+  it('a new event that takes the key while `forget` runs keeps its data', async () => {
+    const shop = openWiredShop()
+    await shop.order(['k'])
+    const takeKey = () => {
+      expireOutbox(shop)
+      return shop.write({ key: 'k', data: 'of-new' })
+    }
+    shop.operator.once(asks('UpdateItem', 'K#shop/k', 'forgotten'), precededBy(takeKey))
+    await forget(shop.system, K, UNDELIVERED)
+    expect(shop.inTables('of-new')).toEqual(['outbox'])
+  })
+
+  it('a new event with the key of an old one keeps its hash', async () => {
+    const shop = openWiredShop()
+    const [id] = await shop.order(['k'], 'g')
+    expireOutbox(shop)
+    await shop.write({ key: 'k', group: 'g2', data: 'of-new' })
+    await forget(shop.system, { id }, ANN)
+    expect(shop.outboxRows.get('K#shop/k', '-')).toHaveProperty('hash')
+  })
+
+  it.each([
+    ['head', ['pay 2', 'pay 3'], []],
+    ['2', [], ['3 parked', 'head dead']],
+  ])('if `%s` of a held group is forgotten, %j run', async (key, done, listed) => {
+    const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+    await shop.order(['head', 2, 3], 'g')
+    shop.fix()
+    await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([done, listed])
+  })
+})
+
+describe('effects', () => {
+  it('are only listed without `related`, and no longer once they are forgotten', async () => {
+    const shop = await withChain()
+    const KK = { source: 'shop', key: 'kk' }
+    expect((await forget(shop.system, KK, ANN)).related).toMatchObject([
+      { key: 'k', relation: 'cause' },
+      { key: 'kkk', relation: 'effect' },
+    ])
+    expect(shop.outboxRows.items().filter(({ body }) => body !== undefined)).toHaveLength(2)
+    expect((await forget(shop.system, K, ANN)).related).toMatchObject([{ key: 'kkk' }])
+    expect(await forget(shop.system, KK, RELATED)).not.toHaveProperty('related')
+    expect(shop.search('secret')).toEqual([])
+  })
+
+  it('that are not delivered stop the whole call', async () => {
+    const shop = openWiredShop()
+    shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    await shop.deliver()
+    const before = stored(shop)
+    await expect(forget(shop.system, K, RELATED)).rejects.toMatchObject({ code: 'INVALID_USE' })
+    expect(stored(shop)).toBe(before)
+  })
+
+  it('that are written while `forget` runs are reported', async () => {
+    const shop = openWiredShop()
+    shop.handle = ({ event, ctx }) =>
+      ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: event.data }] })
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    shop.operator.once(asks('TransactWriteItems'), precededBy(shop.deliver))
+    expect((await forget(shop.system, K, RELATED)).remains).toMatchObject([{ where: 'outbox', name: 'outbox' }])
+  })
+
+  it('of every event of a group are found', async () => {
+    const shop = await withChain()
+    await shop.order(['ab', 'cd'], 'g')
+    expect((await forget(shop.system, G, RELATED)).events).toHaveLength(4)
+    expect(shop.inTables('secret-cd')).toEqual([])
+  })
+
+  it('of every handler and consumer are found', async () => {
+    const shop = openWiredShop({ consumers: ['c', 'd'], names: ['mail', 'pay'] })
+    shop.handle = (run) =>
+      run.event.key === 'k'
+        ? run.ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: run.event.data }] })
+        : fail(run)
+    await shop.order(['k'])
+    expect((await forget(shop.system, K, { ...RELATED, undelivered: true })).events).toHaveLength(5)
+    expect(shop.search('secret')).toEqual([])
+  })
+})

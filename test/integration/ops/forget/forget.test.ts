@@ -1,0 +1,221 @@
+import { DeleteItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import { CreateQueueCommand } from '@aws-sdk/client-sqs'
+import { expect, it } from 'vitest'
+import { on } from '../../../../src/handler/handler.ts'
+import { discard, type ForgetReport, forget, listDeadLetters, pause, showEvent } from '../../../../src/ops/index.ts'
+import { openFailingShop, upTo } from '../../../support/failing-shop.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { row } from '../../../support/outbox-rows.ts'
+
+const ANN = { by: 'ann' }
+const UNDELIVERED = { ...ANN, undelivered: true }
+const K = { source: 'shop', key: 'k' }
+const cloudEvent = (source: string, id: string, more = {}) =>
+  JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
+
+it('an event that dies after it was forgotten leaves nothing', async () => {
+  const shop = await openFailingShop()
+  await shop.write({ key: 'k', data: 'secret' })
+  await shop.relayPending()
+  const ref = { source: 'shop', key: 'k' }
+  expect((await forget(shop.system, ref, ANN)).remains).toMatchObject([
+    { where: 'queue', name: 'c.fifo', until: expect.any(Number) },
+  ])
+  await shop.run()
+  expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
+  expect(await shop.search('secret')).toEqual([])
+})
+
+it('a message that was just sent is reported until its consumer has received it', async () => {
+  const shop = await openFailingShop()
+  shop.fix()
+  await shop.write({ key: 'k' })
+  await shop.relayPending()
+  expect((await forget(shop.system, K, UNDELIVERED)).remains).toMatchObject([{ where: 'queue' }])
+  await shop.run()
+  expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
+})
+
+it('a pending event is reported, because the relay may have read it already', async () => {
+  const shop = await openFailingShop()
+  await shop.write({ key: 'k', data: 'secret' })
+  let report: ForgetReport | undefined
+  shop.system.sqs.middlewareStack.add(
+    (next, { commandName }) =>
+      async (request) => {
+        if (commandName === 'SendMessageBatchCommand') report ??= await forget(shop.system, K, UNDELIVERED)
+        return next(request)
+      },
+    { step: 'initialize' },
+  )
+  await shop.relayPending()
+  expect(await shop.search('secret')).toEqual(['c.fifo'])
+  expect(report?.remains).toMatchObject([{ where: 'outbox', text: expect.stringContaining('the relay') }])
+  expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
+})
+
+it('an event that stays pending is reported while a relay can send it, or a queue may have it', async () => {
+  const shop = await openFailingShop()
+  await shop.write({ key: 'k' })
+  const placesAfter = async (ms: number) => {
+    shop.skip(ms)
+    return (await forget(shop.system, K, UNDELIVERED)).remains?.map(({ where }) => where)
+  }
+  expect(await placesAfter(0)).toEqual(['outbox'])
+  expect(await placesAfter(2.5 * MINUTE)).toEqual(['outbox'])
+  expect(await placesAfter(MINUTE)).toBeUndefined()
+  shop.send('sent, and not marked')
+  expect(await placesAfter(0)).toEqual(['queue'])
+})
+
+it('consumers that share a ledger are told apart by their manifests, or else by their names, and a wrong name is reported', async () => {
+  const shop = await openFailingShop()
+  shop.fix()
+  await shop.order(['k'])
+  shop.send('another message')
+  shop.skip(3 * MINUTE)
+  const { QueueUrl: queueUrl = '' } = await shop.system.sqs.send(
+    new CreateQueueCommand({ QueueName: 'other.fifo', Attributes: { FifoQueue: 'true' } }),
+  )
+  const remainsAs = async (name: string) => {
+    const consumers = shop.system.consumers.flatMap((one) => [
+      { ...one, name },
+      { ...one, name: 'Other', queueUrl },
+    ])
+    return (await forget({ ...shop.system, consumers }, K, ANN)).remains
+  }
+  expect(await remainsAs('Shop')).toBeUndefined()
+  const { dynamo } = shop.system
+  const TableName = shop.ledger.tableName
+  for (const { pk, sk } of (await dynamo.send(new ScanCommand({ TableName }))).Items ?? [])
+    if (pk?.S === 'manifests' && sk) await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
+  expect(await remainsAs('Shop')).toMatchObject([{ text: expect.stringMatching(/whether c\/pay .* `consumerName`/) }])
+  expect(await remainsAs('c')).toBeUndefined()
+})
+
+it.each([false, true])(
+  'a hidden copy is reported each time, and never stored again (without letters: %s)',
+  async (withoutLetters) => {
+    const shop = await openFailingShop({ withoutLetters })
+    const ids = await shop.order(upTo(11), 'g')
+    const ref = { source: 'shop', key: '11' }
+    for (const _ of [1, 2])
+      expect((await forget(shop.system, ref, ANN)).remains).toMatchObject([{ where: 'dead-letter queue' }])
+    expect(shop.deadLetters.depth().visible).toBe(11)
+    await discard(shop.system, { ...ANN, select: { ids: [ids[0]] }, reason: 'a test' })
+    expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
+    expect((await listDeadLetters(shop.system)).items).toHaveLength(9)
+    expect(await shop.search('secret-11!')).toEqual([])
+  },
+)
+
+it('the message of a paused handler is reported, although another handler is done', async () => {
+  const shop = await openFailingShop({ names: ['mail', 'pay'] })
+  shop.fix()
+  await pause(shop.system, { ...ANN, name: 'c/pay' })
+  const [id] = await shop.order([1])
+  expect((await forget(shop.system, { id }, { ...ANN, undelivered: true })).remains).toMatchObject([{ where: 'queue' }])
+})
+
+it('the error text of an attempt is deleted, although a later one succeeded', async () => {
+  const shop = await openFailingShop({ handler: { maxAttempts: 8 } })
+  const [id] = await shop.order([1])
+  shop.fix()
+  await shop.run(MINUTE)
+  expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+  expect(await shop.search('secret')).toEqual([])
+})
+
+it('an event with the same key or the same id stays', async () => {
+  const shop = await openFailingShop()
+  const [id] = await shop.order(['k'])
+  shop.send(cloudEvent('shop', 'other', { subject: 'k' }))
+  shop.send(cloudEvent('crm', id))
+  await shop.run()
+  expect(await forget(shop.system, { id: 'shop/other' }, ANN)).toMatchObject({
+    row: 'not-found',
+    entries: 1,
+    messages: 1,
+  })
+  expect((await showEvent(shop.system, { id }, { data: true }))?.body).toContain('secret')
+  expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+  expect(await shop.search('of-crm')).toEqual(['ledger of c', 'c-dead.fifo'])
+})
+
+it('a stored letter is found by its key or group after its row and its copy are gone', async () => {
+  const shop = await openFailingShop()
+  await shop.order(['zoë 1'])
+  await shop.order([2, 3], 'g')
+  await shop.order([4], 'g2')
+  shop.skip(60 * DAY)
+  shop.deadLetters.purge()
+  const outbox = shop.fake.table(shop.system.outboxTable)
+  for (const { pk, sk } of outbox.items()) outbox.delete(pk?.S ?? '', sk?.S)
+  expect(await forget(shop.system, { source: 'shop', key: 'zoë 1' }, ANN)).toEqual({
+    row: 'not-found',
+    entries: 1,
+    messages: 0,
+  })
+  expect(await forget(shop.system, { source: 'shop', group: 'g' }, ANN)).toMatchObject({ entries: 2 })
+  expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
+})
+
+it('a row that only a scan would find is reported', async () => {
+  const shop = await openFailingShop()
+  const id = await shop.write({ key: 'k' })
+  await shop.relayPending()
+  shop.queue.purge()
+  shop.skip(3 * MINUTE)
+  expect(await forget(shop.system, { id }, ANN)).toMatchObject({ row: 'not-found', remains: [{ where: 'outbox' }] })
+  expect(await forget(shop.system, { id }, { ...ANN, onEstimate: () => true })).toEqual({
+    row: 'forgotten',
+    entries: 0,
+    messages: 0,
+  })
+})
+
+it('a group is refused as a whole if one event is not finished, and a missing sequence names no group', async () => {
+  const shop = await openFailingShop()
+  await shop.order([1], 'g')
+  await shop.write({ group: 'g' })
+  const group = { source: 'shop', group: 'g' }
+  await expect(forget(shop.system, group, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
+  await expect(forget(shop.system, { ...group, sequence: undefined } as never, ANN)).rejects.toMatchObject({
+    code: 'INVALID_SETTING',
+  })
+  expect(await shop.search('secret')).toEqual(['outbox', 'ledger of c', 'c-dead.fifo'])
+})
+
+it('a foreign row that only `decode` can read is found by the id in the log', async () => {
+  const shop = await openFailingShop({
+    decode: (data) => ({ id: data.slice(0, 1), source: 'csv', type: 'order.placed', data }),
+  })
+  for (const body of ['1;secret', '2;other'])
+    shop.fake
+      .table(shop.system.outboxTable)
+      .put(row({ pk: 'mine', sk: body[0] ?? '' }, { body, extra: { v: undefined } }) as never)
+  await shop.run()
+  expect(await forget(shop.system, { id: 'csv/1' }, { ...ANN, onEstimate: () => true })).toEqual({
+    row: 'forgotten',
+    entries: 1,
+    messages: 1,
+  })
+  expect([await shop.search('secret'), await shop.search('other')]).toEqual([[], ['outbox', 'ledger of c']])
+})
+
+it('an effect in another outbox is reported, and a cause is only listed', async () => {
+  const next = on('order.placed', 'next', ({ key = '' }, ctx) =>
+    ctx.commit([], {
+      events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data: {} }] : [],
+    }),
+  )
+  const shop = await openFailingShop({ handlers: [next] })
+  const [id] = await shop.order(['k'])
+  shop.fake.table(shop.system.outboxTable).delete('K#shop/kkk', '-')
+  expect(await forget(shop.system, { source: 'shop', key: 'kk' }, { ...ANN, related: true })).toMatchObject({
+    events: [{ key: 'kk' }, { key: 'kkk' }],
+    related: [{ id, relation: 'cause' }],
+    remains: [{ where: 'outbox', name: 'of c/next' }],
+  })
+  expect(await shop.search('secret')).toEqual(['outbox'])
+})

@@ -1,0 +1,151 @@
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { type ForgetReport, forget } from '../../../../src/ops/index.ts'
+import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
+import { ANN, contains, fail, HOUR, openWiredShop, type Run, type WiredShop } from '../../../support/wired-shop.ts'
+
+const K = { source: 'shop', key: 'k' }
+const UNDELIVERED = { ...ANN, undelivered: true }
+const isComplete = (report?: ForgetReport) => report !== undefined && !report.remains && !report.unchecked
+
+/** The event `k` is in the queue, and its handler is going to fail. */
+const queued = (options?: Parameters<typeof openWiredShop>[0]) => async () => {
+  const shop = openWiredShop(options)
+  await shop.write({ key: 'k', group: 'g' })
+  await shop.relayPending()
+  return shop
+}
+
+describe.each([
+  ['dies', {}],
+  ['dies and holds its group', { handler: { onDeadLetter: 'hold' } }],
+  ['dies in two consumers', { consumers: ['c', 'd'] }],
+] as const)('an event that %s', (_, options) => {
+  it('during any request of `forget` keeps no data that the report hides', () =>
+    atEachRequest(
+      queued(options),
+      (shop) => shop.operator,
+      (shop) => forget(shop.system, K, ANN),
+      async (shop, match, where) => {
+        shop.operator.once(match, precededBy(shop.deliver))
+        const report = await forget(shop.system, K, ANN)
+        expect(shop.inTables('secret'), where).toEqual([])
+        if (!isComplete(report)) expect(isComplete(await forget(shop.system, K, ANN)), where).toBe(true)
+        expect(shop.search('secret'), where).toEqual([])
+      },
+      readsIndex,
+    ))
+
+  it('after a `forget` that has returned, although one of its requests failed, leaves nothing', () =>
+    atEachRequest(
+      queued(options),
+      (shop) => shop.operator,
+      (shop) => forget(shop.system, K, ANN),
+      async (shop, match, where) => {
+        shop.operator.once(match, refused())
+        await forget(shop.system, K, ANN).catch(() => forget(shop.system, K, ANN))
+        await shop.run(HOUR)
+        expect(shop.search('secret'), where).toEqual([])
+      },
+      readsIndex,
+    ))
+
+  it('and is forgotten during any request of the consumer leaves nothing in the tables', () =>
+    atEachRequest(
+      queued(options),
+      (shop) => shop.consumer,
+      (shop) => shop.deliver(),
+      async (shop, match, where) => {
+        shop.consumer.once(
+          match,
+          precededBy(() => forget(shop.system, K, UNDELIVERED)),
+        )
+        await shop.run(HOUR)
+        expect(shop.inTables('secret'), where).toEqual([])
+        expect(isComplete(await forget(shop.system, K, ANN)), where).toBe(true)
+        expect(shop.search('secret'), where).toEqual([])
+      },
+    ))
+})
+
+describe('the handler of a forgotten event', () => {
+  const wait = ({ event }: Run) => Promise.reject(retryLater({ reason: `for ${event.data}`, all: true }))
+  const watch = (shop: WiredShop): unknown[] => {
+    const written: unknown[] = []
+    shop.rows.onChange(() => contains(shop.rows.items(), 'secret') && written.push(shop.rows.items()))
+    return written
+  }
+
+  it.each([
+    ['fails', fail, 8],
+    ['fails for the last time', fail, 1],
+    ['asks to wait', wait, 8],
+  ])('stores no text if it %s, even while the tombstone cannot be read', async (_, act, maxAttempts) => {
+    const shop = await queued({ handler: { maxAttempts } })()
+    await forget(shop.system, K, ANN)
+    const written = watch(shop)
+    const end = shop.consumer.always(
+      (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
+      refused(),
+    )
+    shop.handle = act
+    await shop.deliver()
+    end()
+    await shop.run(HOUR)
+    expect(shop.runs.length).toBeGreaterThan(1)
+    expect(written).toEqual([])
+    expect(shop.deadLetters.depth().visible).toBe(0)
+  })
+
+  it('stores no text if `forget` comes right after its read of the tombstone', async () => {
+    const shop = await queued({ handler: { maxAttempts: 8 } })()
+    const written = watch(shop)
+    shop.consumer.once(
+      (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
+      followedBy(() => forget(shop.system, K, UNDELIVERED)),
+    )
+    await shop.run(HOUR)
+    expect([written, shop.runs]).toEqual([[], ['pay k']])
+  })
+
+  it.each([
+    ['fails', refused()],
+    ['loses its answer', unanswered],
+  ])('leaves no text, letter or copy if any one request %s', (_, trouble) =>
+    atEachRequest(
+      async () => {
+        const shop = await queued({ handler: { maxAttempts: 2 } })()
+        await forget(shop.system, K, ANN)
+        return shop
+      },
+      (shop) => shop.consumer,
+      (shop) => shop.run(HOUR),
+      async (shop, match, where) => {
+        const written = watch(shop)
+        shop.consumer.once(match, trouble)
+        await shop.run(2 * HOUR)
+        expect(written, where).toEqual([])
+        expect(shop.search('secret'), where).toEqual([])
+      },
+    ),
+  )
+
+  it.each([true, false])(
+    'gets no copy from a role that may not store letters (the tombstone can be read: %s)',
+    async (canRead) => {
+      const shop = await queued()()
+      await forget(shop.system, K, ANN)
+      let reads = -1
+      const allow = shop.consumer.always(asks('TransactWriteItems', 'ledger-c'), (send, request) => {
+        reads = 0
+        return refused('AccessDeniedException')(send, request)
+      })
+      if (!canRead) shop.consumer.once((request) => asks('BatchGetItem')(request) && reads === 0, refused())
+      await shop.run(HOUR)
+      expect(shop.deadLetters.depth().visible).toBe(0)
+      allow()
+      await shop.run(HOUR)
+      expect(shop.search('secret')).toEqual([])
+    },
+  )
+})

@@ -1,0 +1,165 @@
+import { describe, expect, it } from 'vitest'
+import { forget, redrive } from '../../../../src/ops/index.ts'
+import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
+import { createRelay } from '../../../../src/relay/relay.ts'
+import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
+import { GRACE_MS } from '../../../../src/table/row.ts'
+import { streamRecord } from '../../../../src/testing/lambda/lambda-events.ts'
+import { deadAs } from '../../../support/operated.ts'
+import { REGION, unorderedRow } from '../../../support/outbox-rows.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
+
+const K = { source: 'shop', key: 'k' }
+
+describe.each([false, true])(
+  'a key was used twice, and its first event is dead (only a copy: %s)',
+  (withoutLetters) => {
+    async function usedTwice() {
+      const shop = openWiredShop({ withoutLetters })
+      const [first] = await shop.order(['k', 'other'])
+      shop.skip(8 * DAY)
+      shop.outboxRows.delete('K#shop/k', '-')
+      // The rows of the first version do not name their event.
+      for (const { event: _, ...row } of withoutLetters ? shop.rows.items() : []) shop.rows.put(row)
+      shop.fix()
+      const [second] = await shop.order(['k'])
+      return { shop, first, second }
+    }
+
+    it('`forget` by the key lists both events, and erases them', async () => {
+      const { shop, first, second } = await usedTwice()
+      const events = [
+        { id: first, deadLetter: true, handlers: [{ name: 'c/pay', state: 'dead' }] },
+        { id: second, state: 'relayed', handlers: [{ name: 'c/pay', state: 'handled' }] },
+      ]
+      expect(await forget(shop.system, K, { ...ANN, dryRun: true })).toMatchObject({ events })
+      const report = await forget(shop.system, K, ANN)
+      expect([report.events, report.remains, report.unchecked]).toMatchObject([events, undefined, undefined])
+      expect(await shop.listed()).toEqual([`other ${withoutLetters ? 'copy' : 'dead'}`])
+      expect(shop.search('secret-k!')).toEqual([])
+    })
+
+    it('`forget` by an id takes only that event', async () => {
+      const { shop, second } = await usedTwice()
+      await forget(shop.system, { id: second }, ANN)
+      expect(await shop.listed()).toHaveLength(2)
+    })
+  },
+)
+
+it('the dry run marks an effect that is a dead letter, also after its redrive', async () => {
+  const shop = openWiredShop()
+  const events = ['refund', 'mail'].map((key) => ({ source: 'shop', type: 'order.placed', key, data: 1 }))
+  shop.handle = (run) => {
+    if (run.event.key === 'refund') fail(run)
+    return run.event.key === 'k' && run.ctx.commit([], { events })
+  }
+  await shop.order(['k'])
+  const marks = async () => {
+    const report = await forget(shop.system, K, { ...ANN, related: true, dryRun: true })
+    return report.events?.map(({ key, deadLetter, handlers }) => [key, deadLetter, handlers?.[0]?.state])
+  }
+  expect(await marks()).toEqual([
+    ['k', undefined, 'handled'],
+    ['refund', true, 'dead'],
+    ['mail', undefined, 'handled'],
+  ])
+  await redrive(shop.system, { ...ANN, select: { all: true } })
+  expect((await marks())?.[1]?.[1]).toBe(true)
+})
+
+describe('while SQS still counts 0 messages', () => {
+  const places = async (shop: ReturnType<typeof openWiredShop>) =>
+    (await forget(shop.system, K, ANN)).remains?.map(({ where }) => where)
+
+  it.each([0, HOUR])('an event that was just sent, %i ms after it was written, is reported', async (late) => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    shop.skip(late)
+    await shop.relayPending()
+    shop.skip(59_000)
+    expect([await places(shop), await places(shop)]).toEqual([['queue'], ['queue']])
+    await shop.run()
+    expect(await places(shop)).toBeUndefined()
+  })
+
+  it.each([
+    ['by its age', 0],
+    ['by the heartbeat', HOUR],
+  ])('an event that a relay keeps for 30 days is known to be just sent %s', async (_, late) => {
+    const shop = openWiredShop()
+    const { clock, direct, queue } = shop
+    queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    shop.skip(late)
+    const routes = [{ to: createSqsPublisher({ client: direct.sqs, queueUrl: queue.url }) }]
+    const options = {
+      client: direct.dynamo,
+      tableName: direct.outboxTable,
+      routes,
+      clock,
+      keepRelayedSeconds: 30 * 86_400,
+    }
+    const context = { getRemainingTimeInMillis: () => 20_000 }
+    const Records = shop.outboxRows.items().map((image) => streamRecord({ newImage: image as never, region: REGION }))
+    await (late === 0 ? createRelay(options)({ Records }, context) : createSweeper(options)(undefined, context))
+    expect(await places(shop)).toEqual(['queue'])
+  })
+
+  it('the copy of an earlier event with the same key is reported', async () => {
+    const shop = openWiredShop({ withoutLetters: true })
+    shop.deadLetters.setCountLag(MINUTE)
+    const [id] = await shop.order(['k'])
+    shop.outboxRows.delete('K#shop/k', '-')
+    for (const { event: _, ...row } of shop.rows.items()) shop.rows.put(row)
+    shop.fix()
+    await shop.order(['k'])
+    expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'dead-letter queue', id }])
+  })
+
+  it('a dead letter that was just redriven is reported', async () => {
+    const shop = openWiredShop()
+    await shop.order(['k'])
+    shop.skip(HOUR)
+    shop.queue.setCountLag(MINUTE)
+    await redrive(shop.system, { ...ANN, select: { all: true } })
+    expect(await places(shop)).toEqual(['queue'])
+  })
+
+  it('an event that was sent two minutes ago is not in the queue', async () => {
+    const shop = openWiredShop()
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    shop.queue.purge()
+    shop.skip(2 * MINUTE)
+    expect(await places(shop)).toBeUndefined()
+  })
+
+  it.each([
+    [MINUTE, ['queue']],
+    [3 * MINUTE, undefined],
+  ])('a dead row that one destination accepted %i ms ago is reported in %j', async (ago, expected) => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
+    shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
+    if (expected) shop.send('the message')
+    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
+  })
+
+  it('an event that was forgotten in the second of its sending is reported again', async () => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(['queue'])
+  })
+
+  it('a timer that never fired is not in the queue', async () => {
+    const shop = openWiredShop()
+    await shop.write({ key: 'k', deliverAt: shop.clock.now() + DAY })
+    await forget(shop.system, K, { ...ANN, undelivered: true })
+    expect(await places(shop)).toBeUndefined()
+  })
+})

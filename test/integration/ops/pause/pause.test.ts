@@ -1,0 +1,53 @@
+import { expect, it } from 'vitest'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
+import { listRetries, pause, readStatus, resume, showEvent } from '../../../../src/ops/index.ts'
+import { openFailingShop } from '../../../support/failing-shop.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+
+it('the pause of a consumer stops all its handlers until its time, and its deadline follows the oldest message', async () => {
+  const shop = await openFailingShop({ names: ['mail', 'pay'] })
+  shop.fix()
+  const now = shop.clock.now()
+  const system = { ...shop.system, readOldestMessage: async () => 4 * DAY }
+  const { pauses } = await pause(system, { name: 'c', by: 'ann', until: now + 30 * MINUTE })
+  expect(((pauses[0]?.deadline ?? 0) - now) / DAY).toBeCloseTo(10)
+  await shop.order([1])
+  await shop.run(25 * MINUTE)
+  expect(shop.done).toEqual([])
+  expect(await showEvent(system, { source: 'shop', key: '1' })).toMatchObject({ pauses: [{ operator: { by: 'ann' } }] })
+  await shop.run(15 * MINUTE)
+  expect([shop.done, (await readStatus(system)).pauses]).toEqual([['mail 1', 'pay 1'], []])
+})
+
+it('a handler that has paused itself is shown as waiting, and can be resumed', async () => {
+  const wait = () => Promise.reject(retryLater({ seconds: 3600, all: true, reason: 'maintenance' }))
+  const shop = await openFailingShop({ handlers: [on('order.placed', 'pay', wait)] })
+  await shop.order([1])
+  expect(await readStatus(shop.system)).toMatchObject({
+    handlers: [{ waiting: 1, retrying: 0 }],
+    pauses: [{ reason: expect.stringContaining('maintenance') }],
+  })
+  expect((await listRetries(shop.system)).items).toMatchObject([{ state: 'waiting', attempts: 0 }])
+  await resume(shop.system, { name: 'c/pay', dryRun: true })
+  expect(await resume(shop.system, { name: 'c/pay' })).toMatchObject({ ended: [{ name: 'c/pay' }] })
+  expect((await readStatus(shop.system)).pauses).toEqual([])
+})
+
+it('a retry whose message is gone is reported as late', async () => {
+  const shop = await openFailingShop({ handler: { maxAttempts: 8 } })
+  await shop.order([1])
+  shop.queue.purge()
+  shop.skip(DAY)
+  expect((await readStatus(shop.system)).concerns.map(({ kind }) => kind)).toContain('late')
+})
+
+it('a pause needs a valid name, a time in the future and a ledger, which may be that of workers', async () => {
+  const { system, ledger } = await openFailingShop()
+  const valid = { name: 'jobs/run', by: 'ann' }
+  for (const wrong of [{ name: '' }, { name: 'a/b/c' }, { until: 1 }, { by: '' }, { force: true }])
+    await expect(pause(system, { ...valid, ...wrong })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+  await expect(pause({ ...system, consumers: [] }, valid)).rejects.toThrow('--ledger-table')
+  const workers = { ...system, consumers: [], ledgerTables: [ledger.tableName] }
+  expect(await pause(workers, valid)).toMatchObject({ confirmed: false })
+  expect((await readStatus(workers)).pauses).toMatchObject([{ name: 'jobs/run' }])
+})

@@ -1,0 +1,86 @@
+import { describe, expect, it } from 'vitest'
+import { forget, replay } from '../../../../src/ops/index.ts'
+import { asks, atEachRequest, readsIndex, refused, unanswered } from '../../../support/wire.ts'
+import { ANN, entriesRefused, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
+
+const REPLAY = { ...ANN, source: 'shop', consumer: 'c', handlers: ['c/pay'], onEstimate: () => true }
+
+/** Three events of a group are relayed. The first `handled` of them have reached their handler. */
+async function relayed(handled: number) {
+  const shop = openWiredShop()
+  shop.fix()
+  for (const key of ['1', '2', '3']) await shop.write({ key, group: 'g' })
+  await shop.relayPending()
+  await shop.deliver(handled)
+  shop.queue.purge()
+  shop.runs.length = 0
+  return shop
+}
+
+describe.each([
+  ['fails', refused()],
+  ['loses its answer', unanswered],
+])('if any one request %s, a replay is whole only when each event has run once, in order', (_, trouble) => {
+  it.each([
+    [{}, 3, ['pay 1', 'pay 2', 'pay 3']],
+    [{ missing: true }, 1, ['pay 2', 'pay 3']],
+  ])('with %j', (more, handled, runs) =>
+    atEachRequest(
+      () => relayed(handled),
+      (shop) => shop.operator,
+      (shop) => replay(shop.system, { ...REPLAY, ...more }),
+      async (shop, match, where) => {
+        shop.operator.once(match, trouble)
+        const first = await replay(shop.system, { ...REPLAY, ...more }).catch(() => undefined)
+        // SQS drops no duplicate after this time.
+        await shop.run(6 * MINUTE)
+        if (!first?.whole)
+          expect(await replay(shop.system, { ...REPLAY, ...more }), where).toMatchObject({ whole: true })
+        await shop.run()
+        expect(shop.runs, where).toEqual(runs)
+      },
+      readsIndex,
+    ),
+  )
+})
+
+it('a replay stops at an event that SQS keeps refusing, and goes on there', async () => {
+  const shop = await relayed(3)
+  const end = shop.operator.always(asks('SendMessage', 'secret-2'), entriesRefused)
+  await expect(replay(shop.system, REPLAY)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await shop.run(6 * MINUTE)
+  expect(shop.runs).toEqual(['pay 1'])
+  end()
+  expect(await replay(shop.system, REPLAY)).toMatchObject({ replayed: 2, whole: true })
+  await shop.run()
+  expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
+})
+
+it('a replay sends no old read of a row that it cannot read again', async () => {
+  const shop = await relayed(3)
+  let isForgotten = false
+  shop.operator.once(asks('SendMessage', 'secret-1'), async (send) => {
+    await forget(shop.direct, { source: 'shop', key: '2' }, ANN)
+    shop.skip(4000)
+    const answer = await send()
+    isForgotten = true
+    return answer
+  })
+  shop.operator.always((request) => isForgotten && asks('BatchGetItem', 'G#shop/g')(request), refused())
+  // With the progress report, the read becomes older than five seconds.
+  await expect(replay(shop.system, { ...REPLAY, onProgress: () => shop.skip(2000), group: 'g' })).rejects.toThrow()
+  await shop.run()
+  expect(shop.runs).not.toContain('pay 2')
+})
+
+it('a replay sends no redriven row while it cannot read how long rows are kept', async () => {
+  const shop = openWiredShop()
+  shop.fix()
+  await shop.order([1], 'g')
+  for (const row of shop.outboxRows.items().filter(({ body }) => body !== undefined))
+    shop.outboxRows.put({ ...row, redrives: { N: '1' } })
+  shop.skip(MINUTE)
+  shop.operator.once(asks('Query', ':heartbeats'), refused())
+  await expect(replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/pay'] })).rejects.toThrow()
+  expect(shop.queue.receive(1)).toEqual([])
+})

@@ -1,0 +1,216 @@
+import { type DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { expect, it } from 'vitest'
+import { on } from '../../../../src/consumer/index.ts'
+import { describeRunning } from '../../../../src/handler/manifest.ts'
+import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
+import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '../../../../src/ops/index.ts'
+import { createOutbox } from '../../../../src/outbox/create-outbox.ts'
+import { deadShard, rowKey } from '../../../../src/table/row.ts'
+import { DAY } from '../../../support/on-call.ts'
+import { change, deny, storeRoutes } from '../../../support/shown.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
+
+/** `shop` has the handlers `mail` and `pay`, and `stock` takes another type. Both have run. */
+async function openShop() {
+  const recorder = createRecorder()
+  const [mail, pay] = [recorder.handler('mail'), recorder.handler('pay')]
+  const world = await openVerified({
+    shop: { handlers: [mail, pay] },
+    stock: { handlers: [recorder.handler('count', 'item.sold')] },
+  })
+  await world.deliver({ key: 'first' })
+  await world.deliver({ type: 'item.sold' })
+  const show = (key: string, system: OutboxSystem = world.system) => showEvent(system, { source: 'shop', key })
+  const owed = async (key: string, system?: OutboxSystem) => {
+    const view = await show(key, system)
+    return [...(view?.owedBy ?? []).map(({ name, state }) => `${name} ${state}`), ...(view?.unchecked ?? [])]
+  }
+  return { ...world, ...recorder, mail, pay, show, owed }
+}
+
+const BOTH = ['shop/mail not started', 'shop/pay not started']
+
+it('names the handlers that verify names, also while the event is young', async () => {
+  const shop = await openShop()
+  const id = await shop.lose({ key: 'lost' })
+  expect(await shop.owed('lost')).toEqual(BOTH)
+  expect(await shop.owed('first')).toEqual([])
+  shop.skip(LATER)
+  expect(await shop.owed('lost')).toEqual(BOTH)
+  expect((await shop.check()).events).toEqual([{ id, consumer: 'shop', handlers: ['shop/mail', 'shop/pay'] }])
+})
+
+it('a retrying and a paused handler owe the event, and one that has given up does not', async () => {
+  const shop = await openShop()
+  shop.retrying.add('mail slow')
+  shop.refusing.add('mail bad')
+  await shop.deliver({ key: 'bad' })
+  await pause(shop.system, { name: 'shop/pay', by: ANN.by })
+  shop.skip(60_000)
+  await shop.deliver({ key: 'slow' })
+  expect(await shop.owed('slow')).toEqual(['shop/mail retrying', 'shop/pay not started'])
+  expect(await shop.owed('bad')).toEqual([])
+  expect((await shop.show('slow'))?.owedBy[1]?.reason).toBe('paused')
+  await resume(shop.system, { name: 'shop/pay' })
+  shop.skip(1000)
+  expect((await shop.show('slow'))?.owedBy[1]).not.toHaveProperty('reason')
+})
+
+it('a new or renamed handler does not owe older events, and a rollback skips it', async () => {
+  const shop = await openShop()
+  const newer = { handlers: [shop.mail, shop.handler('charge')] }
+  shop.release(newer)
+  await shop.deliver({ key: 'second' })
+  expect(await shop.show('first')).toMatchObject({ owedBy: [] })
+  expect(await shop.show('first')).not.toHaveProperty('skippedBy')
+  for (const [version, key] of [
+    [{}, 'rolled back'],
+    [newer, 'third'],
+  ] as const) {
+    shop.skip(HOUR)
+    shop.release(version)
+    await shop.deliver({ key })
+  }
+  expect(await shop.show('rolled back')).toMatchObject({ owedBy: [], skippedBy: [{ name: 'shop/charge' }] })
+})
+
+it('only the consumers that the event was sent to owe it', async () => {
+  const shop = await openShop()
+  await shop.lose({ key: 'lost' })
+  await shop.write({ key: 'elsewhere', type: 'item.sold' })
+  await shop.relayPending()
+  shop.release({ handlers: [shop.handler('mail', 'item.sold')] })
+  shop.skip(HOUR)
+  await shop.write({ type: 'item.sold' })
+  await shop.relayPending()
+  await shop.run()
+  expect(await shop.owed('elsewhere')).toEqual([])
+  const consumers = shop.system.consumers.slice(1)
+  expect(await shop.owed('lost', { ...shop.system, consumers })).toEqual([
+    expect.stringContaining('a queue of no known consumer'),
+  ])
+})
+
+it('an event that is not sent yet is owed where the routes lead', async () => {
+  const shop = await openShop()
+  await shop.write({ key: 'pending' })
+  await shop.write({ key: 'later', deliverAt: shop.clock.now() + DAY })
+  await shop.write({ key: 'canceled', deliverAt: shop.clock.now() + DAY })
+  const outbox = createOutbox({ client: shop.system.dynamo, tableName: shop.system.outboxTable })
+  await outbox.transact({ cancels: [{ source: 'shop', key: 'canceled' }] })
+  expect(await shop.owed('pending')).toEqual([...BOTH, expect.stringContaining('no sweeper has stored the routes')])
+  const to = [{ name: 'shop', queueUrl: shop.queue.url }]
+  await storeRoutes(shop.system, [{ type: ['order.placed'], to }])
+  expect([await shop.owed('pending'), await shop.owed('later'), await shop.owed('canceled')]).toEqual([BOTH, BOTH, []])
+  await storeRoutes(shop.system, [
+    { source: ['other'], to },
+    { type: ['other'], to },
+  ])
+  expect(await shop.owed('pending')).toEqual([])
+})
+
+it('the handlers of a worker owe its row, unless the row names them as finished', async () => {
+  const shop = await openShop()
+  const { dynamo: client, outboxTable: tableName } = shop.system
+  const outbox = createOutbox({ client, tableName, delivery: 'worker' })
+  await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', key: 'job', data: {} }] })
+  expect(await shop.owed('job')).toEqual([expect.stringContaining('--ledger-table')])
+  const ledger = createLedger({ client, tableName: shop.ledger.tableName })
+  await ledger.noteManifest?.(describeRunning({ name: 'jobs', handlers: [shop.mail, shop.pay] }))
+  await ledger.noteManifest?.(describeRunning({ name: 'other', handlers: [shop.handler('x', 'item.sold')] }))
+  expect(await shop.owed('job')).toEqual(['jobs/mail not started', 'jobs/pay not started'])
+  await client.send(
+    new UpdateItemCommand({
+      TableName: tableName,
+      Key: { pk: { S: 'K#shop/job' }, sk: { S: '-' } },
+      UpdateExpression: 'SET accepted = :names',
+      ExpressionAttributeValues: { ':names': { SS: ['jobs/mail'] } },
+    }),
+  )
+  expect(await shop.owed('job')).toEqual(['jobs/pay not started'])
+})
+
+it('names the handlers that owe an effect', async () => {
+  const paid = { source: 'shop', type: 'order.paid', data: {} }
+  const world = await openVerified({
+    shop: { handlers: [on('order.placed', 'pay', (_, ctx) => ctx.commit([], { events: [paid] }))] },
+    mail: { handlers: [on('order.paid', 'send', () => {})] },
+  })
+  await pause(world.system, { name: 'mail', by: ANN.by })
+  const id = await world.deliver({})
+  expect((await showEvent(world.system, { id }))?.chain?.events).toMatchObject([
+    { id, owedBy: [] },
+    { type: 'order.paid', handlers: [], owedBy: [{ name: 'mail/send', state: 'not started' }] },
+  ])
+})
+
+it('says what it could not check, and names no handler on a guess', async () => {
+  const shop = await openShop()
+  const only = (text: string) => [expect.stringContaining(text)]
+  await shop.lose({ key: 'lost' })
+  const dynamo: DynamoDBClient = deny(shop.system.dynamo, (input) => input.includes('"manifests"'))
+  expect(await shop.owed('lost', { ...shop.system, dynamo })).toEqual(only('that needs dynamodb:Query'))
+
+  await shop.lose({ key: 'old relay' })
+  await change(shop.system, { source: 'shop', key: 'old relay' }, 'REMOVE sent')
+  expect(await shop.owed('old relay')).toEqual(only('has not stored where it sent the event'))
+
+  shop.skip(40 * DAY)
+  expect(await shop.owed('lost')).toEqual(only('older than its ledger remembers'))
+
+  const fresh = await openVerified({ shop: { handlers: [shop.mail] } })
+  await fresh.lose({ key: 'lost' })
+  expect(await shop.owed('lost', fresh.system)).toEqual(only('it has never stored its handlers'))
+})
+
+it('names no handler of a consumer that decodes first', async () => {
+  const shop = await openShop()
+  const running = describeRunning({ name: 'shop', handlers: [shop.mail, shop.pay] })
+  const outline = { ...running.outline, decodeFirst: true as const }
+  shop.skip(HOUR)
+  const ledger = createLedger({ client: shop.system.dynamo, tableName: shop.ledger.tableName, clock: shop.clock })
+  await ledger.noteManifest?.({ outline, version: 'decoding', queueUrl: shop.queue.url })
+  await shop.lose({ key: 'lost' })
+  expect(await shop.owed('lost')).toEqual([expect.stringContaining('only its `decode` knows')])
+})
+
+it('no handler owes an event that was discarded in the outbox table, and nothing is left unchecked', async () => {
+  const shop = await openShop()
+  await storeRoutes(shop.system, [{ to: [{ name: 'shop', queueUrl: shop.queue.url }] }])
+  const id = await shop.write({ key: 'dead' })
+  const key = rowKey({ source: 'shop', key: 'dead' })
+  await shop.system.dynamo.send(
+    new UpdateItemCommand({
+      TableName: shop.system.outboxTable,
+      Key: { pk: { S: key.pk }, sk: { S: key.sk } },
+      UpdateExpression: 'SET #shard = :dead',
+      ExpressionAttributeNames: { '#shard': 'shard' },
+      ExpressionAttributeValues: { ':dead': { S: deadShard(key) } },
+    }),
+  )
+  expect(await shop.owed('dead')).toEqual(BOTH)
+  expect(await discard(shop.system, { select: { ids: [id] }, ...ANN })).toMatchObject({ done: 1 })
+  expect(await shop.owed('dead')).toEqual([])
+})
+
+it('no handler owes a forgotten event, also after its row has expired', async () => {
+  const shop = await openShop()
+  await pause(shop.system, { name: 'shop/pay', by: ANN.by })
+  shop.skip(60_000)
+  const id = await shop.deliver({ key: 'gone' })
+  expect(await shop.owed('gone')).toEqual(['shop/pay not started'])
+  await forget(shop.system, { id }, { ...ANN, undelivered: true })
+  expect(await shop.owed('gone')).toEqual([])
+  await shop.expire(id)
+  expect(await showEvent(shop.system, { id })).toMatchObject({ forgotten: true, owedBy: [] })
+})
+
+it('without the outbox row, the version on a ledger row still says who owes the event', async () => {
+  const shop = await openShop()
+  await pause(shop.system, { name: 'shop/pay', by: ANN.by })
+  shop.skip(60_000)
+  await shop.expire(await shop.deliver({ key: 'gone' }))
+  expect(await shop.owed('gone')).toEqual(['shop/pay not started'])
+  shop.skip(20 * DAY)
+  expect(await shop.owed('gone')).toEqual([expect.stringContaining('older than its ledger remembers')])
+})

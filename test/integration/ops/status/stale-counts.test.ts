@@ -1,0 +1,60 @@
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { systemClock } from '../../../../src/base/clock.ts'
+import { on } from '../../../../src/handler/handler.ts'
+import { readStatus, showEvent } from '../../../../src/ops/index.ts'
+import { peek } from '../../../../src/ops/sqs-queues.ts'
+import { startDynamo } from '../../../support/dynamo.ts'
+import { awsError } from '../../../support/faults.ts'
+import { MINUTE, openOnCall } from '../../../support/on-call.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+/** SQS has just moved an event to the dead-letter queue, and still counts 0. The ledger knows nothing about it. */
+async function openMoved() {
+  const world = await openOnCall(engine.client, { shop: { handlers: [on('order.placed', 'ship', () => {})] } })
+  onTestFinished(world.stop)
+  const id = await world.write({ key: '1' })
+  await world.relayPending()
+  const { body, handle = '' } = world.queue.receive(1)[0] ?? expect.fail()
+  world.queue.delete(handle)
+  world.deadLetters.setCountLag(MINUTE)
+  world.deadLetters.accept({ MessageBody: body, MessageGroupId: 'g', MessageDeduplicationId: 'd' })
+  const { sqs } = world.system
+  const send = (command: object) =>
+    command.constructor.name === 'ReceiveMessageCommand'
+      ? Promise.reject(awsError('AccessDenied'))
+      : sqs.send(command as never)
+  return { ...world, id, denied: { ...world.system, sqs: { ...sqs, send } as never } }
+}
+
+it('status finds a dead letter that SQS does not count yet, and does not hide it', async () => {
+  const { system, deadLetters } = await openMoved()
+  const { concerns, consumers } = await readStatus(system)
+  expect(concerns).toContainEqual(expect.objectContaining({ kind: 'dead', text: '1 dead letter' }))
+  expect(consumers).toMatchObject([{ deadLetters: { visible: 1 } }])
+  expect(deadLetters.depth()).toMatchObject({ visible: 1, invisible: 0 })
+})
+
+it('show finds it too', async () => {
+  const { system, id } = await openMoved()
+  const view = await showEvent(system, { source: 'shop', key: '1' })
+  expect(view).toMatchObject({ id, deadLetters: [{ handler: 'sqs' }] })
+})
+
+it('both say so if they may not look into the queue', async () => {
+  const { denied } = await openMoved()
+  expect((await readStatus(denied)).unchecked).toContainEqual(expect.stringMatching(/shop-dead.*sqs:ReceiveMessage/))
+  const view = await showEvent(denied, { source: 'shop', key: '1' })
+  expect(view?.unchecked).toContainEqual(expect.stringContaining('whether SQS has moved it'))
+})
+
+it('asks all servers of a queue in AWS, with a long poll', async () => {
+  const send = async ({ input }: { input: { WaitTimeSeconds: number } }) => ({
+    Messages: input.WaitTimeSeconds > 0 ? [{ MessageId: 'on another server' }] : [],
+  })
+  expect(await peek({ send } as never, 'https://sqs.eu-west-1.amazonaws.com/1/dead', systemClock)).toBe(1)
+})

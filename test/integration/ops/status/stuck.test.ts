@@ -1,0 +1,76 @@
+import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { expect, it } from 'vitest'
+import { type OutboxSystem, pause, readStatus } from '../../../../src/ops/index.ts'
+import { awsError } from '../../../support/faults.ts'
+import { createRecorder, HOUR, openVerified } from '../../../support/verified.ts'
+
+/* `status` must not exit with 1 for a sound consumer of a standard queue, only because a message is in flight. */
+
+const { handler } = createRecorder()
+
+async function open(fifo = false) {
+  const world = await openVerified({ shop: { handlers: [handler('pay')], ignore: ['order.viewed'] } }, { fifo })
+  const { dynamo } = world.system
+  const TableName = world.ledger.tableName
+  /** Leaves the ledger as a version without manifests has written it. */
+  const dropVersions = async (): Promise<void> => {
+    for (const { pk, sk } of await world.scan(TableName)) {
+      const item = { TableName, Key: { pk, sk } as never }
+      const remove = { UpdateExpression: 'REMOVE #version', ExpressionAttributeNames: { '#version': 'version' } }
+      if (pk?.S === 'manifests') await dynamo.send(new DeleteItemCommand(item))
+      else await dynamo.send(new UpdateItemCommand({ ...item, ...remove }))
+    }
+  }
+  /** The status an hour later, while a new event is in flight. */
+  const readLater = async (system: OutboxSystem = world.system) => {
+    world.skip(HOUR)
+    await world.write({})
+    await world.relayPending()
+    world.queue.receive(1)
+    const { concerns, unchecked } = await readStatus(system)
+    return { stuck: concerns.filter(({ kind }) => kind === 'stuck'), unchecked }
+  }
+  return { ...world, dropVersions, readLater }
+}
+
+it('a handler that was added after a version without manifests is not stuck', async () => {
+  const { deliver, dropVersions, release, readLater } = await open()
+  await deliver({})
+  await dropVersions()
+  release({ handlers: [handler('pay'), handler('mail')] })
+  await deliver({})
+  expect((await readLater()).stuck).toEqual([])
+})
+
+it('a version without manifests is not stuck if it ignores all events of the sample', async () => {
+  const { deliver, expire, dropVersions, deployRoutes, readLater } = await open()
+  deployRoutes({ handlers: [handler('pay'), handler('all', 'order.viewed')], ignore: [] })
+  await expire(await deliver({}))
+  await deliver({ type: 'order.viewed' })
+  await dropVersions()
+  expect((await readLater()).stuck).toEqual([])
+})
+
+it('a consumer that has never written to its ledger is stuck, unless it is paused', async () => {
+  const { lose, readLater, system } = await open()
+  const id = await lose({})
+  expect((await readLater()).stuck).toMatchObject([{ text: expect.stringContaining(id) }])
+  await pause(system, { name: 'shop/other', by: 'ann' })
+  expect((await readLater()).stuck).toEqual([])
+})
+
+it('a FIFO queue is not sampled, because its age counts all messages', async () => {
+  const { lose, readLater } = await open(true)
+  await lose({})
+  expect((await readLater()).stuck).toEqual([])
+})
+
+it('says so if it may not read the sample', async () => {
+  const { lose, readLater, system, dynamoWith } = await open()
+  await lose({})
+  const dynamo = dynamoWith((name) => name === 'Scan' && Promise.reject(awsError('AccessDeniedException')))
+  expect(await readLater({ ...system, dynamo })).toEqual({
+    stuck: [],
+    unchecked: expect.arrayContaining([expect.stringContaining('whether shop can use the ledger')]),
+  })
+})

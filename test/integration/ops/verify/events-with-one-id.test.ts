@@ -1,0 +1,123 @@
+import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { hashedId } from '../../../../src/old-formats/hashed-id.ts'
+import { forget } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { ANN, HOUR, LATER } from '../../../support/verified.ts'
+import { openWatched } from '../../../support/verifier.ts'
+
+/* One id can stand for several events. What the ledger says about one of them must not hide the loss of another. */
+
+type World = Awaited<ReturnType<typeof openWatched>>
+
+/** Writes and relays an event whose body has these attributes. `isLost`: its queue is then purged. */
+async function send(world: World, row: { source: string; key: string }, attributes: object, isLost: boolean) {
+  const { dynamo, outboxTable: TableName } = world.system
+  const own = await world.write(row)
+  const found = (await world.scan(TableName)).find(({ id }) => id?.S === own)
+  const body = { S: JSON.stringify({ ...JSON.parse(found?.['body']?.S ?? ''), ...attributes }) }
+  await dynamo.send(new PutItemCommand({ TableName, Item: { ...found, body } }))
+  await world.relayPending()
+  if (isLost) world.queue.purge()
+  await world.run(10 * MINUTE)
+  return own
+}
+
+describe('events of two sources with one id', () => {
+  const id = '11111111-2222-4333-8444-555555555555'
+
+  it('the one that was lost is reported, stored and repaired', async () => {
+    const world = await openWatched()
+    await send(world, { source: 'shop', key: 'a' }, { id }, false)
+    await send(world, { source: 'bank', key: 'b' }, { id }, true)
+    world.skip(LATER)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    expect(await world.check({ repair: ANN })).toMatchObject({ checked: 3, unaccounted: 1, events: [{ id }] })
+    await world.run(MINUTE)
+    expect(world.runs).toEqual(['pay first', 'pay a', 'pay b'])
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+    expect(await world.check()).toMatchObject({ ok: true, checked: 3 })
+  })
+
+  it('both are stored if both were lost', async () => {
+    const world = await openWatched()
+    await send(world, { source: 'shop', key: 'a' }, { id }, true)
+    world.skip(LATER)
+    await world.invoke()
+    await send(world, { source: 'bank', key: 'b' }, { id }, true)
+    world.skip(DAY)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 2 })
+  })
+})
+
+describe('a hashed id whose key is used again', () => {
+  const [row, id] = [{ source: 'shop', key: 'k' }, hashedId('shop', 'k')]
+  const live = (world: World, isLost: boolean) => send(world, row, { id, life: String(world.clock.now()) }, isLost)
+  const end = async (world: World, own: string): Promise<void> => {
+    await world.expire(own)
+    world.skip(8 * DAY)
+  }
+
+  it.for(['handled', 'accepted', 'forgotten'] as const)('is lost, although its earlier life was %s', async (ended) => {
+    const world = await openWatched()
+    const first = await live(world, ended === 'accepted')
+    world.skip(LATER)
+    if (ended === 'accepted') await world.check({ accept: ANN })
+    if (ended === 'forgotten') await tombstone(world)
+    await end(world, first)
+    await live(world, true)
+    world.skip(LATER)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    expect(await world.check({ repair: ANN })).toMatchObject({ unaccounted: 1, events: [{ id }], repaired: 1 })
+    world.runs.length = 0
+    await world.run(MINUTE)
+    expect(world.runs).toEqual(['pay k'])
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+    expect(await world.check()).toMatchObject({ ok: true })
+  })
+
+  it('is owed to the version that has taken this life', async () => {
+    const world = await openWatched()
+    const [pay, mail] = [world.handler('pay'), world.handler('mail')]
+    world.deploy({ handlers: [pay, mail] })
+    await end(world, await live(world, false))
+    world.deploy({ handlers: [pay] })
+    await live(world, false)
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ ok: true, checked: 2 })
+  })
+
+  it('ends as a stored loss when this life is forgotten', async () => {
+    const world = await openWatched()
+    await live(world, true)
+    world.skip(LATER)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    await tombstone(world)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  })
+
+  /** What `forget` leaves in the ledger. */
+  async function tombstone({ system, ledger, clock }: World): Promise<void> {
+    const set = {
+      UpdateExpression: 'SET forgotten = :now',
+      ExpressionAttributeValues: { ':now': { N: `${clock.now()}` } },
+    }
+    const Key = { pk: { S: id }, sk: { S: '! forgotten' } }
+    await system.dynamo.send(new UpdateItemCommand({ TableName: ledger.tableName, Key, ...set }))
+  }
+})
+
+it('a forgotten event ends as a stored loss, and one that was forgotten while pending was sent nowhere', async () => {
+  const world = await openWatched()
+  await world.lose({ key: 'lost' })
+  world.skip(LATER)
+  expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+  await world.write({ key: 'pending' })
+  for (const key of ['lost', 'pending'])
+    await forget(world.system, { source: 'shop', key }, { by: 'ann', undelivered: true })
+  await world.run(HOUR + LATER)
+  const pending = (await world.scan(world.system.outboxTable)).find(({ pk }) => pk?.S === 'K#shop/pending')
+  expect(pending?.['sent']?.S).toMatch(/^\w+$/)
+  expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  expect(await world.check()).toMatchObject({ ok: true, checked: 1, unknown: 0 })
+})

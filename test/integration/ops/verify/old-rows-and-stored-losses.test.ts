@@ -1,0 +1,183 @@
+import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { NEVER } from '../../../../src/ledger/ledger-row.ts'
+import { discard, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
+import { openWatched } from '../../../support/verifier.ts'
+
+type World = Awaited<ReturnType<typeof openVerified>>
+
+const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
+const ALL = { select: { all: true }, ...ANN } as const
+
+/** Changes an item. The numbers are the values `:0`, `:1` and so on. */
+function update(world: World, TableName: string, [pk, sk]: [string, string], expression: string, ...values: number[]) {
+  const named = Object.fromEntries(values.map((value, n) => [`:${n}`, { N: String(value) }]))
+  return world.system.dynamo.send(
+    new UpdateItemCommand({
+      TableName,
+      Key: { pk: { S: pk }, sk: { S: sk } },
+      UpdateExpression: expression,
+      ...(values.length > 0 && { ExpressionAttributeValues: named }),
+    }),
+  )
+}
+
+describe('a row that no manifest names', () => {
+  it('is named if it is the purged redrive of a dead letter, although all owing handlers are done', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const id = await world.deliver({})
+    const request = { source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
+    await replay({ ...world.system, clock: world.clock }, request)
+    await world.run(HOUR)
+    await redrive(world.system, ALL)
+    world.queue.purge()
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ checked: 1, unaccounted: 1, events: [lost(id, 'shop/next')] })
+  })
+
+  it('is named if its redrive was purged after a new version had begun to ignore the type', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    world.deploy({ handlers: [handler('pay')] })
+    const id = await world.deliver({ type: 'parcel.lost' })
+    await world.run(HOUR)
+    world.deploy({ handlers: [handler('pay')], ignore: ['parcel.lost'] })
+    await world.deliver({})
+    await redrive(world.system, ALL)
+    world.queue.purge()
+    world.skip(LATER)
+    expect(await world.check({ repair: ANN })).toMatchObject({ checked: 2, events: [lost(id, 'shop/-')], repaired: 1 })
+    await world.run(MINUTE)
+    expect((await listDeadLetters(world.system)).items).toEqual([])
+  })
+
+  it('is named if a version without manifests was retrying it, and the upgrade has removed its handler', async () => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    retrying.add('mail 1')
+    const id = await world.deliver({ key: '1' })
+    const TableName = world.ledger.tableName
+    for (const { pk, sk } of await world.scan(TableName))
+      if (pk?.S === 'manifests' && sk)
+        await world.system.dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
+    for (const name of ['shop/pay', 'shop/mail']) await update(world, TableName, [id, name], 'REMOVE version')
+    world.release({ handlers: [handler('pay')] })
+    await world.run(4 * HOUR + LATER)
+    expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/mail')] })
+  })
+})
+
+it('an exhausted event without a letter is lost with its message, and its repair makes it a dead letter', async () => {
+  const { handler, retrying, runs } = createRecorder()
+  const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+  retrying.add('pay 1')
+  const id = await world.deliver({ key: '1' })
+  retrying.clear()
+  // The process has died between the last attempt and the letter.
+  await update(world, world.ledger.tableName, [id, 'shop/pay'], 'SET due = :0', NEVER)
+  world.queue.purge()
+  world.skip(LATER)
+  expect(await world.check({ repair: ANN })).toMatchObject({ events: [lost(id, 'shop/pay')], repaired: 1 })
+  await world.run(MINUTE)
+  expect([runs, (await listDeadLetters(world.system)).items]).toMatchObject([[], [{ id, state: 'dead' }]])
+  expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
+})
+
+it('the head of a draining hold gets its time from when the event before it has left', async () => {
+  const { handler, refusing, runs } = createRecorder()
+  const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+  refusing.add('pay 1')
+  const ids: string[] = []
+  for (const key of ['1', '2', '3']) ids.push(await world.deliver({ key, group: 'g' }))
+  world.skip(DAY)
+  await discard(world.system, ALL)
+  world.skip(5 * HOUR)
+  // The process stops for good when it is about to claim the third event.
+  const stopping = Promise.withResolvers<void>()
+  const send = (command: { readonly input: object }): Promise<unknown> => {
+    const text = JSON.stringify(command.input)
+    if (!text.includes(ids[2] ?? '') || !text.includes('"running"')) return world.system.dynamo.send(command as never)
+    stopping.resolve()
+    return new Promise(() => {})
+  }
+  world.deploy({ client: { send } as never })
+  void world.run().catch(() => {})
+  await stopping.promise
+  expect(runs).toEqual(['pay 2'])
+  world.skip(5 * HOUR)
+  expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  world.skip(2 * HOUR)
+  expect(await world.check()).toMatchObject({ events: [lost(ids[2] ?? '', 'shop/pay')] })
+})
+
+it('each row keeps the time of its mark and its own expiry when `keepRelayed` changes', async () => {
+  const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+  await pause(world.system, { name: 'shop', ...ANN })
+  const ids: string[] = []
+  for (const days of [3, 7, 20]) {
+    ids.push(await world.deliver({ key: `${days}` }))
+    const expires = Math.floor((world.clock.now() + days * DAY) / 1000)
+    await update(world, world.system.outboxTable, [`K#shop/${days}`, '-'], 'SET expires = :0', expires)
+  }
+  expect(await world.check()).toMatchObject({ ok: true, waiting: 3 })
+  world.skip(DAY + HOUR)
+  expect(await world.check()).toMatchObject({ waiting: 2, events: [{ id: ids[0] }] })
+  world.skip(4 * DAY)
+  expect(await world.check()).toMatchObject({ waiting: 1, unaccounted: 2 })
+})
+
+describe('a stored loss', () => {
+  it('ends if no handler owed it, and a version that ignores its type has run since', async () => {
+    const world = await openWatched()
+    const [pay, track] = [world.handler('pay'), world.handler('track', 'parcel.lost')]
+    world.deployRoutes({ handlers: [pay, track] })
+    world.deploy({ handlers: [pay], ignore: ['parcel.lost'] })
+    await world.deliver({})
+    world.skip(2 * HOUR)
+    await world.write({ type: 'parcel.lost' })
+    await world.relayPending()
+    world.skip(LATER)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    await world.run()
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  })
+
+  it('stays if a handler owed it, although a later version ignores its type', async () => {
+    const world = await openWatched()
+    world.skip(2 * HOUR)
+    await world.lose({})
+    world.skip(LATER)
+    await world.invoke()
+    world.deploy({ handlers: [world.handler('track', 'parcel.lost')], ignore: ['order.placed'] })
+    await world.deliver({})
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+  })
+
+  it('is named in a note if a repair cannot send it, or if the call leaves out its consumer', async () => {
+    const world = await openWatched()
+    const id = await world.lose({})
+    world.skip(LATER)
+    await world.invoke()
+    expect(await world.check()).not.toHaveProperty('notes')
+    const leftOut = {
+      ok: true,
+      notes: [expect.stringContaining('1 unaccounted event of shop, which this call leaves')],
+    }
+    expect(await world.check({ except: ['shop'] })).toMatchObject(leftOut)
+    expect(await world.check({}, { ...world.system, consumers: [] })).toMatchObject(leftOut)
+    await world.expire(id)
+    world.skip(8 * DAY)
+    expect((await world.check()).notes).toEqual([expect.stringContaining('A repair cannot send 1 of these')])
+    expect(await world.check({ accept: ANN })).not.toHaveProperty('notes')
+  })
+})
+
+it('`status` says how many deliveries the verifier could not follow', async () => {
+  const world = await openWatched()
+  await update(world, world.system.outboxTable, ['K#shop/first', '-'], 'REMOVE sent')
+  await world.invoke()
+  expect(await world.status()).toMatchObject({ verified: { checked: 0, unknown: 1 }, concerns: [] })
+})

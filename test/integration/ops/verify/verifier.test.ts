@@ -1,0 +1,279 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { renderStatus } from '../../../../src/cli/commands/status.ts'
+import { pause } from '../../../../src/ops/index.ts'
+import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
+import { VERIFIER_PK } from '../../../../src/table/definition.ts'
+import { awsError } from '../../../support/faults.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { ANN, LATER } from '../../../support/verified.ts'
+import { openWatched, type Request, through } from '../../../support/verifier.ts'
+
+type World = Awaited<ReturnType<typeof openWatched>>
+
+async function loseSome(world: World, amount: number): Promise<string[]> {
+  const ids = []
+  for (let n = 0; n < amount; n++) ids.push(await world.lose({ key: `lost-${n}` }))
+  world.skip(LATER)
+  return ids.sort()
+}
+
+/** Each page of the outbox table has two rows, and takes a minute. */
+function slow(world: World, before: (request: Request) => void = () => {}) {
+  const dynamo = through(world.system.dynamo, (request, send) => {
+    before(request)
+    if (request.name === 'Scan') world.skip(MINUTE + 1)
+    return send(request.name === 'Scan' ? { Limit: 2 } : {})
+  })
+  return { dynamo }
+}
+
+function denying(world: World, table: string) {
+  const dynamo = through(world.system.dynamo, ({ input }, send) =>
+    JSON.stringify(input).includes(table) ? Promise.reject(awsError('AccessDeniedException')) : send(),
+  )
+  return { dynamo }
+}
+
+async function expectLost(world: World, ids: readonly string[]): Promise<void> {
+  const { verified } = await world.status()
+  expect(verified).toMatchObject({ checked: ids.length + 1, unaccounted: ids.length })
+  expect(verified?.events.map(({ id }) => id).sort()).toEqual(ids)
+}
+
+describe('a pass', () => {
+  it('goes on over several invocations, and the next one begins a day after it', async () => {
+    const world = await openWatched()
+    const ids = await loseSome(world, 7)
+    const reports = [await world.invoke(slow(world), MINUTE)]
+    expect(await world.status()).toMatchObject({ verified: { checked: 0 }, concerns: [] })
+    while (reports.at(-1)?.seen !== undefined) reports.push(await world.invoke(slow(world), MINUTE))
+    expect(reports.slice(0, 4).map(({ seen }) => seen)).toEqual([2, 4, 6, 8])
+    await expectLost(world, ids)
+
+    const requests: string[] = []
+    const watched = slow(world, ({ name }) => void requests.push(name))
+    world.skip(DAY - 30 * MINUTE)
+    await world.invoke(watched)
+    expect([...new Set(requests)]).toEqual(['Query'])
+    world.skip(30 * MINUTE)
+    await world.invoke(watched)
+    expect(requests).toContain('Scan')
+    await expectLost(world, ids)
+  })
+
+  it('counts each row once if ever later requests lose their answer, also if the process dies then', async () => {
+    const world = await openWatched()
+    const ids = await loseSome(world, 4)
+    for (const isFatal of [false, true]) {
+      let failures = 0
+      for (let failing = 1, isWhole = false; !isWhole; failing++) {
+        let sent = 0
+        const dynamo = through(slow(world).dynamo, async (_, send) => {
+          const n = ++sent
+          const answer = isFatal && n > failing ? undefined : await send()
+          if (isFatal ? n >= failing : n === failing) throw awsError('TimeoutError')
+          return answer
+        })
+        isWhole = (await world.invoke({ dynamo }).catch(() => void failures++)) !== undefined
+      }
+      expect(failures).toBeGreaterThan(8)
+      await expectLost(world, ids)
+      world.skip(DAY)
+    }
+  })
+
+  it('stores how far it came before it fails', async () => {
+    const world = await openWatched()
+    await loseSome(world, 5)
+    let pages = 0
+    const dynamo = through(world.system.dynamo, ({ name }, send) =>
+      name !== 'Scan' ? send() : ++pages === 3 ? Promise.reject(awsError('TimeoutError')) : send({ Limit: 2 }),
+    )
+    await expect(world.invoke({ dynamo })).rejects.toMatchObject({ name: 'TimeoutError' })
+    expect(await world.invoke({}, 0)).toMatchObject({ seen: 4 })
+  })
+
+  it('counts each row once if two invocations run at once', async () => {
+    const world = await openWatched()
+    const ids = await loseSome(world, 7)
+    const twice = () => Promise.all([1, 2].map(() => world.invoke(slow(world), 3 * MINUTE)))
+    for (let isWhole = false; !isWhole; ) isWhole = (await twice()).some(({ seen }) => seen === undefined)
+    await expectLost(world, ids)
+  })
+
+  it('that an operator has overtaken does not bring back what she has accepted', async () => {
+    const world = await openWatched()
+    await loseSome(world, 2)
+    await world.invoke()
+    world.skip(DAY)
+    let accepted: unknown
+    let isScanned = false
+    const dynamo = through(world.system.dynamo, async ({ name }, send) => {
+      if (name === 'UpdateItem' && isScanned) accepted ??= await world.check({ accept: ANN })
+      isScanned ||= name === 'Scan'
+      return send()
+    })
+    expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 0 })
+    expect(accepted).toMatchObject({ noted: { count: 2 } })
+    expect((await world.status()).concerns).toEqual([])
+  })
+
+  it('is late after two days, and `status` then does not say that all is well', async () => {
+    const world = await openWatched()
+    expect(await world.invoke({}, 0)).toMatchObject({ isLate: false, seen: 0 })
+    world.skip(2 * DAY)
+    expect(await world.invoke({}, 0)).toMatchObject({ isLate: true })
+    expect((await world.status()).unchecked).toEqual([expect.stringContaining('no whole pass since')])
+    expect(await world.invoke()).toMatchObject({ isLate: false })
+    expect(await world.status()).not.toHaveProperty('unchecked')
+    world.skip(2 * DAY)
+    expect(await world.invoke({}, 0)).toMatchObject({ isLate: true })
+  })
+
+  it('reports a ledger that it may not read, and begins again as soon as it may', async () => {
+    const world = await openWatched()
+    const denied = denying(world, world.ledger.tableName)
+    expect((await world.invoke(denied)).unchecked).toEqual([expect.stringContaining('the events of shop')])
+    expect((await world.status()).concerns).toMatchObject([{ kind: 'unread' }])
+    expect((await world.invoke()).unchecked).toEqual([])
+
+    world.skip(DAY)
+    const behindBus = { until: world.clock.now() + MINUTE, queueUrls: [] }
+    expect((await runVerifier({ ...world.system, ...denied }, behindBus)).unchecked).toEqual([])
+  })
+
+  it('does not overwrite the result of a newer version', async () => {
+    const world = await openWatched()
+    await world.invoke()
+    const { dynamo, outboxTable: TableName } = world.system
+    const Key = { pk: { S: VERIFIER_PK }, sk: { S: await dynamo.config.region() } }
+    const change = { UpdateExpression: 'SET v = :v', ExpressionAttributeValues: { ':v': { N: '2' } } }
+    await dynamo.send(new UpdateItemCommand({ TableName, Key, ...change }))
+    await expect(world.invoke()).rejects.toMatchObject({ code: 'INVALID_USE' })
+    expect((await world.status()).unchecked).toEqual([expect.stringContaining('the last result of the verifier')])
+  })
+})
+
+describe('a stored loss', () => {
+  it('is not created by `verify`, even with `accept`', async () => {
+    const world = await openWatched()
+    await loseSome(world, 1)
+    await world.check({ accept: ANN })
+    expect(await world.status()).not.toHaveProperty('verified')
+  })
+
+  it('stays after its row has expired, until it is accepted', async () => {
+    const world = await openWatched()
+    const [id = ''] = await loseSome(world, 1)
+    await world.invoke()
+    expect(await world.check()).toMatchObject({ checked: 2, unaccounted: 1 })
+    await world.expire(id)
+    world.skip(8 * DAY)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    const events = [{ id, consumer: 'shop', handlers: ['shop/pay'] }]
+    const status = await world.status()
+    expect(status).toMatchObject({ verified: { events }, concerns: [{ kind: 'unaccounted', command: 'verify' }] })
+    expect(renderStatus(status, 'outbox', 200)).toMatch(new RegExp(`verifier .*1 unaccounted[^]*such as ${id} in shop`))
+    const blind = { ...status, verified: { ...(status.verified ?? expect.fail()), unknown: 7 } }
+    expect(renderStatus(blind, 'outbox', 200)).toContain('1 unaccounted, 7 cannot be followed')
+    expect(await world.check()).toMatchObject({ ok: false, unaccounted: 1, events })
+    expect(await world.check({ repair: ANN })).toMatchObject({ repaired: 0, unrepaired: { gone: 1 } })
+
+    expect(await world.check({ accept: ANN })).toMatchObject({ ok: true, noted: { count: 1, events } })
+    expect((await world.status()).concerns).toEqual([])
+    expect(JSON.stringify(await world.scan(world.ledger.tableName))).toContain(ANN.reason)
+    world.skip(DAY)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  })
+
+  it('ends with the next invocation after its repair was handled, and not while it only waits', async () => {
+    const world = await openWatched()
+    await loseSome(world, 1)
+    await world.invoke()
+    await pause(world.system, { name: 'shop/pay', by: 'ann', until: world.clock.now() + DAY + 10 * MINUTE })
+    world.skip(DAY)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    world.skip(LATER + 10 * MINUTE)
+    await world.check({ repair: ANN })
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    await world.run(MINUTE)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  })
+
+  it('is left alone by a call without its consumer, unless that was removed', async () => {
+    const world = await openWatched()
+    await loseSome(world, 1)
+    await world.invoke()
+    const without = { ...world.system, consumers: [] }
+    expect(await world.check({ accept: ANN }, without)).toMatchObject({ noted: { count: 0 } })
+    expect(await world.check({ accept: ANN, except: ['shop'] })).toMatchObject({ noted: { count: 0 } })
+    world.skip(DAY)
+    expect(await world.invoke(denying(world, world.ledger.tableName))).toMatchObject({ unaccounted: 1 })
+    expect(await world.invoke(without)).toMatchObject({ unaccounted: 1 })
+    expect(await world.check({ accept: ANN }, without)).toMatchObject({ noted: { count: 1 } })
+    expect(await world.invoke(without)).toMatchObject({ unaccounted: 0 })
+  })
+})
+
+describe('losses beyond the first 1,000', { timeout: 60_000 }, () => {
+  /** Copies a lost row, which is quicker than writing and relaying so many events. */
+  async function loseMany(world: World) {
+    const { dynamo, outboxTable } = world.system
+    const id = await world.lose({ key: 'lost' })
+    const row = (await world.scan(outboxTable)).find((one) => one['id']?.S === id)
+    const ids = Array.from({ length: 1002 }, () => world.clock.id())
+    const copyOf = (own: string) => JSON.parse(JSON.stringify(row).replaceAll(id, own).replaceAll('lost', own))
+    const table = { copies: ids.map(copyOf), resolved: new Set<string>() }
+    // The ledger has nothing of these events, unless they are resolved.
+    const client = through(dynamo, async ({ name, input }, send) => {
+      if (name === 'Scan') return { Items: table.copies.filter((copy) => !table.resolved.has(copy.id.S)) }
+      const pk = Object(input['ExpressionAttributeValues'])[':pk']?.S ?? Object(input['Key']).pk?.S
+      if (!ids.includes(pk)) return send()
+      if (name === 'UpdateItem') return void table.resolved.add(pk)
+      const note = { pk: { S: pk }, sk: { S: '! accepted shop.fifo' }, accepted: { M: { at: { N: '1' } } } }
+      const asksForNote = String(input['KeyConditionExpression']).includes(':accepted')
+      return { Items: asksForNote && table.resolved.has(pk) ? [note] : [] }
+    })
+    world.skip(LATER)
+    const system = { ...world.system, dynamo: client }
+    expect(await world.invoke(system)).toMatchObject({ unaccounted: 1002 })
+    return { ids, table, system }
+  }
+
+  it('stay as a count after their rows have expired, until they are accepted', async () => {
+    const world = await openWatched()
+    const { table, system } = await loseMany(world)
+    world.skip(DAY)
+    expect(await world.invoke({ ...system, consumers: [] })).toMatchObject({ unaccounted: 1002 })
+    world.skip(7 * DAY)
+    expect(await world.invoke(system)).toMatchObject({ unaccounted: 1002 })
+    expect(await world.check({}, system)).toMatchObject({ unaccounted: 1002 })
+    table.copies = []
+    world.skip(DAY)
+    expect(await world.invoke(system)).toMatchObject({ unaccounted: 1002 })
+    expect((await world.status()).verified?.events).toHaveLength(1000)
+    expect(await world.check({ accept: ANN }, system)).toMatchObject({ ok: true, noted: { count: 1002 } })
+    expect((await world.status()).concerns).toEqual([])
+  })
+
+  it('stay if the pass loses its access before it comes to them', async () => {
+    const world = await openWatched()
+    const { ids, system } = await loseMany(world)
+    const dynamo = through(system.dynamo, ({ name, input }, send) =>
+      name === 'Query' && ids.slice(-2).some((id) => JSON.stringify(input).includes(id))
+        ? Promise.reject(awsError('AccessDeniedException'))
+        : send(),
+    )
+    world.skip(DAY)
+    expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
+  })
+
+  it('end on the same day if they are resolved', async () => {
+    const world = await openWatched()
+    const { ids, table, system } = await loseMany(world)
+    table.resolved = new Set(ids.slice(0, -1))
+    expect(await world.invoke(system)).toMatchObject({ unaccounted: 1 })
+    expect((await world.status()).verified?.events).toMatchObject([{ id: ids.at(-1) }])
+  })
+})

@@ -1,0 +1,339 @@
+import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { forget, pause, replay, resume, verify } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
+
+const CLEAN = { ok: true, unaccounted: 0, events: [], waiting: 0, unknown: 0, skipped: {} }
+const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
+
+describe('what is owed', () => {
+  it('names the events of a purged queue with their handlers, once they are no longer young', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({
+      shop: { handlers: [handler('pay'), handler('mail'), handler('track', 'parcel.lost')] },
+      stats: { handlers: [handler('count')] },
+    })
+    await world.deliver({ key: 'handled' })
+    const id = await world.lose({ key: 'lost' })
+    await world.run()
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, waiting: 4 })
+    world.skip(LATER)
+    const before = await world.scan(world.ledger.tableName)
+    const events = [lost(id, 'shop/mail', 'shop/pay')]
+    expect(await world.check()).toEqual({ ...CLEAN, ok: false, checked: 4, unaccounted: 1, events })
+    expect(await world.scan(world.ledger.tableName)).toEqual(before)
+    world.skip(4 * DAY)
+    expect(await world.check()).toMatchObject({ events })
+  })
+
+  it('one old message in the queue hides no loss', async () => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    for (let n = 0; n < 10; n++) await world.lose({ key: `${n}` })
+    retrying.add('pay old')
+    await world.write({ key: 'old' })
+    await world.run(LATER)
+    expect(await world.check()).toMatchObject({ checked: 11, unaccounted: 10, waiting: 1 })
+  })
+
+  it('a canary, a rename and a backfill are no loss', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    await world.deliver({ key: '1' })
+    world.skip(MINUTE)
+    world.release({ handlers: [handler('charge'), handler('index')] })
+    await world.deliver({ key: '2' })
+    world.release({ handlers: [handler('pay')] })
+    await world.deliver({ key: '3' })
+    world.skip(MINUTE)
+    world.release({ handlers: [handler('charge'), handler('index')] })
+    await world.deliver({ key: '4' })
+    world.skip(LATER)
+    const skipped = { 'shop/charge': 1, 'shop/index': 1 }
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, skipped })
+
+    await replay(
+      { ...world.system, clock: world.clock },
+      { source: 'shop', handlers: ['shop/index'], by: 'ann', onEstimate: () => true },
+    )
+    await world.run(MINUTE)
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, skipped: { 'shop/charge': 1 } })
+  })
+
+  it('a wider route raises no alarm, and a narrower one hides no loss', async () => {
+    const { handler } = createRecorder()
+    const wide = { handlers: [handler('pay'), handler('track', 'parcel.lost')] }
+    const narrow = { handlers: [handler('pay')] }
+    const world = await openVerified({ shop: narrow, stats: { handlers: [handler('count', 'parcel.lost')] } })
+    await world.deliver({ type: 'parcel.lost', key: 'before' })
+    world.release(wide)
+    await world.deliver({ key: 'first' })
+    const id = await world.lose({ type: 'parcel.lost', key: 'lost' })
+    world.deployRoutes(narrow)
+    await world.run(LATER)
+    expect(await world.check()).toMatchObject({ checked: 4, events: [lost(id, 'shop/track')] })
+  })
+
+  it('reports only the unfinished events of a handler that a rollback has removed', async () => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    await world.deliver({ key: 'done' })
+    retrying.add('mail open')
+    const id = await world.deliver({ key: 'open' })
+    world.release({ handlers: [handler('pay')] })
+    await world.run(4 * HOUR + LATER)
+    expect(await world.check()).toMatchObject({ checked: 2, events: [lost(id, 'shop/mail')] })
+  })
+
+  it('a consumer that never ran does not pass', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const id = await world.lose({})
+    world.skip(LATER)
+    const unchecked = [expect.stringContaining('shop owe its events: it has never stored its handlers')]
+    expect(await world.check()).toMatchObject({ ok: false, events: [lost(id)], unchecked })
+  })
+
+  it('says so if the manifest of a version is missing', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    await world.deliver({})
+    const TableName = world.ledger.tableName
+    for (const { pk, sk } of await world.scan(TableName))
+      if (pk?.S === 'manifests' && sk)
+        await world.system.dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({
+      ok: false,
+      unaccounted: 0,
+      unchecked: [expect.stringContaining('never')],
+    })
+    world.deploy({ handlers: [handler('charge')] })
+    await world.deliver({})
+    const unchecked = [expect.stringContaining('the version that took them')]
+    expect(await world.check()).toMatchObject({ ok: false, unaccounted: 0, unchecked })
+  })
+
+  it('an ignored type is finished, and unknown if another version handles it', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    world.deploy({ handlers: [handler('pay')], ignore: ['parcel.lost'] })
+    await world.deliver({ type: 'parcel.lost' })
+    world.skip(LATER)
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 1 })
+    world.deploy()
+    await world.deliver({})
+    const id = await world.lose({ type: 'parcel.lost' })
+    world.skip(LATER)
+    const events = [lost(id, 'shop/track')]
+    expect(await world.check()).toMatchObject({ checked: 3, events, unknownBecause: { ignored: 1 } })
+  })
+
+  it('a dead letter without a handler stands for all handlers', async () => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    retrying.add('track 1')
+    await world.deliver({ type: 'parcel.lost', key: '1' })
+    world.deploy({ handlers: [handler('pay')] })
+    await world.run(4 * HOUR + LATER)
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 1 })
+  })
+})
+
+describe('what waits', () => {
+  it.for([
+    [true, 0],
+    [false, 1],
+  ] as const)('behind a retry of its group, if FIFO is %s', async ([fifo, unaccounted]) => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
+    retrying.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    await world.write({ key: '2', group: 'g' })
+    await world.relayPending()
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ unaccounted, waiting: 2 - unaccounted })
+    // The retry is overdue.
+    world.skip(4 * HOUR)
+    expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 0 })
+  })
+
+  it('behind a retry whose outbox row has expired, but not before a retry', async () => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const id = await world.lose({ key: '1', group: 'g' })
+    retrying.add('pay 2')
+    const second = await world.deliver({ key: '2', group: 'g' })
+    await world.write({ key: '3', group: 'g' })
+    await world.run(LATER)
+    await world.expire(second)
+    expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')], waiting: 1 })
+  })
+
+  it('during a pause and for a while after it, also behind the paused event', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    await world.deliver({})
+    await pause(world.system, { name: 'shop/pay', ...ANN })
+    await world.write({ group: 'g' })
+    await world.write({ group: 'g', type: 'parcel.lost' })
+    const id = await world.lose({ type: 'parcel.lost' })
+    world.skip(DAY)
+    expect(await world.check()).toMatchObject({ waiting: 2, events: [lost(id, 'shop/track')] })
+    await resume(world.system, { name: 'shop/pay' })
+    expect(await world.check()).toMatchObject({ waiting: 2 })
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ waiting: 0, unaccounted: 3 })
+  })
+
+  it('not for the pause of a handler that no longer runs', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    await pause(world.system, { name: 'shop/mail', ...ANN })
+    const id = await world.deliver({})
+    world.release({ handlers: [handler('pay')] })
+    await world.run(DAY)
+    expect(await world.check()).toMatchObject({ waiting: 0, events: [lost(id, 'shop/mail')] })
+  })
+
+  it('until two days before its row expires, and it still runs after it was accepted', async () => {
+    const { handler, runs } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    await pause(world.system, { name: 'shop', ...ANN })
+    const id = await world.deliver({ key: '1', group: 'g' })
+    world.skip(DAY)
+    await world.deliver({ key: '2', group: 'g' })
+    world.skip(4 * DAY - HOUR)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 2 })
+    world.skip(2 * HOUR)
+    const events = [lost(id, 'shop/pay')]
+    expect(await world.check()).toMatchObject({ waiting: 1, events })
+    expect(await world.check({ accept: ANN })).toMatchObject({ ok: true, accepted: 1, noted: { count: 1, events } })
+    await world.run(MINUTE)
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 2, waiting: 1, accepted: 1 })
+    await resume(world.system, { name: 'shop' })
+    await world.run(HOUR)
+    expect(runs).toEqual(['pay 1', 'pay 2'])
+  })
+})
+
+describe('what cannot be followed', () => {
+  it('other queues, excepted consumers and rows without a record are unknown', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] }, stats: { handlers: [handler('count')] } })
+    await world.lose({ key: '1' })
+    await world.lose({ key: '2' })
+    const Key = { pk: { S: 'K#shop/2' }, sk: { S: '-' } }
+    const { dynamo, outboxTable: TableName, consumers } = world.system
+    await dynamo.send(new UpdateItemCommand({ TableName, Key, UpdateExpression: 'REMOVE sent' }))
+    await world.write({ key: 'later', deliverAt: world.clock.now() + DAY })
+    await world.run(LATER)
+    expect(await world.check({ except: ['shop'] })).toEqual({
+      ...CLEAN,
+      checked: 2,
+      unknown: 2,
+      unknownBecause: { except: 1, 'not-recorded': 1 },
+    })
+    expect(await world.check({}, { ...world.system, consumers: consumers.slice(1) })).toMatchObject({
+      ok: true,
+      checked: 1,
+      unknownBecause: { 'other-destination': 1, 'not-recorded': 1 },
+    })
+    expect(await world.check({ except: ['shop'] }, { ...world.system, workerSources: ['shop'] })).toMatchObject({
+      unknown: 1,
+    })
+  })
+
+  it('an event that the ledger may have forgotten is unknown, also if its row was marked later', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    await world.deliver({})
+    await world.write({ key: 'late' })
+    const { dynamo, outboxTable: TableName } = world.system
+    const accepted = { UpdateExpression: 'SET accepted = :one', ExpressionAttributeValues: { ':one': { SS: ['bus'] } } }
+    await dynamo.send(
+      new UpdateItemCommand({ TableName, Key: { pk: { S: 'K#shop/late' }, sk: { S: '-' } }, ...accepted }),
+    )
+    world.skip(35 * DAY)
+    await world.relayPending()
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ ok: true, checked: 2, unknownBecause: { 'too-old': 2 } })
+  })
+
+  it('the events of a consumer with decodeFirst are unknown', async () => {
+    const decoding = { decodeFirst: true, decode: () => undefined }
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')], ...decoding } })
+    await world.deliver({})
+    await world.lose({})
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ ok: true, checked: 2, unknownBecause: { decoded: 2 } })
+  })
+
+  it('a forgotten event is left out', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    await world.lose({ key: '1' })
+    await forget(world.system, { source: 'shop', key: '1' }, { undelivered: true, by: 'ann' })
+    world.skip(LATER)
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 0 })
+  })
+
+  it('a queue that a deployment has replaced stays that of its consumer', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    await world.deliver({})
+    const id = await world.lose({})
+    world.skip(LATER)
+    const consumers = world.system.consumers.map((one) => ({ ...one, queueUrl: one.queueUrl.replace('shop.', 'new.') }))
+    expect(await world.check({}, { ...world.system, consumers })).toMatchObject({ events: [lost(id, 'shop/pay')] })
+  })
+
+  it.for([
+    [
+      'Query',
+      {
+        ok: false,
+        unaccounted: 0,
+        unknown: 2,
+        unchecked: ['events of shop', 'losses of earlier days'].map((what) =>
+          expect.stringMatching(`${what}: that needs dynamodb:Query`),
+        ),
+      },
+    ],
+    ['BatchGetItem', { unaccounted: 1, unknown: 0, checked: 2 }],
+  ] as const)('a role without %s is never told that all is well', async ([action, expected]) => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    await world.deliver({})
+    await world.lose({})
+    world.skip(LATER)
+    const dynamo = world.dynamoWith((name) => {
+      if (name === action) throw Object.assign(new Error('no'), { name: 'AccessDeniedException' })
+    })
+    expect(await world.check({}, { ...world.system, dynamo })).toMatchObject(expected)
+  })
+
+  it('is not ok if it was stopped, may not scan, or has no outbox table', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    await world.deliver({})
+    const { outboxTable: _, ...without } = world.system
+    const results = [
+      await world.check({ signal: AbortSignal.abort() }),
+      await world.check({ onEstimate: () => false }),
+      await world.check({}, without),
+    ]
+    for (const result of results)
+      expect(result).toMatchObject({ ok: false, checked: 0, unchecked: [expect.any(String)] })
+  })
+})
+
+it.for([
+  [{}, /onEstimate/],
+  [{ afterSeconds: -1 }, /afterSeconds must be a whole number/],
+  [{ except: ['shp'] }, /except must be a list of the system's consumers: shop/],
+  [{ except: 'shop' }, /except must be a list/],
+  [{ repair: true }, /repair needs an object/],
+  [{ repair: { by: '' } }, /by must be your name/],
+  [{ accept: { by: 'ann' } }, /accept.reason must be set/],
+  [{ repair: ANN, accept: ANN }, /cannot be combined/],
+  [{ after: 1 }, /"after" is not an option/],
+] as const)('refuses %j', async ([options, message]) => {
+  const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+  await expect(verify(world.system, options as never)).rejects.toThrow(message)
+})

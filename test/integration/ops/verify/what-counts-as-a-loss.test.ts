@@ -1,0 +1,284 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import type { SQSClient } from '@aws-sdk/client-sqs'
+import { describe, expect, it } from 'vitest'
+import { describeRunning } from '../../../../src/handler/manifest.ts'
+import { writeAcceptance } from '../../../../src/ledger/dynamo-accounts.ts'
+import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
+import { discard, pause, redrive, replay } from '../../../../src/ops/index.ts'
+import { createFailureKit } from '../../../support/failure-kit.ts'
+import { awsError } from '../../../support/faults.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
+import { openWatched, through } from '../../../support/verifier.ts'
+
+const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
+const ALL = { select: { all: true }, ...ANN } as const
+
+describe('manifests', () => {
+  it('an invocation does not return before its manifest is written', async () => {
+    const kit = createFailureKit({ handlers: [createRecorder().handler('pay')] })
+    const answer = Promise.withResolvers<void>()
+    kit.wire.around = (action, send) => (action === 'UpdateItem' ? answer.promise.then(send) : send())
+    await kit.send({ n: 1, type: 'order.placed' })
+    let hasEnded = false
+    const invoking = kit.invoke().then(() => (hasEnded = true))
+    for (let turns = 0; turns < 50; turns++) await nextTurn()
+    expect(hasEnded).toBe(false)
+    answer.resolve()
+    await invoking
+  })
+
+  it('the shortest retention counts, also after the same version has got a longer one', async () => {
+    const handlers = [createRecorder().handler('pay')]
+    const world = await openVerified({ shop: { handlers } })
+    const running = { ...describeRunning({ name: 'shop', handlers }), queueUrl: world.queue.url }
+    await createLedger({ ...world.ledger, keepDays: 20 }).noteManifest?.(running)
+    world.skip(MINUTE)
+    await world.deliver({})
+    world.skip(21 * DAY)
+    expect(await world.check()).toMatchObject({ unknownBecause: { 'too-old': 1 } })
+    const stored = (await world.scan(world.ledger.tableName)).filter(({ pk }) => pk?.S === 'manifests')
+    for (const { expires } of stored) expect(Number(expires?.N) * 1000).toBeGreaterThan(world.clock.now() + 365 * DAY)
+  })
+
+  it('a row keeps its version when another one retries it', async () => {
+    const world = await openWatched()
+    world.retrying.add('pay 1')
+    const id = await world.deliver({ key: '1' })
+    const rowOf = async () => (await world.scan(world.ledger.tableName)).find(({ pk }) => pk?.S === id)
+    const version = (await rowOf())?.['version']?.S ?? 'none'
+    world.retrying.clear()
+    world.deploy({ handlers: [world.handler('pay'), world.handler('track', 'parcel.lost')] })
+    await world.run(LATER)
+    expect(await rowOf()).toMatchObject({ status: { S: 'done' }, version: { S: version } })
+  })
+
+  it('an event without rows is owed to the declared version, not to a canary that ran later', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    await world.deliver({})
+    world.skip(MINUTE)
+    world.deploy({ handlers: [handler('charge')] })
+    await world.deliver({})
+    const id = await world.lose({})
+    world.skip(LATER)
+    const consumers = world.system.consumers.map((one) => ({ ...one, handlers: ['shop/pay'] }))
+    expect((await world.check({}, { ...world.system, consumers })).events).toEqual([lost(id, 'shop/pay')])
+  })
+})
+
+describe('what does not account for an event', () => {
+  it('the row of another consumer in the same ledger, or an acceptance for another queue', async () => {
+    const world = await openWatched()
+    const id = await world.lose({})
+    const ledger = createLedger(world.ledger)
+    const running = describeRunning({ name: 'other', handlers: [world.handler('count')] })
+    await ledger.noteManifest?.({ ...running, queueUrl: world.queue.url.replace('shop', 'other') })
+    const { dynamo } = world.system
+    const TableName = world.ledger.tableName
+    const done = (await world.scan(TableName)).find(({ sk }) => sk?.S === 'shop/pay')
+    const Item = { ...done, pk: { S: id }, sk: { S: 'other/count' }, version: { S: running.version } }
+    await dynamo.send(new PutItemCommand({ TableName, Item }))
+    await writeAcceptance(world.ledger, { id, queue: 'other.fifo' }, { ...ANN, at: world.clock.now() })
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')] })
+  })
+
+  it('a dead letter without a handler that has moved on to its handlers', async () => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    world.deploy({ handlers: [handler('track', 'parcel.lost')] })
+    const id = await world.deliver({ key: '1' })
+    await world.run(HOUR)
+    world.deploy()
+    await redrive(world.system, ALL)
+    await world.run(MINUTE)
+    retrying.add('pay 1')
+    const again = { source: 'shop', handlers: ['shop/pay'], by: 'ann', onEstimate: () => true }
+    await replay({ ...world.system, clock: world.clock }, again)
+    await world.run()
+    world.queue.purge()
+    world.skip(4 * HOUR + LATER)
+    expect((await world.check()).events).toEqual([lost(id, 'shop/pay')])
+  })
+
+  it('a redrive of an earlier event of its group that has not run yet', async () => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    const id = await world.lose({ key: '2', group: 'g' })
+    world.skip(LATER)
+    await redrive(world.system, ALL)
+    expect(await world.check()).toMatchObject({ waiting: 1, events: [lost(id, 'shop/pay')] })
+  })
+
+  it('a paused event of another group', async () => {
+    const { handler } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    await world.deliver({})
+    await pause(world.system, { name: 'shop/pay', ...ANN })
+    for (const group of ['g', 'h'])
+      for (const type of ['parcel.lost', 'order.placed']) await world.lose({ group, type })
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 2 })
+  })
+
+  it('an acceptance from before its turn in a hold', async () => {
+    const { handler, refusing } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+    refusing.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    const id = await world.write({ key: '2', group: 'g' })
+    await world.relayPending()
+    world.skip(LATER)
+    expect(await world.check({ accept: ANN })).toMatchObject({ noted: { count: 1 } })
+    await world.run(MINUTE)
+    await discard(world.system, ALL)
+    world.queue.purge()
+    world.skip(LATER)
+    expect((await world.check()).events).toEqual([lost(id, 'shop/pay')])
+  })
+})
+
+describe('what is no loss', () => {
+  it('a paused letter whose outbox row is about to expire', async () => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.deliver({ key: '1' })
+    await pause(world.system, { name: 'shop', ...ANN })
+    world.skip(MINUTE)
+    await redrive(world.system, ALL)
+    await world.run(HOUR)
+    world.skip(6 * DAY)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  })
+
+  it('a redrive without an outbox row that queues behind a retry of its group', async () => {
+    const world = await openWatched()
+    world.retrying.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    world.queue.purge()
+    world.refusing.add('pay 2')
+    const id = await world.deliver({ key: '2', group: 'g' })
+    await world.expire(id)
+    await redrive(world.system, ALL)
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ ok: true })
+  })
+
+  it('an event behind one that a paused handler keeps in the queue, although it does not owe it', async () => {
+    const { handler, retrying } = createRecorder()
+    const [pay, track] = [handler('pay'), handler('track', 'parcel.lost')]
+    const world = await openVerified({ shop: { handlers: [pay, track] } })
+    retrying.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    retrying.clear()
+    await world.deliver({ key: '2', group: 'g', type: 'parcel.lost' })
+    await pause(world.system, { name: 'shop/mail', ...ANN })
+    world.deploy({ handlers: [pay, track, handler('mail')] })
+    await world.run(4 * HOUR + LATER)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  })
+
+  it('a stored loss that a version with other handlers has taken since', async () => {
+    const world = await openWatched()
+    await world.lose({})
+    world.skip(LATER)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    await world.check({ repair: ANN })
+    world.deploy({ handlers: [world.handler('charge')] })
+    await world.run(MINUTE)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  })
+})
+
+describe('what is not hidden', () => {
+  it('that one destination has a row which still waits for another one', async () => {
+    const world = await openWatched()
+    await world.write({ key: 'half' })
+    const { dynamo, outboxTable: TableName } = world.system
+    const accepted = { UpdateExpression: 'SET accepted = :one', ExpressionAttributeValues: { ':one': { SS: ['q'] } } }
+    const Key = { pk: { S: 'K#shop/half' }, sk: { S: '-' } }
+    await dynamo.send(new UpdateItemCommand({ TableName, Key, ...accepted }))
+    expect(await world.check()).toMatchObject({ unknownBecause: { 'not-recorded': 1 } })
+  })
+
+  it.for(['event', 'letter'])('that the access to the ledger was lost before it came to the %s', async (kind) => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    const id = await (kind === 'event' ? world.lose({}) : world.deliver({ key: '1' }))
+    await redrive(world.system, ALL)
+    if (kind === 'letter') await world.expire(id)
+    world.skip(LATER)
+    const failing = (name: string) =>
+      through(world.system.dynamo, (request, send) =>
+        request.name === 'Query' && JSON.stringify(request.input).includes(id)
+          ? Promise.reject(awsError(name))
+          : send(),
+      )
+    expect(await world.check({}, { ...world.system, dynamo: failing('AccessDeniedException') })).toMatchObject({
+      ok: false,
+      unchecked: [expect.stringContaining('the events of shop')],
+    })
+    await expect(world.check({}, { ...world.system, dynamo: failing('TimeoutError') })).rejects.toThrow()
+  })
+
+  it('that the queue has refused the repair of a letter', async () => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.deliver({ key: '1' })
+    await redrive(world.system, ALL)
+    world.queue.purge()
+    world.skip(LATER)
+    const send = async ({ input }: { readonly input: { readonly Entries: { readonly Id: string }[] } }) => ({
+      Failed: input.Entries.map(({ Id }) => ({ Id, Code: 'InvalidMessageContents', SenderFault: true })),
+    })
+    const result = await world.check({ repair: ANN }, { ...world.system, sqs: { send } as unknown as SQSClient })
+    expect(result).toMatchObject({ repaired: 0, unrepaired: { refused: 1 } })
+  })
+
+  it('a loss that the verifier stores while an operator accepts others', async () => {
+    const world = await openWatched()
+    await world.lose({})
+    world.skip(LATER)
+    await world.invoke()
+    const id = await world.lose({})
+    let later: unknown
+    const dynamo = through(world.system.dynamo, async ({ name }, send) => {
+      if (name === 'UpdateItem' && later === undefined) {
+        world.skip(DAY)
+        later = await world.invoke()
+      }
+      return send()
+    })
+    expect(await world.check({ accept: ANN }, { ...world.system, dynamo })).toMatchObject({ noted: { count: 1 } })
+    expect((await world.status()).verified?.events).toEqual([lost(id, 'shop/pay')])
+  })
+})
+
+it('a repair does not send another event that has taken the key of a lost one', async () => {
+  const world = await openWatched()
+  const id = await world.lose({ key: '1' })
+  world.skip(LATER)
+  let step: 'scanning' | 'counted' | 'replaced' = 'scanning'
+  const dynamo = world.dynamoWith(async () => {
+    if (step !== 'counted') return
+    step = 'replaced'
+    await world.expire(id)
+    await world.deliver({ key: '1' })
+  })
+  const onProgress = (): void => {
+    if (step === 'scanning') step = 'counted'
+  }
+  const result = await world.check({ repair: ANN, onProgress }, { ...world.system, dynamo })
+  expect(result).toMatchObject({ repaired: 0, unrepaired: { gone: 1 } })
+})
+
+it('SQS does not take a second repair for a duplicate', async () => {
+  const world = await openWatched()
+  await world.lose({})
+  world.skip(LATER)
+  for (const _ of [1, 2]) await world.check({ repair: ANN })
+  expect(world.queue.depth().visible).toBe(2)
+})

@@ -1,0 +1,309 @@
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
+import { didYouMean } from '../../../../src/ops/handler-names.ts'
+import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
+import { checkRoutes } from '../../../../src/ops/inspect/wiring-notes.ts'
+import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
+import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
+import { runCommand } from '../../../support/command-line.ts'
+import { openCommanded, serveParameters } from '../../../support/commanded.ts'
+import { startDynamo } from '../../../support/dynamo.ts'
+import { DAY, MINUTE, type Service } from '../../../support/on-call.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+const ANN = { by: 'ann' }
+const REPLAY = { ...ANN, source: 'shop', handlers: ['shop/pay'], perSecond: 1000, onEstimate: () => true }
+const MISSING = { ...REPLAY, missing: true }
+
+/** `pay` gives up the event `dead`. */
+async function open(more: Partial<Service> = {}, others: Record<string, Service> = {}) {
+  const runs: string[] = []
+  const handler = (name: string, type: string | string[] = 'order.placed') =>
+    on(type, name, ({ key }) => {
+      if (key === 'dead' && name === 'pay') throw permanentError('refused')
+      runs.push(`${name} ${key}`)
+    })
+  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')], ...more }, ...others })
+  // A replay's time limits need a clock that really waits.
+  const system = { ...world.system, clock: world.clock }
+  const changed = (change: object): OutboxSystem => ({
+    ...system,
+    consumers: world.system.consumers.map((one, n) => (n === 0 ? { ...one, ...change } : one)),
+  })
+  const order = async (key: string, group?: string) => {
+    await world.write({ key, ...(group && { group }) })
+    await world.run()
+  }
+  /** Leaves the ledger as an older version has written it. */
+  const dropManifests = async () => {
+    const TableName = world.ledger.tableName
+    for (const { pk, sk } of await world.scan(TableName))
+      if (pk?.S === 'manifests' && sk) await engine.client.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
+  }
+  return { ...world, system, runs, handler, changed, order, dropManifests }
+}
+
+it.each([
+  ['shop/pya', 'shop/pay'],
+  ['Shop/PAY', 'shop/pay'],
+  ['shop/send-confirmaton', 'shop/send-confirmation'],
+  ['shpo', 'shop'],
+  ['pay', 'shop/pay'],
+  ['shop/audit', undefined],
+])('for %s, the closest name is %s', (name, meant) => {
+  expect(didYouMean(name, ['shop/pay', 'shop/send-confirmation'])).toBe(meant ? ` Did you mean ${meant}?` : '')
+})
+
+describe('a mistyped handler', () => {
+  const commands = (system: OutboxSystem, name: string, dryRun = false) => [
+    () => replay(system, { ...REPLAY, handlers: [name], dryRun }),
+    () => replay(system, { ...REPLAY, handlers: [name], onEstimate: () => false }),
+    () => redrive(system, { ...ANN, select: { handler: 'shop/pay' }, as: name, dryRun }),
+    () => pause(system, { ...ANN, name, dryRun }),
+  ]
+
+  it('is refused where the handlers are declared, and gets a warning elsewhere', async () => {
+    const { order, changed, system, queue } = await open()
+    await order('dead')
+    const declared = changed({ handlers: ['shop/pay', 'shop/new'] })
+    for (const command of commands(declared, 'shop/pya'))
+      await expect(command()).rejects.toThrow(/no handler shop\/pya\. Did you mean shop\/pay\?/)
+    expect([queue.receive(1), (await readStatus(system)).pauses]).toEqual([[], []])
+    for (const command of commands(declared, 'shop/new', true)) expect(await command()).not.toHaveProperty('warnings')
+    for (const command of commands(system, 'shop/pya', true))
+      expect(await command()).toMatchObject({ warnings: [expect.stringContaining('Did you mean shop/pay?')] })
+    await expect(replay(system, { ...REPLAY, handlers: ['shpo/pay'] })).rejects.toThrow('Did you mean shop/pay?')
+  })
+
+  it('is refused by the command if the parameter of the consumer has its handlers', async () => {
+    const { system, where, order } = await open()
+    await order('1')
+    const line = 'replay --source shop --handler shop/pya --by ann --yes'.split(' ')
+    const warned = await runCommand([...line, ...where])
+    expect([warned.code, warned.err.replace(/\s+/g, ' ')]).toEqual([0, expect.stringContaining('mean shop/pay?')])
+    const { outboxTable, consumers } = system
+    await serveParameters({
+      'Shop/Outbox': {
+        kind: 'outbox',
+        outboxTable,
+        relay: 'relay',
+        sweeper: 'sweeper',
+        queues: consumers.map(({ queueUrl }) => queueUrl),
+      },
+      'Shop/Consumer': { kind: 'consumer', ...consumers[0], handler: 'shop', handlers: ['shop/pay'] },
+    })
+    expect(await runCommand(line)).toMatchObject({ code: 2, err: expect.stringContaining('Nothing was sent.') })
+  })
+
+  it('can be paused, and gets no replay, if an earlier version has had it', async () => {
+    const { order, changed } = await open()
+    await order('1')
+    const declared = changed({ handlers: ['shop/charge'] })
+    await expect(replay(declared, REPLAY)).rejects.toThrow('Known handlers: shop/charge.')
+    expect(await pause(declared, { ...ANN, name: 'shop/pay' })).toMatchObject({
+      confirmed: true,
+      warnings: [expect.stringContaining('still deployed')],
+    })
+  })
+})
+
+it('finds a consumer by its name in the code, and only reads rows where no manifest says it', async () => {
+  const { order, changed, run, runs, dropManifests, system, skip } = await open()
+  await order('1')
+  const named = changed({ name: 'Shop' })
+  expect(await replay(named, REPLAY)).toMatchObject({ replayed: 1, whole: true })
+  await run()
+  expect(runs).toEqual(['pay 1', 'pay 1'])
+  const twin = {
+    ...named,
+    consumers: [
+      ...named.consumers,
+      {
+        ...named.consumers[0],
+        name: 'Twin',
+        handlers: ['shop/pay'],
+        queueUrl: `${system.consumers[0]?.queueUrl.replace('shop', 'twin')}`,
+      },
+    ],
+  }
+  await expect(replay(twin as OutboxSystem, REPLAY)).rejects.toThrow('Choose with --into: Shop, Twin')
+
+  await dropManifests()
+  skip(1000)
+  await expect(replay(named, REPLAY)).rejects.toThrow("one of the system's consumers: Shop.")
+  expect(await replay(named, { ...MISSING, consumer: 'Shop' })).toMatchObject({
+    replayed: 0,
+    unchecked: [expect.stringContaining('whether shop/pay exists'), expect.stringContaining('which types')],
+  })
+  expect(await pause(named, { ...ANN, name: 'shop/pay' })).toMatchObject({ confirmed: true, handlers: ['shop/pay'] })
+})
+
+it('pause confirms a handler that only a version without manifests has run, as after a rollback', async () => {
+  const { order, deploy, handler, dropManifests, where } = await open()
+  deploy({ handlers: [handler('pay'), handler('mail')] })
+  await order('1')
+  await dropManifests()
+  const codes = () =>
+    Promise.all(
+      ['shop/mail', 'shop/mial'].map(async (name) => (await runCommand(['pause', name, '--by', 'ann', ...where])).code),
+    )
+  expect(await codes()).toEqual([0, 1])
+  deploy()
+  await order('2')
+  expect(await codes()).toEqual([0, 1])
+})
+
+describe('a replay of missing events', () => {
+  it('takes the retention from the manifests of the time, even if no row is left', async () => {
+    const { order, scan, ledger, skip, system, write, relayPending, queue } = await open()
+    await order('old')
+    skip(31 * DAY)
+    for (const { pk, sk } of await scan(ledger.tableName))
+      if (pk && sk?.S === 'shop/pay')
+        await engine.client.send(new DeleteItemCommand({ TableName: ledger.tableName, Key: { pk, sk } }))
+    await write({ key: 'lost' })
+    await relayPending()
+    queue.purge()
+    expect(await replay(system, MISSING)).toMatchObject({ replayed: 1, tooOld: 1 })
+  })
+
+  it('warns after a rename, but not for a new handler or the time after it', async () => {
+    const { order, deploy, handler, system, skip, clock } = await open()
+    await order('1')
+    const ask = (name: string, more = {}) => replay(system, { ...MISSING, handlers: [name], dryRun: true, ...more })
+    skip(MINUTE)
+    deploy({ handlers: [handler('pay'), handler('stats')] })
+    await order('2')
+    skip(MINUTE)
+    deploy({ handlers: [handler('charge'), handler('stats')] })
+    await order('3')
+    expect(await ask('shop/stats')).not.toHaveProperty('warnings')
+    expect((await ask('shop/charge')).warnings).toEqual([
+      expect.stringContaining('shop/charge may be the new name of shop/pay'),
+      'shop/pay has already handled 2 of these events.',
+    ])
+    skip(DAY)
+    expect(await ask('shop/charge', { from: clock.now() })).not.toHaveProperty('warnings')
+  })
+
+  it('names a redriven letter that has not run, which may be lost after 5 minutes', async () => {
+    const { order, system, queue, skip } = await open()
+    await order('dead')
+    expect(await replay(system, MISSING)).not.toHaveProperty('warnings')
+    skip(1000)
+    await redrive(system, { ...ANN, select: { all: true } })
+    queue.purge()
+    const early = await replay(system, MISSING)
+    expect([early.warnings, early.mayBeLost]).toEqual([[expect.stringContaining('run `redrive` again')], undefined])
+    skip(6 * MINUTE)
+    expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, mayBeLost: true })
+  })
+
+  it.each([0, 6])('says that it cannot see expired rows, and whether the consumer was %i days behind', async (days) => {
+    const { order, write, relayPending, run, skip, system, clock } = await open()
+    skip(10 * DAY)
+    await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
+    skip(days * DAY)
+    await run()
+    const { unchecked, mayBeLost } = await replay(system, MISSING)
+    expect(unchecked).toEqual([expect.stringContaining('their rows have expired')])
+    expect(mayBeLost).toBe(days > 0 || undefined)
+    const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
+    expect([recent.unchecked, recent.mayBeLost]).toEqual([undefined, undefined])
+  })
+})
+
+it('a redrive knows from the manifest which later events are on their way, and says so if there is none', async () => {
+  const refuse = on(['order.placed', 'order.paid'], 'pay', () => Promise.reject(permanentError('refused')))
+  const { order, write, relayPending, system, dropManifests } = await open({
+    handlers: [refuse, on('parcel.lost', 'track', () => {})],
+  })
+  const overtaken = async () => {
+    const all: unknown[] = []
+    await redrive(system, { ...ANN, select: { all: true }, dryRun: true, onOutcome: (one) => all.push(one.overtaken) })
+    return all
+  }
+  await order('1', 'g')
+  await write({ type: 'parcel.lost', group: 'g' }).then(relayPending)
+  expect(await overtaken()).toEqual([undefined])
+  await write({ type: 'order.paid', group: 'g' }).then(relayPending)
+  expect(await overtaken()).toEqual(['yes'])
+  await dropManifests()
+  expect(await overtaken()).toEqual(['unknown'])
+})
+
+it('status notes a forgotten route, and a replay until it is finished', async () => {
+  const { order, system, queue, clock, skip, where } = await open()
+  const region = await engine.client.config.region()
+  for (const key of ['1', '2']) await order(key, 'g')
+  expect((await checkRoutes(system)).skipped).toContain('no routes')
+  const routes = [{ type: 'other', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) }]
+  await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
+  const forgotten = expect.stringContaining('shop handles order.placed, but no route')
+  expect(await checkRoutes(system)).toEqual({ notes: [forgotten] })
+  const verified = await runCommand(['verify', '--after-seconds', '0', ...where])
+  expect([verified.code, verified.out]).toEqual([0, forgotten])
+  for (const options of [REPLAY, MISSING]) {
+    const stop = new AbortController()
+    const onProgress = () => stop.abort()
+    expect(await replay(system, { ...options, group: 'g', signal: stop.signal, onProgress })).toMatchObject({
+      whole: false,
+    })
+    const flag = options === MISSING ? ' --missing' : ''
+    const command = `replay --source shop --group g --handler shop/pay --per-second 1000${flag} --yes`
+    expect(await readStatus(system)).toMatchObject({
+      concerns: [],
+      notes: [forgotten, expect.stringContaining(command)],
+    })
+    const { code, out } = await runCommand(['status', '--region', region, ...where])
+    expect([code, out]).toEqual([0, expect.stringContaining(`\n  dynamodb-outbox ${command} --region ${region}\n`)])
+    skip(1000)
+    await replay(system, { ...options, group: 'g' })
+    expect((await readStatus(system)).notes).toEqual([forgotten])
+  }
+})
+
+describe('forget, while another event is in flight,', () => {
+  const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
+  const queuesOf = async (system: OutboxSystem, key = '1') =>
+    (await forget(system, { source: 'shop', key }, ANN)).remains?.map(({ name }) => name)
+
+  it('names only the queues that the event was sent to', async () => {
+    const { order, write, run, relayPending, skip, system } = await open({}, { parcels: { handlers: [slow] } })
+    await order('1')
+    skip(5 * DAY)
+    await write({ type: 'parcel.lost', key: 'other' })
+    await run()
+    await write({ type: 'parcel.lost', key: 'queued' }).then(relayPending)
+    skip(2000)
+    expect(await queuesOf(system)).toBeUndefined()
+    expect(await queuesOf(system, 'queued')).toEqual(['parcels.fifo'])
+    // To this system, the queue of `shop` could be a bus that passes events on.
+    expect(await queuesOf({ ...system, consumers: system.consumers.slice(1) })).toEqual(['parcels.fifo'])
+  })
+
+  it.each([
+    ['is complete for an ignored event', undefined, undefined],
+    ['names an ignored event behind a retry in its group', 'g', ['shop.fifo']],
+  ])('%s', async (_, group, queues) => {
+    const { write, run, skip, system, deployRoutes, deploy, handler } = await open({
+      handlers: [slow],
+      ignore: ['order.placed'],
+    })
+    deployRoutes({ handlers: [slow, handler('pay')], ignore: [] })
+    await write({ type: 'parcel.lost', group: 'g' })
+    await write({ key: '1', ...(group && { group }) })
+    await run()
+    skip(2000)
+    expect(await queuesOf(system), 'the function may not have started').toEqual(['shop.fifo'])
+    deploy()
+    await run(130 * MINUTE)
+    expect(await queuesOf(system)).toEqual(queues)
+  })
+})

@@ -1,0 +1,253 @@
+import { DeleteItemCommand, PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
+import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
+import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
+import { startDynamo } from '../../../support/dynamo.ts'
+import { awsError } from '../../../support/faults.ts'
+import { DAY, MINUTE, openOnCall, type Service } from '../../../support/on-call.ts'
+import { type Request, through } from '../../../support/verifier.ts'
+
+/* What the commands do where the record of the wiring is missing, denied, or has several versions. */
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+const ANN = { by: 'ann' }
+const MISSING = { ...ANN, source: 'shop', handlers: ['shop/pay'], missing: true, dryRun: true, onEstimate: () => true }
+const handler = (name: string, type = 'order.placed') => on(type, name, () => {})
+
+async function open(shop: Service = { handlers: [handler('pay')] }, others: Record<string, Service> = {}) {
+  const world = await openOnCall(engine.client, { shop, ...others })
+  onTestFinished(world.stop)
+  const { system, ledger } = world
+  return {
+    ...world,
+    order: async (key: string, type = 'order.placed'): Promise<void> => {
+      await world.write({ key, type })
+      await world.run()
+    },
+    /** The system for a role that may not send these requests. */
+    denying: (isDenied: (request: Request) => boolean): OutboxSystem => ({
+      ...system,
+      dynamo: through(system.dynamo, (request, send) =>
+        isDenied(request) ? Promise.reject(awsError('AccessDeniedException')) : send(),
+      ),
+    }),
+    declaring: (...handlers: string[]): OutboxSystem => ({
+      ...system,
+      consumers: system.consumers.map((one) => ({ ...one, handlers })),
+    }),
+    dropFromLedger: async (isDropped: (pk: string) => boolean): Promise<void> => {
+      for (const { pk, sk } of await world.scan(ledger.tableName))
+        if (pk?.S && sk && isDropped(pk.S))
+          await system.dynamo.send(new DeleteItemCommand({ TableName: ledger.tableName, Key: { pk, sk } }))
+    },
+  }
+}
+
+const queries = (pk: string) => (request: Request) =>
+  request.name === 'Query' && JSON.stringify(request.input).includes(`"${pk}"`)
+const isManifest = (pk: string): boolean => pk === 'manifests'
+
+describe('a role that may not read', () => {
+  it('the manifests can still replay, and is told what was not checked', async () => {
+    const { order, denying } = await open()
+    await order('1')
+    expect(await replay(denying(queries('manifests')), { ...MISSING, missing: false })).toMatchObject({
+      replayed: 1,
+      unchecked: expect.arrayContaining([expect.stringContaining('needs dynamodb:Query')]),
+    })
+  })
+
+  it('the heartbeats can still forget', async () => {
+    const { order, denying } = await open()
+    await order('1')
+    const report = await forget(denying(queries('H#sweeper')), { source: 'shop', key: '1' }, ANN)
+    expect(report).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+  })
+
+  it('the replays and the verifier’s result is told so by status', async () => {
+    const { denying } = await open()
+    const { unchecked } = await readStatus(denying((one) => queries('H#replay')(one) || queries('H#verifier')(one)))
+    for (const what of ['unfinished replays', 'the last result of the verifier'])
+      expect(unchecked).toContainEqual(expect.stringContaining(what))
+  })
+
+  it('the age of the table is told that rows may have expired', async () => {
+    const { order, denying, system } = await open()
+    await order('1')
+    const options = { ...MISSING, group: 'any' }
+    expect(await replay(system, options)).not.toHaveProperty('unchecked')
+    const blind = denying(({ name }) => name === 'DescribeTable')
+    expect((await replay(blind, options)).unchecked).toEqual([expect.stringContaining('their rows have expired')])
+  })
+})
+
+describe('a name', () => {
+  it('of an unknown consumer is not refused, and `redrive --as` compares it with the old one’s handlers', async () => {
+    const refuse = on('order.placed', 'pay', () => Promise.reject(permanentError('refused')))
+    const { order, system, declaring } = await open({ handlers: [refuse] })
+    await order('1')
+    expect(await pause(system, { ...ANN, name: 'other/pay', dryRun: true })).toMatchObject({ confirmed: false })
+    await expect(
+      redrive(declaring('shop/charge'), { ...ANN, select: { handler: 'shop/pay' }, as: 'shpo/charge' }),
+    ).rejects.toThrow('Did you mean shop/charge? Nothing was sent.')
+  })
+
+  it('is also paused in a ledger without manifests that has its rows', async () => {
+    const { order, system, ledger, scan } = await open(undefined, { older: { handlers: [handler('pay', 'other')] } })
+    await order('1')
+    const TableName = system.consumers[1]?.ledgerTable
+    const [row] = (await scan(ledger.tableName)).filter(({ sk }) => sk?.S === 'shop/pay')
+    await system.dynamo.send(new PutItemCommand({ TableName, Item: row }))
+    const { pauses } = await pause(system, { ...ANN, name: 'shop/pay', dryRun: true })
+    expect(pauses.map(({ ledgerTable }) => ledgerTable)).toEqual([ledger.tableName, TableName])
+  })
+})
+
+describe('a replay of missing events', () => {
+  it('sends all types to a consumer whose `decode` may change them', async () => {
+    const { order, write, relayPending, queue, system } = await open({
+      handlers: [handler('pay')],
+      decodeFirst: true,
+      decode: () => undefined,
+    })
+    await order('1')
+    await write({ type: 'legacy.order' }).then(relayPending)
+    queue.purge()
+    expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
+  })
+
+  it('sends all types to a consumer without a manifest', async () => {
+    const { order, write, relayPending, queue, system, dropFromLedger } = await open()
+    await order('1')
+    await dropFromLedger(isManifest)
+    await write({ key: 'lost' }).then(relayPending)
+    queue.purge()
+    expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
+  })
+
+  it('takes the types of the declared version, even if a canary ran last', async () => {
+    const { order, write, relayPending, queue, deploy, skip, declaring } = await open()
+    await order('1')
+    skip(MINUTE)
+    deploy({ handlers: [handler('pay', 'order.paid'), handler('canary')] })
+    await order('2')
+    await write({ key: 'lost' }).then(relayPending)
+    queue.purge()
+    expect(await replay(declaring('shop/pay'), MISSING)).toMatchObject({ replayed: 2 })
+  })
+
+  it('does not run handled events again after `keepDays` was raised', async () => {
+    const { order, system, ledger, queue, clock, skip, dropFromLedger } = await open()
+    await order('1')
+    const outline = { name: 'shop', handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
+    const brief = createLedger({ client: system.dynamo, tableName: ledger.tableName, clock, keepDays: 1 })
+    await brief.noteManifest?.({ outline, version: 'brief', queueUrl: queue.url })
+    skip(2 * DAY)
+    await dropFromLedger((pk) => !isManifest(pk))
+    await order('2')
+    expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, tooOld: 1 })
+  })
+
+  it('takes the retention and no names from the rows of the time before the first manifest', async () => {
+    const { order, write, relayPending, queue, system, ledger, scan, skip, deploy, dropFromLedger } = await open()
+    await order('1')
+    await write({ key: 'handled or lost' }).then(relayPending)
+    queue.purge()
+    await dropFromLedger(isManifest)
+    for (const { pk, sk, changed } of await scan(ledger.tableName))
+      await system.dynamo.send(
+        new UpdateItemCommand({
+          TableName: ledger.tableName,
+          Key: { pk, sk } as never,
+          UpdateExpression: 'SET expires = :day',
+          ExpressionAttributeValues: { ':day': { N: String(Math.floor((Number(changed?.N) + DAY) / 1000)) } },
+        }),
+      )
+    skip(2 * DAY)
+    deploy()
+    await order('2')
+    expect(await replay(system, MISSING)).toMatchObject({
+      replayed: 0,
+      tooOld: 1,
+      unchecked: [expect.stringContaining('were handled under another name')],
+    })
+  })
+
+  it('sees no rename in a removed handler of another type', async () => {
+    const { order, deploy, skip, system } = await open({ handlers: [handler('track', 'parcel.lost')] })
+    await order('1', 'parcel.lost')
+    skip(MINUTE)
+    deploy({ handlers: [handler('pay')], ignore: ['parcel.lost'] })
+    await order('2', 'parcel.lost')
+    expect(await replay(system, MISSING)).not.toHaveProperty('warnings')
+  })
+
+  it('says that earlier events may be lost while the function still does not start', async () => {
+    const { order, write, relayPending, skip, system } = await open()
+    await order('1')
+    skip(10 * DAY)
+    await write({ key: '2' }).then(relayPending)
+    skip(6 * DAY)
+    expect(await replay(system, { ...MISSING, from: system.clock.now() - 8 * DAY })).toMatchObject({ mayBeLost: true })
+  })
+})
+
+describe('forget names the queue, while another event is in flight, for an event', () => {
+  const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
+  const queuesOf = async (system: OutboxSystem) =>
+    (await forget(system, { source: 'shop', key: '1' }, ANN)).remains?.map(({ name }) => name)
+  /** The event has no ledger row, and the consumer has run long after it was sent. */
+  async function openBusy(shop: Partial<Service>, group?: string) {
+    const world = await open({ handlers: [slow], ...shop })
+    world.deployRoutes({ handlers: [slow, handler('pay')], ignore: [] })
+    await world.write({ key: '1', ...(group && { group }) })
+    await world.relayPending()
+    world.queue.purge()
+    await world.write({ type: 'parcel.lost' })
+    await world.run(130 * MINUTE)
+    return world
+  }
+
+  it('that a handler takes', async () => {
+    const { system } = await openBusy({ handlers: [slow, handler('pay')] })
+    expect(await queuesOf(system)).toEqual(['shop.fifo'])
+  })
+
+  it('whose row does not say where it was sent', async () => {
+    const { system } = await openBusy({ handlers: [slow, handler('pay')] })
+    const Key = { pk: { S: 'K#shop/1' }, sk: { S: '-' } }
+    await system.dynamo.send(
+      new UpdateItemCommand({ TableName: system.outboxTable, Key, UpdateExpression: 'REMOVE sent' }),
+    )
+    expect(await queuesOf(system)).toEqual(['shop.fifo'])
+  })
+
+  it('that a relay may have sent before it was forgotten', async () => {
+    const { system, write, send, relayPending, skip } = await open()
+    await write({ key: '1' })
+    send('the message of a relay that died before its mark')
+    await forget(system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true })
+    await relayPending()
+    skip(10 * MINUTE)
+    expect(await queuesOf(system)).toEqual(['shop.fifo'])
+  })
+
+  it('that is ignored, if messages wait in the queue', async () => {
+    const { system, write, relayPending } = await openBusy({ ignore: ['order.placed'] })
+    expect(await queuesOf(system)).toBeUndefined()
+    await write({ type: 'parcel.lost' }).then(relayPending)
+    expect(await queuesOf(system)).toEqual(['shop.fifo'])
+  })
+
+  it('that is ignored, if the retries of its group cannot be read', async () => {
+    const { system, denying } = await openBusy({ ignore: ['order.placed'] }, 'g')
+    expect(await queuesOf(system)).toBeUndefined()
+    expect(await queuesOf(denying(({ input }) => input['IndexName'] === 'open'))).toEqual(['shop.fifo'])
+  })
+})

@@ -1,0 +1,130 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { PACKAGE_VERSION } from '../../../../src/base/version.ts'
+import { mixNotes, renderVersions } from '../../../../src/cli/doctor/render-versions.ts'
+import { on } from '../../../../src/consumer/index.ts'
+import { describeRunning } from '../../../../src/handler/manifest.ts'
+import { createManifests, readManifests } from '../../../../src/ledger/dynamo-manifests.ts'
+import { readVersions } from '../../../../src/ops/doctor/versions.ts'
+import { checkSystem, type OutboxSystem } from '../../../../src/ops/system.ts'
+import { createSweeper } from '../../../../src/relay/index.ts'
+import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
+import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
+import { startDynamo } from '../../../support/dynamo.ts'
+import { DAY, MINUTE, openOnCall } from '../../../support/on-call.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+async function openShop() {
+  const handlers = [on('order.placed', 'pay', () => {})]
+  const world = await openOnCall(engine.client, {
+    shop: { handlers },
+    mail: { handlers: [on('other', 'send', () => {})] },
+  })
+  onTestFinished(world.stop)
+  const { dynamo: client, sqs, outboxTable } = world.system
+  const queueUrl = world.queue.url
+  const read = (change: Partial<OutboxSystem> = {}) => readVersions(checkSystem('test', { ...world.system, ...change }))
+  return {
+    ...world,
+    read,
+    of: async (part: string, name?: string) =>
+      (await read())
+        .filter((one) => one.part === part && (name ?? one.name) === one.name)
+        .map((one) => one.version ?? one.unknown),
+    text: async () => renderVersions(await read(), world.clock.now(), 200).replace(/ +/g, ' '),
+    /** A new process of another version, with the same handlers. */
+    runAs: (version: string, where: { queueUrl?: string } = { queueUrl }) => {
+      world.skip(1000)
+      const running = describeRunning({ name: where.queueUrl ? 'shop' : 'jobs', handlers })
+      return createManifests(world.ledger, 30 * 86_400, version)({ ...running, ...where })
+    },
+    sweep: createSweeper({
+      client,
+      tableName: outboxTable,
+      routes: [{ to: createSqsPublisher({ client: sqs, queueUrl }) }],
+      clock: world.clock,
+    }),
+    sweepAsOlder: (region: string) => {
+      world.skip(MINUTE)
+      const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0 }
+      return client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
+    },
+  }
+}
+
+it('consumer and sweeper record this version, and a consumer that has not run is no mix', async () => {
+  const { write, run, sweep, read, text, of } = await openShop()
+  expect(await of('sweeper')).toEqual(['no-record'])
+  await write({})
+  await run()
+  await sweep()
+  expect(await read()).toMatchObject([
+    { part: 'command', version: PACKAGE_VERSION },
+    { part: 'sweeper', version: PACKAGE_VERSION },
+    { part: 'consumer', name: 'shop', version: PACKAGE_VERSION },
+    { part: 'consumer', name: 'mail', unknown: 'no-record' },
+  ])
+  expect(await text()).toContain('no record consumer mail\nA consumer without a record is older than 0.2.0, or has not')
+  expect(mixNotes(await read())).toEqual([])
+})
+
+it('shows both versions of a canary from one manifest, and only the remaining one after a rollback', async () => {
+  const { write, run, runAs, of, skip, ledger, read, text } = await openShop()
+  await write({})
+  await run()
+  const [before] = await readManifests(ledger)
+  await runAs('9.0.0')
+  await runAs(PACKAGE_VERSION)
+  expect(await readManifests(ledger)).toMatchObject([{ version: before?.version, firstSeen: before?.firstSeen }])
+  expect(await of('consumer', 'shop')).toEqual([PACKAGE_VERSION, '9.0.0'])
+  expect(await text()).toMatch(/9\.0\.0 consumer shop \(seen \d+ s ago\)/)
+  expect(mixNotes(await read())).toHaveLength(1)
+
+  skip(3 * DAY)
+  expect(await of('consumer', 'shop')).toEqual([PACKAGE_VERSION])
+  expect(await text()).toMatch(/consumer shop \(seen 3 d ago\).*It may have been deployed or rolled back since/s)
+  expect(mixNotes(await read())).toEqual([])
+})
+
+it('sees the rollback of a sweeper, and leaves out a Region that was given up', async () => {
+  const { sweep, sweepAsOlder, of, read, skip, system } = await openShop()
+  await sweepAsOlder('xx-gone-1')
+  skip(DAY)
+  await sweep()
+  expect(await of('sweeper')).toEqual([PACKAGE_VERSION])
+  await sweepAsOlder(await system.dynamo.config.region())
+  expect(await of('sweeper')).toEqual(['older'])
+  expect(mixNotes(await read())).toEqual([expect.stringContaining(`${PACKAGE_VERSION}, older than 0.2.0.`)])
+})
+
+it('shows a worker only while it runs', async () => {
+  const { runAs, of, skip } = await openShop()
+  await runAs('9.0.0', {})
+  expect(await of('worker', 'jobs')).toEqual(['9.0.0'])
+  skip(DAY)
+  expect(await of('worker')).toEqual([])
+})
+
+it('names what it cannot read, and reads the rest', async () => {
+  const { runAs, read, system } = await openShop()
+  await runAs('9.0.0')
+  const consumers = system.consumers.map((one) => (one.name === 'mail' ? { ...one, ledgerTable: 'gone' } : one))
+  const unread = { unknown: 'unread', reason: expect.stringContaining('ResourceNotFound') }
+  expect((await read({ consumers, outboxTable: 'gone-too' })).slice(1)).toMatchObject([
+    { part: 'sweeper', ...unread },
+    { name: 'shop', version: '9.0.0' },
+    { name: 'mail', ...unread },
+  ])
+})
+
+it('does not take a ledger that it may not read for one without a record', async () => {
+  const { read, system } = await openShop()
+  const denied = Object.assign(new Error('not authorized'), { name: 'AccessDeniedException' })
+  const dynamo = Object.assign(Object.create(system.dynamo), { send: () => Promise.reject(denied) })
+  expect((await read({ dynamo })).map(({ unknown }) => unknown)).toEqual([undefined, 'unread', 'unread', 'unread'])
+})

@@ -1,0 +1,64 @@
+import { describe, expect, it } from 'vitest'
+import { createPool, eachAtOnce } from '../../../src/base/pool.ts'
+
+const ITEMS = [1, 2, 3, 4, 5, 6, 7]
+const turn = () => new Promise((resolve) => setImmediate(resolve))
+
+/** A task that notes in which order its runs began, and how many ran at once. */
+function observed() {
+  const seen = { begun: [] as number[], most: 0 }
+  let running = 0
+  const run = async (n: number) => {
+    seen.begun.push(n)
+    seen.most = Math.max(seen.most, ++running)
+    await turn()
+    running -= 1
+    return n * 2
+  }
+  return { seen, run }
+}
+
+describe('createPool', () => {
+  it('runs a limited number of tasks at a time, in the order in which they came', async () => {
+    const pool = createPool(3)
+    const { seen, run } = observed()
+    expect(await Promise.all(ITEMS.map((n) => pool.run(() => run(n))))).toEqual([2, 4, 6, 8, 10, 12, 14])
+    expect(seen).toEqual({ begun: ITEMS, most: 3 })
+  })
+
+  it('starts a task only when there is room for it', async () => {
+    const pool = createPool(1)
+    const first = Promise.withResolvers<void>()
+    await pool.start(() => first.promise)
+    const { seen, run } = observed()
+    const second = pool.start(() => run(2))
+    await turn()
+    expect(seen.begun).toEqual([])
+    first.resolve()
+    await second
+    await pool.idle()
+    expect(seen.begun).toEqual([2])
+  })
+
+  it('frees the place of a task that fails, and reports the error of a started one at the end', async () => {
+    const pool = createPool(1)
+    await expect(pool.run(async () => Promise.reject(new Error('one')))).rejects.toThrow('one')
+    await pool.start(async () => Promise.reject(new Error('two')))
+    expect(await pool.run(async () => 3)).toBe(3)
+    await expect(pool.idle()).rejects.toThrow('two')
+  })
+})
+
+describe('eachAtOnce', () => {
+  it('begins the items in order, and never more than the limit at a time', async () => {
+    const { seen, run } = observed()
+    await eachAtOnce([], 3, run)
+    await eachAtOnce(ITEMS, 3, run)
+    expect(seen).toEqual({ begun: ITEMS, most: 3 })
+  })
+
+  it('rejects with the first error', async () => {
+    const failing = (n: number) => turn().then(() => Promise.reject(new Error(`broken ${n}`)))
+    await expect(eachAtOnce([1, 2], 2, failing)).rejects.toThrow('broken 1')
+  })
+})

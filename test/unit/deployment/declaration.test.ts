@@ -1,0 +1,58 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { SQSClient } from '@aws-sdk/client-sqs'
+import { expect, it } from 'vitest'
+import { readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
+import { environmentBytes } from '../../../src/deployment/deployed-sizes.ts'
+import { patternsInRoutes } from '../../../src/deployment/patterns.ts'
+import { splitRoutes } from '../../../src/deployment/routes-file.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
+
+const NAMES = {
+  name: 'shipping',
+  ledgerTable: 'ledger',
+  queueUrl: 'https://sqs.example/1/shipping',
+  deadLetterQueueUrl: 'https://sqs.example/1/dead',
+}
+
+it.each([
+  [['shipping/ship'], { handlers: ['shipping/ship'] }],
+  [undefined, {}],
+  [['ship'], {}],
+  ['shipping/ship', {}],
+])('the handlers %j of a parameter are read as %j', (handlers, read) => {
+  const value = JSON.stringify({ kind: 'consumer', handler: 'function', ...NAMES, handlers })
+  const [outbox] = readDeployedOutboxes([{ name: '/dynamodb-outbox/Shop/Shipping', value }])
+  expect(outbox?.consumers).toStrictEqual([{ ...NAMES, handler: 'function', ...read }])
+})
+
+it('a system takes the full names of handlers, and nothing else', () => {
+  const clients = { dynamo: new DynamoDBClient({ region: 'local' }), sqs: new SQSClient({ region: 'local' }) }
+  const check = (handlers: string[]) => checkSystem('status', { ...clients, consumers: [{ ...NAMES, handlers }] })
+  expect(check(['shipping/ship']).consumers[0]?.handlers).toEqual(['shipping/ship'])
+  expect(() => check(['ship'])).toThrow('consumers[0].handlers must be a list of names such as "shipping/ship"')
+})
+
+it('an environment is measured as JSON', () => {
+  const variables = { OUTBOX_TABLE: 'outbox', OUTBOX_ROUTES: JSON.stringify([{ type: ['größe\\', 'b'], to: [] }]) }
+  expect(environmentBytes(variables)).toBe(Buffer.byteLength(JSON.stringify(variables)))
+})
+
+it.each(['parcel.*', '*', 'a.**', 'par*', 'a.#', '#', 'a.>', 'a/+', 'a.%', '^parcel', 'a.{b,c}', 'a.(b|c)', /parcel/])(
+  '%s looks like a pattern',
+  (name) => expect(patternsInRoutes([{ type: name as string }])).toHaveLength(1),
+)
+
+it.each(['a/+/b', 'a:#', 'parcel%', 'a.v?', 'a.v[1-3]', 'a\\.b', 'a.b|a.c'])('so does %s', (type) => {
+  expect(patternsInRoutes([{ type }])).toHaveLength(1)
+})
+
+it.each(['order.placed', 'Object Created', 'ORDER#PLACED', 'c++', 'https://example.org/a?b=%20#c', 'urn:a:b', 'a->b'])(
+  '%s is an ordinary name',
+  (name) => expect(patternsInRoutes([{ source: name, type: [name] }])).toEqual([]),
+)
+
+it('the file of other routes has another name, so that no variable is read with it', () => {
+  const nameOf = (type: string): string => splitRoutes([{ type, to: [{ queueUrl: '<queue>' }] }], /(<\w+>)/).name
+  expect(nameOf('order.placed')).toBe(nameOf('order.placed'))
+  expect(nameOf('order.placed')).not.toBe(nameOf('order.paid'))
+})

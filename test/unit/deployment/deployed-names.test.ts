@@ -1,0 +1,80 @@
+import { describe, expect, it } from 'vitest'
+import { readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
+import { readJson } from '../../support/pages.ts'
+
+const outbox = (outboxTable: string) =>
+  JSON.stringify({ kind: 'outbox', outboxTable, relay: `${outboxTable}-relay`, sweeper: `${outboxTable}-sweeper` })
+const consumer = (name: string, outboxTable?: string) =>
+  JSON.stringify({
+    kind: 'consumer',
+    name,
+    ledgerTable: `${name}-ledger`,
+    queueUrl: `https://sqs/1/${name}.fifo`,
+    deadLetterQueueUrl: `https://sqs/1/${name}-dead.fifo`,
+    handler: `${name}-handlers`,
+    outboxTable,
+  })
+const parameter = (name: string, value: string) => ({ name: `/dynamodb-outbox/${name}`, value })
+
+describe('readDeployedOutboxes', () => {
+  const consumersOf = (...parameters: readonly ReturnType<typeof parameter>[]) =>
+    readDeployedOutboxes(parameters).map(({ name, consumers }) => [name, consumers.map((one) => one.name)])
+  const other = parameter('Elsewhere/Other', consumer('other'))
+
+  it('finds every consumer of the account, whichever stack it is in', () => {
+    expect(consumersOf(parameter('Shop/Outbox', outbox('orders')), other)).toEqual([['Shop/Outbox', ['other']]])
+    const { kind: _, ...names } = JSON.parse(consumer('other'))
+    expect(readDeployedOutboxes([other])).toEqual([{ name: 'consumers', consumers: [names] }])
+  })
+
+  it('leaves out those that belong to another outbox: by their queue, else by the table they emit into or their stack', () => {
+    const bills = JSON.parse(outbox('bills'))
+    const queues = ['https://sqs/1/mail.fifo']
+    const systems = consumersOf(
+      parameter('Shop/Outbox', outbox('orders')),
+      parameter('Shop/Orders', consumer('shop', 'orders')),
+      parameter('Shop/Shipping', consumer('shipping')),
+      parameter('Shop/Mail', consumer('mail', 'orders')),
+      parameter('Billing/Outbox', JSON.stringify({ ...bills, queues })),
+      parameter('Elsewhere/Invoices', consumer('invoices', 'bills')),
+      other,
+    )
+    expect(systems).toEqual([
+      ['Shop/Outbox', ['shop', 'shipping', 'other']],
+      ['Billing/Outbox', ['mail', 'invoices', 'other']],
+    ])
+  })
+
+  it('marks a consumer as untied if it fits several outboxes, and none of them sends to its queue', () => {
+    const sender = (table: string) =>
+      JSON.stringify({ ...JSON.parse(outbox(table)), queues: ['https://sqs/1/both.fifo'] })
+    const [first] = readDeployedOutboxes([
+      parameter('Shop/Orders', sender('orders')),
+      parameter('Shop/Bills', sender('bills')),
+      parameter('Shop/Both', consumer('both')),
+      parameter('Shop/Writer', consumer('writer', 'orders')),
+      parameter('Shop/Reader', consumer('reader')),
+      parameter('Mail/Mail', consumer('mail', 'unlisted')),
+      other,
+    ])
+    const untied = [undefined, undefined, 'Shop/Reader', 'Mail/Mail', 'Elsewhere/Other']
+    expect(first?.consumers.map((one) => one.untied)).toEqual(untied)
+    const [only] = readDeployedOutboxes([parameter('Shop/Outbox', outbox('orders')), other])
+    expect(only?.consumers[0]).not.toHaveProperty('untied')
+  })
+
+  it('takes the parameters that docs/reference/deployment.md shows', async () => {
+    const shown = await readJson('docs/reference/deployment.md')
+    const parameters = shown.map((value, n) => parameter(`Shop/${n}`, JSON.stringify(value)))
+    expect(consumersOf(...parameters)).toEqual([['Shop/0', ['shipping']]])
+  })
+
+  it.each(['', 'not json', 'null', '[]', '{"kind":"outbox"}', '{"kind":"consumer","name":7}', '{"kind":"other"}'])(
+    'leaves out a value that it cannot read: %s',
+    (value) => {
+      expect(readDeployedOutboxes([parameter('A/Outbox', value), parameter('B/Outbox', outbox('b'))])).toMatchObject([
+        { name: 'B/Outbox', outboxTable: 'b', consumers: [] },
+      ])
+    },
+  )
+})

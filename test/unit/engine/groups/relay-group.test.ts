@@ -1,0 +1,465 @@
+import { describe, expect, it } from 'vitest'
+import type { StreamRecord } from '../../../../src/relay/stream-record.ts'
+import type { RowImage } from '../../../../src/table/read-row.ts'
+import { proves } from '../../../support/cases.ts'
+import { arrivals, createFakeQueue, type FakeQueue } from '../../../support/fake-queue.ts'
+import { deadRow, orderedRow, relayedRow, sk, stateOf, unorderedRow } from '../../../support/outbox-rows.ts'
+import { createRelayWorld, numbered, type RelayWorld, records } from '../../../support/relay-world.ts'
+
+const key = (sequence: number, group = 'g') => ({ pk: `G#shop/${group}`, sk: sk(sequence) })
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
+const states = (world: RelayWorld, sequences: readonly number[]) =>
+  sequences.map((n) => stateOf(world.store.get(key(n))))
+
+describe('the relay, for rows of a group,', () => {
+  it('sends in the order of the table, even if the records are shuffled', proves('records-shuffled'), async () => {
+    const world = createRelayWorld()
+    const rows = range(1, 60).map((n) => orderedRow('g', n))
+    const shuffled = [...records(rows)].sort((a, b) => hash(a) - hash(b))
+    for (const row of rows) world.store.put(row)
+    expect(await world.relayRecords(shuffled)).toEqual([])
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 60))
+    expect(new Set(states(world, range(1, 60)))).toEqual(new Set(['relayed']))
+  })
+
+  it('sends and marks 100 groups of ten rows in full requests', async () => {
+    const world = createRelayWorld()
+    const rows = range(1, 100).flatMap((group) => range(1, 10).map((n) => orderedRow(`g${group}`, n)))
+    expect(await world.relay(rows)).toEqual([])
+    expect(world.queue.requests.map((request) => request.length)).toEqual(Array(100).fill(10))
+    expect(world.store.calls.get('markRelayed')).toBe(40)
+    expect([world.store.calls.get('readRows'), world.store.calls.get('readGroup')]).toEqual([2, undefined])
+    for (const group of range(1, 100)) expect(arrivals(world.queue, `shop/g${group}`)).toEqual(range(1, 10))
+  })
+
+  it('first sends earlier rows whose records are lost or late', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 5)) world.store.put(relayedRow(orderedRow('g', n)))
+    const rows = range(6, 9).map((n) => orderedRow('g', n))
+    for (const row of rows) world.store.put(row)
+    await world.relayRecords(records(rows.slice(3)))
+    expect(arrivals(world.queue, 'shop/g')).toEqual([6, 7, 8, 9])
+    expect(world.store.calls.get('readGroup')).toBe(3)
+    expect(world.store.calls.get('readBefore')).toBeUndefined()
+  })
+
+  it('leaves a group with too many earlier pending rows to the sweeper', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 150)) world.store.put(orderedRow('g', n))
+    expect(await world.relayRecords(records([orderedRow('g', 150)]))).toEqual([])
+    expect(world.queue.requests).toEqual([])
+    expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(2 + 100)
+    expect(world.counts.get('leftToSweeper')).toBe(1)
+  })
+
+  it.each([
+    { title: 'after a relayed row', first: 2, step: 1 },
+    { title: 'of a new group', first: 1, step: 1 },
+    { title: 'with numbers that lie apart', first: 20, step: 10 },
+  ])('sends a burst $title batch by batch, even if most of its rows come after each batch', async ({ first, step }) => {
+    const world = createRelayWorld()
+    const numbers = range(0, 399).map((n) => first + n * step)
+    if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
+    const rows = numbers.map((n) => orderedRow('g', n))
+    for (const row of rows) world.store.put(row)
+    for (let at = 0; at < 400; at += 100)
+      expect(await world.relayRecords(records(rows.slice(at, at + 100)))).toEqual([])
+    expect(arrivals(world.queue, 'shop/g')).toEqual(numbers)
+    expect(world.counts.get('leftToSweeper')).toBeUndefined()
+    expect(world.store.rowsRead.get('readGroup') ?? 0).toBeLessThanOrEqual(4 * 150)
+  })
+
+  it('reads the state of only two rows for a batch, even if the group is long', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 500)) world.store.put(relayedRow(orderedRow('g', n)))
+    await world.relay([orderedRow('g', 501)])
+    await world.relay([orderedRow('g', 502), orderedRow('g', 503)])
+    expect(Object.fromEntries(world.store.rowsRead)).toEqual({ readRows: 4 })
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(501, 503))
+  })
+
+  it('continues after a row whose record comes again', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 2)) world.store.put(relayedRow(orderedRow('g', n)))
+    for (const n of range(3, 300)) world.store.put(orderedRow('g', n))
+    await world.relayRecords(records(range(2, 50).map((n) => orderedRow('g', n))))
+    expect(arrivals(world.queue, 'shop/g').slice(0, 48)).toEqual(range(3, 50))
+  })
+
+  it('stops after the rows of its batch, so that a fast writer cannot keep it busy', async () => {
+    const world: RelayWorld = createRelayWorld({
+      routes: (queue) => [{ to: { ...queue, publish: (messages, signal) => fasterThan(queue, messages, signal) } }],
+    })
+    let written = 60
+    const fasterThan = (queue: FakeQueue, ...sent: Parameters<FakeQueue['publish']>) => {
+      world.store.put(orderedRow('g', ++written))
+      world.store.put(orderedRow('g', ++written))
+      return queue.publish(...sent)
+    }
+    const rows = range(1, 60).map((n) => orderedRow('g', n))
+    expect(await world.relay(rows)).toEqual([])
+    const sent = arrivals(world.queue, 'shop/g')
+    expect(sent).toEqual(range(1, sent.length))
+    expect(sent.length).toBeGreaterThanOrEqual(60)
+    expect(sent.length).toBeLessThan(60 + 25)
+  })
+
+  it('keeps only a few large rows in memory, and sends all of them in order', async () => {
+    const world = createRelayWorld()
+    const body = (n: number, length: number) => JSON.stringify({ of: `G#shop/g ${n}`, data: 'x'.repeat(length) })
+    world.store.put(relayedRow(orderedRow('g', 1)))
+    const rows = range(2, 25).map((n) => orderedRow('g', n, { body: body(n, n === 9 ? 390_000 : 100_000) }))
+    for (const row of rows) world.store.put(row)
+    await world.clock.advance(121_000)
+    await world.sweep()
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(2, 25))
+    // Each read shows 1 MB, of which at least two rows are held, or one of more than 256 KB.
+    expect(world.store.calls.get('readGroup')).toBeLessThanOrEqual(16)
+  })
+
+  it('skips dead and relayed rows, and sends the rows after them', async () => {
+    const world = createRelayWorld()
+    world.store.put(orderedRow('g', 1))
+    world.store.put(deadRow(orderedRow('g', 2)))
+    await world.relay([orderedRow('g', 3)])
+    // Row 1 lies below a settled row: it was redriven, and is the sweeper's.
+    expect(arrivals(world.queue, 'shop/g')).toEqual([3])
+    expect(states(world, [1, 2, 3])).toEqual(['pending', 'dead', 'relayed'])
+  })
+
+  it(
+    'does nothing for a record that comes again after its group was relayed',
+    proves('records-dropped-or-doubled'),
+    async () => {
+      const world = createRelayWorld()
+      const rows = range(1, 3).map((n) => orderedRow('g', n))
+      await world.relay(rows)
+      expect(await world.relayRecords(records(rows))).toEqual([])
+      expect(world.queue.accepted).toHaveLength(3)
+    },
+  )
+
+  it('does not lose a row whose record comes before the row can be read', proves('hint-before-row'), async () => {
+    const world = createRelayWorld()
+    world.store.put(relayedRow(orderedRow('g', 1)))
+    await world.relayRecords(records([orderedRow('g', 2)]))
+    expect(world.queue.requests).toEqual([])
+    world.store.put(orderedRow('g', 2))
+    await world.clock.advance(121_000)
+    await world.sweep()
+    expect(arrivals(world.queue, 'shop/g')).toEqual([2])
+  })
+})
+
+describe('a read that shows a row, but not the one before it,', () => {
+  it('is repeated, and the rows are sent in order', proves('torn-query'), async () => {
+    const world = createRelayWorld()
+    world.store.put(relayedRow(orderedRow('g', 1)))
+    const rows = [orderedRow('g', 2), orderedRow('g', 3)]
+    for (const row of rows) world.store.put(row)
+    world.store.tear(key(2), 100)
+    expect(await world.relayRecords(records(rows))).toEqual([])
+    expect(world.store.calls.get('readBefore')).toBeGreaterThan(0)
+    expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3])
+  })
+
+  it('does not make the missing row count as settled if no destination answers', async () => {
+    const world = createRelayWorld()
+    world.queue.outage = 'AccessDenied'
+    const rows = [orderedRow('g', 1), orderedRow('g', 2)]
+    for (const row of rows) world.store.put(row)
+    world.store.tear(key(1), 100)
+    expect(await world.relayRecords(records(rows.slice(0, 1)))).toEqual([numbered(1)])
+    expect(states(world, [1, 2])).toEqual(['pending', 'pending'])
+  })
+
+  it(
+    'is repeated for a missing row in the middle, after the rows before it were sent',
+    proves('torn-query'),
+    async () => {
+      const world = createRelayWorld()
+      for (const n of range(1, 6)) world.store.put(orderedRow('g', n))
+      world.store.tear(key(4), 50)
+      await world.relayRecords(records([orderedRow('g', 6)]))
+      expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 3, 4, 5, 6])
+    },
+  )
+
+  it('is repeated if two rows of one transaction are missing', async () => {
+    const world = createRelayWorld()
+    world.store.put(relayedRow(orderedRow('g', 1)))
+    for (const n of range(2, 4)) world.store.put(orderedRow('g', n))
+    world.store.tear(key(2), 100)
+    world.store.tear(key(3), 100)
+    await world.relayRecords(records([orderedRow('g', 4)]))
+    expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3, 4])
+  })
+
+  it('leaves the group to the sweeper if the row stays missing', async () => {
+    const world = createRelayWorld()
+    world.store.put(relayedRow(orderedRow('g', 1)))
+    for (const n of range(2, 3)) world.store.put(orderedRow('g', n))
+    world.store.tear(key(2), 600_000)
+    expect(await world.relayRecords(records([orderedRow('g', 3)]))).toEqual([])
+    expect(world.queue.requests).toEqual([])
+    expect(world.counts.get('leftToSweeper')).toBe(1)
+  })
+
+  it('is not repeated if the number before the row was never used', async () => {
+    const world = createRelayWorld()
+    await world.relay([orderedRow('g', 3), orderedRow('g', 7), orderedRow('g', 8)])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([3, 7, 8])
+    expect(world.store.calls.get('readBefore')).toBe(2)
+  })
+})
+
+describe('a row of a group that is not accepted', () => {
+  it('stops the later rows of its group, but no other group', proves('group-never-overtaken'), async () => {
+    const world = createRelayWorld()
+    world.queue.fails = ({ body }) => (body.includes('shop/g 0000000000000003') ? 'InternalError' : undefined)
+    const rows = [...range(1, 6).map((n) => orderedRow('g', n)), ...range(1, 6).map((n) => orderedRow('h', n))]
+    expect(await world.relay(rows)).toEqual([])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2])
+    expect(arrivals(world.queue, 'shop/h')).toEqual(range(1, 6))
+    expect(states(world, range(1, 6))).toEqual(['relayed', 'relayed', 'pending', 'pending', 'pending', 'pending'])
+    world.queue.fails = () => undefined
+    await world.clock.advance(121_000)
+    await world.sweep()
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 6))
+  })
+
+  it(
+    'becomes dead in its turn if its content is refused, and the rest of its group is sent',
+    proves('refused-for-content'),
+    async () => {
+      const world = createRelayWorld()
+      const buriedAfter: string[][] = []
+      world.queue.refuses = ({ body }) => (body.includes('0000000000000003') ? 'InvalidMessageContents' : undefined)
+      world.queue.before = async (messages) => {
+        if (messages.some(({ body }) => body.includes('0000000000000004'))) buriedAfter.push(states(world, [1, 2, 3]))
+      }
+      await world.relay(range(1, 6).map((n) => orderedRow('g', n)))
+      expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 4, 5, 6])
+      expect(buriedAfter).toEqual([['relayed', 'relayed', 'dead']])
+      expect(states(world, [3, 6])).toEqual(['dead', 'relayed'])
+    },
+  )
+
+  it('does not become dead before an earlier row is marked, and no later row is sent before it', async () => {
+    const world = createRelayWorld()
+    world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
+    // The first answer is that of the look at row 1.
+    world.store.disturbMarks('ok', 'failed')
+    await world.relay(range(1, 3).map((n) => orderedRow('g', n)))
+    expect(states(world, [1, 2, 3])).toEqual(['pending', 'pending', 'pending'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1])
+  })
+
+  it('stops all later rows if it could not be marked as dead', async () => {
+    const world = createRelayWorld()
+    world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
+    world.store.fail('deadLetter')
+    await world.relay(range(1, 3).map((n) => orderedRow('g', n)))
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1])
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
+  })
+
+  it('becomes dead alone and in its turn if it cannot be read', proves('undecodable-row'), async () => {
+    const world = createRelayWorld()
+    await world.relay([orderedRow('g', 1), orderedRow('g', 2, { extra: { body: undefined } }), orderedRow('g', 3)])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'dead', 'relayed'])
+  })
+
+  it.each([
+    ['has no route yet', { type: 'order.unknown' }],
+    ['has a newer format', { extra: { v: { N: '2' } } }],
+    ['is another Region’s', { region: 'eu-west-1' }],
+  ])('stops its group if it %s', async (_, options) => {
+    const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
+    for (const row of [orderedRow('g', 1), orderedRow('g', 2, options), orderedRow('g', 3)]) world.store.put(row)
+    expect(await world.relayRecords(records([orderedRow('g', 3)]))).toEqual([])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1])
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
+  })
+
+  it('becomes dead in its turn after an hour without a route, and the rest of its group is sent', async () => {
+    const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
+    await world.relay([orderedRow('g', 1), orderedRow('g', 2, { type: 'order.unknown' }), orderedRow('g', 3)])
+    await world.clock.advance(3_600_000 + 110_000)
+    await world.sweep()
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
+    await world.clock.advance(20_000)
+    await world.sweep()
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'dead', 'relayed'])
+    expect(world.store.get(key(2))?.['failure']?.S).toBe('no route takes this source and type')
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
+  })
+
+  it('does not make its group wait if its `due` comes from a clock that is far ahead', async () => {
+    const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
+    const due = world.clock.now() + 365 * 86_400_000
+    await world.relay([orderedRow('g', 1, { type: 'order.unknown', due }), orderedRow('g', 2)])
+    expect(states(world, [1, 2])).toEqual(['dead', 'relayed'])
+  })
+
+  it('is marked as relayed without being sent if its route has no destination', async () => {
+    const world = createRelayWorld({
+      routes: (queue) => [
+        { type: 'unwanted', to: [] },
+        { type: 'order.placed', to: queue },
+      ],
+    })
+    await world.relay([orderedRow('g', 1), orderedRow('g', 2, { type: 'unwanted' }), orderedRow('g', 3)])
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'relayed', 'relayed'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
+    const nowhere = createRelayWorld({ routes: () => [{ to: [] }] })
+    await nowhere.relay(range(1, 60).map((n) => orderedRow('g', n)))
+    expect(new Set(states(nowhere, range(1, 60)))).toEqual(new Set(['relayed']))
+  })
+
+  it('is marked as relayed in its turn without being sent if its data was deleted', async () => {
+    const world = createRelayWorld()
+    world.queue.fails = ({ body }) => (body.includes('0000000000000001') ? 'InternalError' : undefined)
+    const forgotten = orderedRow('g', 2, { extra: { body: undefined, forgotten: { N: '1' } } })
+    for (const row of [orderedRow('g', 1), forgotten, orderedRow('g', 3)]) world.store.put(row)
+    await world.clock.advance(121_000)
+    await world.sweep()
+    expect(states(world, [1, 2, 3])).toEqual(['pending', 'pending', 'pending'])
+    world.queue.fails = () => undefined
+    await world.sweep()
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'relayed', 'relayed'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
+  })
+
+  it('is not sent if it was read more than a minute ago', async () => {
+    const world = createRelayWorld()
+    world.queue.before = (messages) => world.clock.sleep(messages.length > 0 ? 4_000 : 0)
+    await world.relay(range(1, 25).map((n) => orderedRow('g', n)))
+    const sent = arrivals(world.queue, 'shop/g')
+    expect(sent.length).toBeGreaterThan(10)
+    expect(sent.length).toBeLessThanOrEqual(16)
+    expect(states(world, [sent.length, sent.length + 1])).toEqual(['relayed', 'pending'])
+  })
+})
+
+describe('a group with several destinations', () => {
+  const crossed = () => {
+    const made: { two?: FakeQueue } = {}
+    const world = createRelayWorld({
+      routes: (one, clock) => {
+        made.two = createFakeQueue('two', clock)
+        return [
+          { type: 'to.one', to: one },
+          { type: 'to.two', to: made.two },
+          { type: 'to.both', to: [one, made.two] },
+        ]
+      },
+    })
+    if (made.two === undefined) throw new Error('no routes')
+    return { world, two: made.two }
+  }
+
+  it('keeps row 5 pending until every destination has accepted row 4', proves('crossed-destinations'), async () => {
+    const { world, two } = crossed()
+    two.outage = 'QueueDoesNotExist'
+    const rows: RowImage[] = [orderedRow('g', 4, { type: 'to.two' }), orderedRow('g', 5, { type: 'to.one' })]
+    expect(await world.relay(rows)).toEqual([])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([5])
+    expect(states(world, [4, 5])).toEqual(['pending', 'pending'])
+    expect(world.store.get(key(5))?.['accepted']?.SS).toEqual(['queue'])
+
+    // A later row still goes to neither out of turn.
+    expect(await world.relay([orderedRow('g', 6, { type: 'to.both' })])).toEqual([])
+    expect(arrivals(two, 'shop/g')).toEqual([])
+    two.outage = undefined
+    await world.clock.advance(600_000)
+    await world.sweep()
+    expect(arrivals(two, 'shop/g')).toEqual([4, 6])
+    expect(world.queue.accepted.map(({ body }) => Number(JSON.parse(body).of.split(' ')[1]))).toEqual([5, 6])
+    expect(states(world, [4, 5, 6])).toEqual(['relayed', 'relayed', 'relayed'])
+  })
+
+  it(
+    'marks no row after a pending one, but stores which destinations have accepted it',
+    proves('crossed-destinations'),
+    async () => {
+      const { world, two } = crossed()
+      two.outage = 'QueueDoesNotExist'
+      const rest = range(2, 60)
+      world.store.put(orderedRow('g', 1, { type: 'to.two' }))
+      for (const n of rest) world.store.put(orderedRow('g', n, { type: 'to.one' }))
+      await world.clock.advance(121_000)
+      expect(await world.sweep()).toMatchObject({ relayed: 0 })
+      expect(arrivals(world.queue, 'shop/g')).toEqual(rest)
+      expect(new Set(states(world, range(1, 60)))).toEqual(new Set(['pending']))
+      two.outage = undefined
+      await world.clock.advance(600_000)
+      expect(await world.sweep()).toMatchObject({ relayed: 60 })
+      expect(world.queue.accepted).toHaveLength(59)
+    },
+  )
+
+  it('makes a refused row dead only after its other destination has accepted it, and after all earlier rows', async () => {
+    const { world, two } = crossed()
+    two.outage = 'AccessDenied'
+    world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
+    await world.relay([
+      orderedRow('g', 1, { type: 'to.two' }),
+      orderedRow('g', 2, { type: 'to.both' }),
+      orderedRow('g', 3, { type: 'to.one' }),
+    ])
+    expect(states(world, [1, 2, 3])).toEqual(['pending', 'pending', 'pending'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([3])
+    two.outage = undefined
+    await world.clock.advance(600_000)
+    await world.sweep()
+    expect(arrivals(two, 'shop/g')).toEqual([1, 2])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([3])
+    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'dead', 'relayed'])
+  })
+
+  it('does not wait for a destination that does not answer, and tries it every 30 seconds', async () => {
+    const { world, two } = crossed()
+    two.before = () => new Promise(() => {})
+    const took: number[] = []
+    for (const n of range(1, 20)) {
+      const begun = world.clock.now()
+      const rows = range(1, 99).map((m) => orderedRow(`g${n}-${m}`, 1, { type: 'to.one', created: begun }))
+      await world.relay([orderedRow(`silent${n}`, 1, { type: 'to.two', created: begun }), ...rows])
+      took.push(world.clock.now() - begun)
+      await world.clock.advance(2_000)
+    }
+    expect(took.filter((ms) => ms > 1_000)).toHaveLength(2)
+    expect(two.requests).toHaveLength(3)
+    expect(world.queue.delivered).toHaveLength(20 * 99)
+  })
+
+  it('does not read rows for a destination that does not answer, and sends them when it answers again', async () => {
+    const { world, two } = crossed()
+    two.outage = 'AccessDenied'
+    for (const n of range(1, 1000)) world.store.put(unorderedRow(`k${n}`, { type: 'to.two' }))
+    for (const n of range(1, 1000)) world.store.put(orderedRow(`h${n}`, 1, { type: 'to.two' }))
+    for (const n of range(1, 100)) world.store.put(unorderedRow(`k${n}`, { source: 'late', type: 'to.one' }))
+    await world.clock.advance(121_000)
+    expect(await world.sweep()).toMatchObject({ relayed: 100, paused: ['two'] })
+    const rowsRead = (world.store.rowsRead.get('readRows') ?? 0) + (world.store.rowsRead.get('readGroup') ?? 0)
+    expect(rowsRead).toBeLessThan(700)
+    two.outage = undefined
+    await world.clock.advance(30_000)
+    expect(await world.sweep()).toMatchObject({ relayed: 2000 })
+  })
+
+  it('is retried by Lambda only if no destination answered', async () => {
+    const { world, two } = crossed()
+    two.outage = 'AccessDenied'
+    expect(await world.relay([orderedRow('g', 1, { type: 'to.two' })])).toEqual([numbered(1)])
+    expect(await world.relay([orderedRow('h', 1, { type: 'to.one' }), orderedRow('g', 2, { type: 'to.two' })])).toEqual(
+      [],
+    )
+  })
+})
+
+function hash({ dynamodb }: StreamRecord): number {
+  return (Number(dynamodb?.SequenceNumber) * 7919) % 61
+}

@@ -1,0 +1,276 @@
+import { describe, expect, it } from 'vitest'
+import { checkDeployment } from '../../../../src/ops/doctor/check-deployment.ts'
+import type {
+  ConsumerFacts,
+  Deployment,
+  MappingFacts,
+  QueueFacts,
+  TableFacts,
+} from '../../../../src/ops/doctor/deployment.ts'
+import { LEDGER_TABLE } from '../../../../src/table/definition.ts'
+import { streamFilters } from '../../../../src/table/stream-filters.ts'
+
+const NOW = Date.UTC(2026, 11, 1)
+const STREAM = 'arn:aws:dynamodb:eu-west-1:1:table/orders/stream/2026-11-01T00:00:00.000'
+const relayFilter = (region: string) => streamFilters({ regions: [region], wakeUps: false, globalTable: false })[0]
+const arnOf = (name: string) => `arn:aws:sqs:eu-west-1:1:${name}`
+const urlOf = (name: string) => `https://sqs.eu-west-1.amazonaws.com/1/${name}`
+
+const table = (name: string, more: Partial<TableFacts> = {}): TableFacts => ({
+  name,
+  keys: ['pk:S', 'sk:S'],
+  timeToLive: 'expires',
+  streamArn: undefined,
+  streamView: undefined,
+  indexes: [],
+  stronglyConsistentReplicas: false,
+  ...more,
+})
+const fn = (name: string, environment: Record<string, string> = {}) => ({
+  name,
+  arn: `arn:aws:lambda:eu-west-1:1:function:${name}`,
+  runtime: 'nodejs24.x',
+  timeoutSeconds: 30,
+  sharesProcess: false,
+  environment,
+})
+const mapping = (more: Partial<MappingFacts> = {}): MappingFacts => ({
+  id: 'uuid-1',
+  sourceArn: STREAM,
+  state: 'Enabled',
+  startingPosition: 'TRIM_HORIZON',
+  reportsFailures: true,
+  bisects: true,
+  retries: 10,
+  maxAgeSeconds: 82_800,
+  filters: [JSON.stringify(relayFilter('eu-west-1'))],
+  ...more,
+})
+const queue = (name: string, more: Partial<QueueFacts> = {}): QueueFacts => ({
+  url: urlOf(name),
+  arn: arnOf(name),
+  fifo: true,
+  deduplicationScope: 'messageGroup',
+  throughputLimit: 'perMessageGroupId',
+  visibilitySeconds: 1800,
+  retentionSeconds: 1_209_600,
+  redrive: undefined,
+  ...more,
+})
+const INDEX = { name: 'pending', keys: ['shard:S', 'due:N'], includes: ['id', 'created', 'type'] }
+const OPEN = { name: 'open', keys: ['openShard:S', 'openKey:S'], includes: LEDGER_TABLE.index?.include ?? [] }
+const redrive = { targetArn: arnOf('shop-dead.fifo'), maxReceiveCount: 1000 }
+const names = { name: 'Shop/Outbox', outboxTable: 'orders', relay: 'relay', sweeper: 'sweeper', consumers: [] }
+
+const shop: ConsumerFacts = {
+  name: 'shop',
+  handlerName: 'shop-handlers',
+  queueUrl: urlOf('shop.fifo'),
+  deadLetterQueueUrl: urlOf('shop-dead.fifo'),
+  ledgerName: 'ledger',
+  queue: queue('shop.fifo', { redrive }),
+  deadLetterQueue: queue('shop-dead.fifo'),
+  handler: fn('shop-handlers', { LEDGER_TABLE: 'ledger', QUEUE_URL: urlOf('shop.fifo') }),
+  ledger: table('ledger', { indexes: [OPEN] }),
+  mappings: [mapping({ id: 'uuid-2', sourceArn: arnOf('shop.fifo'), startingPosition: undefined, filters: [] })],
+}
+
+const alarm = (metric: string, of: string) => ({ name: metric, metric, of: [of] })
+
+const sound: Deployment = {
+  now: NOW,
+  region: 'eu-west-1',
+  names,
+  outboxTable: table('orders', {
+    streamArn: STREAM,
+    streamView: 'NEW_IMAGE',
+    indexes: [INDEX],
+  }),
+  relay: fn('relay', { OUTBOX_TABLE: 'orders' }),
+  sweeper: fn('sweeper', { OUTBOX_TABLE: 'orders' }),
+  relayMappings: [mapping()],
+  sweptAt: NOW - 40_000,
+  consumers: [shop],
+  alarms: [
+    alarm('OldestPendingMs', 'orders'),
+    alarm('DeadRows', 'orders'),
+    alarm('PendingRows', 'orders'),
+    alarm('ApproximateNumberOfMessagesVisible', 'shop-dead.fifo'),
+  ],
+}
+
+const withTable = (more: Partial<TableFacts>): Partial<Deployment> => ({
+  outboxTable: { ...table('orders'), ...sound.outboxTable, ...more },
+})
+const withMapping = (more: Partial<MappingFacts>): Partial<Deployment> => ({ relayMappings: [mapping(more)] })
+const withShop = (more: Partial<ConsumerFacts>): Partial<Deployment> => ({ consumers: [{ ...shop, ...more }] })
+const withIndexes = (...indexes: TableFacts['indexes']) => withShop({ ledger: table('ledger', { indexes }) })
+const withQueue = (more: Partial<QueueFacts>) => withShop({ queue: queue('shop.fifo', { redrive, ...more }) })
+const withDead = (more: Partial<QueueFacts>) => withShop({ deadLetterQueue: queue('shop-dead.fifo', more) })
+const withHandler = (environment: Record<string, string>) => withShop({ handler: fn('shop-handlers', environment) })
+
+describe('checkDeployment', () => {
+  it('has no findings for what the constructs deploy', () => {
+    expect(checkDeployment(sound)).toEqual([])
+  })
+
+  const findingOf = (drift: Partial<Deployment>) => {
+    const [finding, ...others] = checkDeployment({ ...sound, ...drift })
+    expect(others).toEqual([])
+    for (const text of [finding?.effect, finding?.property, finding?.command]) expect(text).toMatch(/\w/)
+    return { text: `${finding?.resource} ${finding?.wrong}`, fix: finding?.fix }
+  }
+
+  it.each<[string, Partial<Deployment>, RegExp]>([
+    ['a missing table', { outboxTable: undefined, relayMappings: [] }, /outbox table orders does not exist/],
+    ['other keys', withTable({ keys: ['id:S'] }), /keys id:S instead of pk:S, sk:S/],
+    ['TTL on another attribute', withTable({ timeToLive: 'ttl' }), /time to live on `ttl`/],
+    ['no stream', { ...withTable({ streamArn: undefined }), relayMappings: [] }, /has no stream/],
+    ['a stream of keys only', withTable({ streamView: 'KEYS_ONLY' }), /without new images/],
+    ['no index', withTable({ indexes: [] }), /no index `pending`/],
+    ['another index', withTable({ indexes: [{ ...INDEX, keys: ['shard:S'] }] }), /a wrong index `pending`/],
+    ['strongly consistent replicas', withTable({ stronglyConsistentReplicas: true }), /strong consistency/],
+    ['no mapping of the relay', { relayMappings: [] }, /mapping of the relay does not exist/],
+    ['a mapping of an old stream', withMapping({ sourceArn: `${STREAM}-old` }), /reads an old stream/],
+    ['another starting position', withMapping({ startingPosition: 'LATEST' }), /starts at LATEST/],
+    ['a missing relay', { relay: undefined }, /relay \(relay\) does not exist/],
+    ['an old runtime', { relay: { ...fn('relay'), runtime: 'nodejs20.x' } }, /nodejs20.x, which AWS no longer patches/],
+    ['another table name', { sweeper: fn('sweeper', { OUTBOX_TABLE: 'other' }) }, /a different OUTBOX_TABLE/],
+    ['a stopped sweeper', { sweptAt: NOW - 600_000 }, /last ran 10 minutes ago/],
+    ['a sweeper that never ran', { sweptAt: undefined }, /has never run/],
+    [
+      'shared processes',
+      withShop({ handler: { ...fn('h'), sharesProcess: true } }),
+      /several invocations in one process/,
+    ],
+    ['a missing queue', withShop({ queue: undefined, mappings: [] }), /queue shop.fifo does not exist/],
+    ['a missing dead-letter queue', withShop({ deadLetterQueue: undefined }), /queue shop-dead.fifo does not exist/],
+    ['a standard dead-letter queue', withDead({ fifo: false }), /is a standard queue, .* shop is a FIFO queue/],
+    ['a short-lived ledger', withHandler({ LEDGER_KEEP_DAYS: '7' }), /for 7 days, but a message can live for 28 days/],
+    ['no mapping of a consumer', withShop({ mappings: [] }), /mapping of consumer shop does not exist/],
+    ['a missing ledger', withShop({ ledger: undefined }), /ledger table ledger does not exist/],
+    ['a ledger without its index', withIndexes(), /has no index `open`: it needs the keys openShard:S, openKey:S/],
+    ['an index that lacks attributes', withIndexes({ ...OPEN, includes: ['status'] }), /has a wrong index `open`/],
+    ['an index that is not ready', withIndexes({ ...OPEN, status: 'CREATING' }), /still building its index/],
+    ['hidden variables', { relay: { ...fn('relay'), environmentError: 'AccessDenied' } }, /could not be checked/],
+    ['a short retention', withQueue({ retentionSeconds: 345_600 }), /4 days, less than its function assumes/],
+    ['a missing alarm', { alarms: sound.alarms.slice(0, 3) }, /MessagesVisible of shop-dead.fifo does not exist/],
+  ])('finds %s', (_, drift, wrong) => {
+    expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
+  })
+
+  const RETRIES = { MaximumRetryAttempts: 10 }
+  const AGE = { MaximumRecordAgeInSeconds: 82_800 }
+  const RESPONSES = { FunctionResponseTypes: ['ReportBatchItemFailures'] }
+  const FILTER = { FilterCriteria: { Filters: [{ Pattern: expect.stringContaining('p#') }] } }
+  const OTHER_REGION = JSON.stringify(relayFilter('us-east-1'))
+
+  it.each<[string, Partial<MappingFacts>, RegExp, object]>([
+    ['a disabled one', { state: 'Disabled' }, /is disabled/, { Enabled: true }],
+    ['no partial responses', { reportsFailures: false }, /partial batch failures/, RESPONSES],
+    ['endless retries', { retries: -1 }, /without a limit/, RETRIES],
+    ['no age limit', { maxAgeSeconds: -1 }, /age limit/, AGE],
+    ['no bisection', { bisects: false }, /does not split/, { BisectBatchOnFunctionError: true }],
+    ['no filter', { filters: [] }, /no filter/, FILTER],
+    ['another filter', { filters: ['{"eventName":["INSERT","MODIFY"]}'] }, /a wrong filter/, FILTER],
+    ['a filter that is not JSON', { filters: ['no'] }, /a wrong filter/, FILTER],
+    ['a filter for another Region', { filters: [OTHER_REGION] }, /a wrong filter/, FILTER],
+  ])('finds and fixes mappings: %s', (_, facts, wrong, change) => {
+    const fix = { kind: 'mapping', id: 'uuid-1', change }
+    expect(findingOf(withMapping(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
+  })
+
+  const THROUGHPUT = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
+  const REDRIVE = {
+    RedrivePolicy: JSON.stringify({ deadLetterTargetArn: redrive.targetArn, maxReceiveCount: 1000 }),
+  }
+
+  it.each<[string, Partial<QueueFacts>, RegExp, object]>([
+    ['low throughput', { throughputLimit: 'perQueue' }, /high throughput/, THROUGHPUT],
+    ['a short visibility timeout', { visibilitySeconds: 20 }, /timeout of 20 s/, { VisibilityTimeout: '1800' }],
+    ['few receives', { redrive: { ...redrive, maxReceiveCount: 3 } }, /after only 3 receives/, REDRIVE],
+    ['another dead-letter queue', { redrive: { ...redrive, targetArn: 'x' } }, /to another dead-letter queue/, REDRIVE],
+    ['no redrive policy', { redrive: undefined }, /no redrive policy/, REDRIVE],
+  ])('finds and fixes queues: %s', (_, facts, wrong, attributes) => {
+    const fix = { kind: 'queue', url: urlOf('shop.fifo'), attributes }
+    expect(findingOf(withQueue(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
+  })
+
+  it('finds and fixes a dead-letter queue that keeps messages too short, and a table without TTL', () => {
+    const days14 = { kind: 'queue', url: urlOf('shop-dead.fifo'), attributes: { MessageRetentionPeriod: '1209600' } }
+    const short = findingOf(withDead({ retentionSeconds: 345_600 }))
+    expect(short).toEqual({ text: expect.stringMatching(/for 4 days, less than the 14 days/), fix: days14 })
+    const ttl = { kind: 'time-to-live', table: 'orders', attribute: 'expires' }
+    const kept = findingOf(withTable({ timeToLive: undefined }))
+    expect(kept).toEqual({ text: expect.stringMatching(/has no time to live/), fix: ttl })
+  })
+
+  it('accepts more than is needed: longer visibility, more Regions, all attributes in the index', () => {
+    const filter = relayFilter('us-east-1') as { dynamodb: { NewImage: { region: { S: string[] } } } }
+    filter.dynamodb.NewImage.region.S.push('eu-west-1')
+    const generous = {
+      ...withTable({ streamView: 'NEW_AND_OLD_IMAGES', indexes: [{ ...INDEX, includes: ['*'] }] }),
+      ...withMapping({ filters: [JSON.stringify(filter)], retries: 50 }),
+      ...withQueue({ visibilitySeconds: 3600, redrive: { ...redrive, maxReceiveCount: 500 } }),
+    }
+    expect(checkDeployment({ ...sound, ...generous })).toEqual([])
+  })
+
+  it('puts errors before warnings', () => {
+    const findings = checkDeployment({
+      ...sound,
+      ...withTable({ timeToLive: undefined }),
+      ...withMapping({ state: 'Disabled' }),
+      alarms: [],
+    })
+    const severities = findings.map(({ severity }) => severity)
+    expect(severities).toEqual([...severities].sort())
+    expect(severities[0]).toBe('error')
+  })
+})
+
+describe('with hints and replicas, doctor', () => {
+  const filtersOf = (wakeUps: boolean, globalTable: boolean) =>
+    streamFilters({ regions: ['eu-west-1', 'us-east-1'], wakeUps, globalTable }).map((one) => JSON.stringify(one))
+  const variables = { OUTBOX_HAND_OVER_QUEUE_URL: urlOf('over.fifo'), OUTBOX_WAKE_UP_QUEUE_URL: urlOf('wake') }
+  const stream = mapping({ filters: filtersOf(true, true) })
+  const over = mapping({ id: 'over', sourceArn: arnOf('over.fifo'), batchSize: 1 })
+  const wake = mapping({ id: 'wake', sourceArn: arnOf('wake'), batchSize: 10 })
+  const whole: Deployment = {
+    ...sound,
+    ...withTable({ hasReplicas: true, streamView: 'NEW_AND_OLD_IMAGES' }),
+    relay: fn('relay', variables),
+    sweeper: fn('sweeper', variables),
+    hintQueues: [queue('over.fifo'), queue('wake', { fifo: false })],
+    relayMappings: [over, wake, stream],
+    alarms: [...sound.alarms, alarm('ReplacedRows', 'orders')],
+  }
+  const filtered = (filters: string[]) => ({ relayMappings: [over, wake, { ...stream, filters }] })
+  const ALL = { FilterCriteria: { Filters: stream.filters.map((Pattern) => ({ Pattern })) } }
+
+  it('finds nothing wrong in a whole deployment', () => expect(checkDeployment(whole)).toEqual([]))
+
+  it.each([1, 10])('accepts %i hand-overs in a batch if the mapping has a maximum concurrency', (batchSize) => {
+    const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
+    expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
+  })
+
+  it.each<[string, Partial<Deployment>, object?]>([
+    ['queue for wake-ups is not set', { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
+    ['is not the same', { sweeper: fn('sweeper', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
+    ['queue for wake-ups does not exist', { hintQueues: [queue('over.fifo')] }],
+    ['is of the wrong kind', { hintQueues: [queue('over.fifo'), queue('wake')] }],
+    ['mapping for hand-overs does not exist', { relayMappings: [wake, stream] }],
+    ['mapping of the relay does not exist', { relayMappings: [over, wake] }],
+    ['(wake) is disabled', { relayMappings: [over, { ...wake, state: 'Disabled' }, stream] }, { Enabled: true }],
+    ['batch size above 1', { relayMappings: [{ ...over, batchSize: 10 }, wake, stream] }, { BatchSize: 1 }],
+    ['leaves out timers', filtered(filtersOf(false, true)), ALL],
+    ['no filter for rows that another Region replaces', filtered(filtersOf(true, false)), ALL],
+    ['a stream without old images', withTable({ hasReplicas: true })],
+    ['alarm on ReplacedRows', { alarms: whole.alarms.slice(0, -1) }],
+  ])('says "%s"', (text, drift, change) => {
+    const findings = checkDeployment({ ...whole, ...drift })
+    expect(findings.map(({ resource, wrong }) => `${resource} ${wrong}`)).toEqual([expect.stringContaining(text)])
+    expect(findings[0]?.fix).toEqual(change && expect.objectContaining({ change }))
+  })
+})

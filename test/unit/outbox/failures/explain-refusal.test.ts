@@ -1,0 +1,69 @@
+import { afterEach, expect, it, vi } from 'vitest'
+import { explainInvalid, explainRefusal, explainSilence } from '../../../../src/outbox/failures/explain-refusal.ts'
+import { awsError, networkError } from '../../../support/faults.ts'
+
+afterEach(() => vi.unstubAllEnvs())
+
+/** The names of the errors that a read of each table ends with. The outbox table answers. */
+const READS: Readonly<Record<string, string>> = {
+  gone: 'ResourceNotFoundException',
+  orders: 'TransactionCanceledException',
+  hidden: 'AccessDeniedException',
+}
+const session = {
+  region: async () => 'eu-central-1',
+  readRows: async (table: string) => {
+    if (READS[table] !== undefined) throw awsError(READS[table])
+    return []
+  },
+}
+const refused = (members: object) => Object.assign(networkError(), { code: 'ECONNREFUSED', ...members })
+const noConnection = (place: string) =>
+  `Cannot connect to DynamoDB at ${place}. Check that it is running there, or correct the client's endpoint.`
+
+it.each([
+  ['ResourceNotFoundException', 'cannot find the table outbox in eu-central-1. Create the table, or correct its'],
+  ['CredentialsProviderError', 'No AWS credentials were found. Log in'],
+  ['ExpiredTokenException', 'AWS does not accept the credentials (ExpiredTokenException). Renew them'],
+  ['AccessDeniedException', 'AWS denied access to the table outbox.'],
+  ['SomeOtherException', 'refused a call to the table outbox (SomeOtherException). For the reason, see'],
+])('a call that ended with %s says what to do', async (name, text) => {
+  expect(await explainRefusal(awsError(name), { session, tables: ['outbox'] })).toContain(text)
+})
+
+it('a refused connection names the endpoint', async () => {
+  expect(explainSilence(refused({ address: '127.0.0.1', port: 8000 }))).toBe(noConnection('127.0.0.1:8000'))
+  expect(explainSilence(refused({ hostname: 'dynamo.invalid' }))).toBe(noConnection('dynamo.invalid'))
+  // `localhost` has two addresses, and Node reports both.
+  const both = refused({
+    errors: [
+      { address: '::1', port: 8000 },
+      { address: '127.0.0.1', port: 8000 },
+    ],
+  })
+  expect(await explainRefusal(both, { session, tables: [] })).toBe(noConnection('[::1]:8000'))
+  expect(explainSilence(networkError())).toBe('DynamoDB did not answer.')
+})
+
+it('names the table that is missing, and in `dev` the option that creates it', async () => {
+  const missing = (...tables: readonly string[]) =>
+    explainRefusal(awsError('ResourceNotFoundException'), { session, tables })
+  expect(await missing('orders', 'gone', 'outbox')).toContain('cannot find the table gone in eu-central-1. Create')
+  expect(await missing('hidden', 'gone', 'outbox')).toContain('cannot find one of the tables hidden, gone in')
+  expect(await missing('orders', 'outbox')).toContain('cannot find one of the tables orders, outbox in')
+  vi.stubEnv('DYNAMODB_OUTBOX_DEV', 'yes')
+  expect(await missing('gone', 'outbox')).toContain('Start `dynamodb-outbox dev` with --table gone=key, where')
+})
+
+it.each([
+  ['One or more parameter values were invalid: ', 'Missing the key id in the item'],
+  ['One or more parameter values were invalid: ', 'Type mismatch for key id expected: S actual: N'],
+  ['', 'The provided key element does not match the schema'],
+  ['The AttributeValue for ', 'a key attribute cannot contain an empty string value. Key: id'],
+  ['Invalid UpdateExpression: Attribute name is a reserved keyword; ', 'reserved keyword: name'],
+  ['', 'An expression attribute value used in expression is not defined; attribute value: :a'],
+  ['', 'Transaction request cannot include multiple operations on one item'],
+])('quotes DynamoDB only where it says no value: %s%s', (before, rule) => {
+  expect(explainInvalid(`${before}${rule}`)).toMatch(`DynamoDB says: "${rule}". `)
+  expect(explainInvalid('The parameter cannot be converted to a numeric value: secret')).toBeUndefined()
+})

@@ -1,0 +1,153 @@
+import type { SendMessageBatchCommandOutput, SendMessageBatchRequestEntry } from '@aws-sdk/client-sqs'
+import { describe, expect, it } from 'vitest'
+import type { OutgoingMessage } from '../../../../src/relay/destinations.ts'
+import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
+import { proves } from '../../../support/cases.ts'
+import { awsError } from '../../../support/faults.ts'
+
+const FIFO = 'https://sqs.us-east-1.amazonaws.com/123/orders.fifo'
+const message = (n: number, body = `{"n":${n}}`): OutgoingMessage => ({
+  deduplicationId: `d${n}`,
+  groupId: `g/${n}#:`,
+  body,
+})
+
+type Answer = Partial<SendMessageBatchCommandOutput> | Error
+type Input = { QueueUrl: string; Entries: SendMessageBatchRequestEntry[] }
+
+/** A client that answers as it is told, for the answers that no engine gives. */
+function publisherWith(answer: (entries: SendMessageBatchRequestEntry[]) => Answer, queueUrl = FIFO) {
+  const inputs: Input[] = []
+  const client = {
+    send: async ({ input }: { input: Input }) => {
+      inputs.push(input)
+      const given = answer(input.Entries)
+      if (given instanceof Error) throw given
+      return given
+    },
+  }
+  return { inputs, publisher: createSqsPublisher({ client: client as never, queueUrl }) }
+}
+
+const sent = (entries: readonly SendMessageBatchRequestEntry[]) =>
+  entries.map(({ Id }) => ({ Id, MessageId: 'm', MD5OfMessageBody: '' }))
+const failed = (Id: string | undefined, Code: string, Message?: string, SenderFault = true) => ({
+  Id,
+  Code,
+  Message,
+  SenderFault,
+})
+
+describe('createSqsPublisher', () => {
+  it(
+    'sends the unchanged body, the group and the deduplication id, with an index as entry id',
+    proves('entry-ids', 'ids-on-every-path', 'few-attributes', 'no-message-delay'),
+    async () => {
+      const { publisher, inputs } = publisherWith((entries) => ({ Successful: sent(entries) as never }))
+      const messages = [message(0), { ...message(1), deduplicationId: 'd'.repeat(100) }]
+      expect(await publisher.publish(messages)).toEqual([{ status: 'accepted' }, { status: 'accepted' }])
+      expect(inputs).toEqual([
+        {
+          QueueUrl: FIFO,
+          Entries: [
+            { Id: '0', MessageBody: '{"n":0}', MessageGroupId: 'g/0#:', MessageDeduplicationId: 'd0' },
+            { Id: '1', MessageBody: '{"n":1}', MessageGroupId: 'g/1#:', MessageDeduplicationId: 'd'.repeat(100) },
+          ],
+        },
+      ])
+    },
+  )
+
+  it.each([
+    ['InvalidMessageContents', 'Invalid binary character', 'refused'],
+    ['AWS.SimpleQueueService.InvalidMessageContents', 'x', 'refused'],
+    [
+      'InvalidParameterValue',
+      'One or more parameters are invalid. Reason: Message must be shorter than 262144 bytes.',
+      'refused',
+    ],
+    ['InvalidParameterValueException', 'Message must be shorter than 262144 bytes.', 'refused'],
+    ['InvalidParameterValue', 'The queue should either have ContentBasedDeduplication enabled', 'failed'],
+    ['KmsAccessDenied', 'no', 'failed'],
+    ['KmsDisabled', 'no', 'failed'],
+    ['KMS.DisabledException', 'no', 'failed'],
+    ['AccessDenied', 'no', 'failed'],
+    ['MissingParameter', 'no', 'failed'],
+    ['RequestThrottled', 'slow', 'failed'],
+    ['SomethingNew', '', 'failed'],
+  ])('treats a failed entry with %s (%s) as %s', proves('outage-of-permission'), async (code, text, status) => {
+    const { publisher } = publisherWith(() => ({ Failed: [failed('0', code, text)] }))
+    expect(await publisher.publish([message(0)])).toMatchObject([{ status }])
+  })
+
+  it.each([
+    'QueueDoesNotExist',
+    'AccessDenied',
+    'KmsAccessDenied',
+    'RequestThrottled',
+    'OverLimit',
+    'InvalidAddress',
+    'ServiceUnavailable',
+  ])(
+    'treats %s for a whole request as an outage for all its entries, and does not try again',
+    proves('outage-of-permission'),
+    async (name) => {
+      const { publisher, inputs } = publisherWith(() => awsError(name))
+      expect(await publisher.publish([message(0), message(1)])).toEqual([
+        { status: 'failed', reason: name },
+        { status: 'failed', reason: name },
+      ])
+      expect(inputs).toHaveLength(1)
+    },
+  )
+
+  it.each(['BatchRequestTooLong', 'InvalidParameterValueException', 'InvalidMessageContents'])(
+    'sends the entries one by one after %s, so that only the bad one is refused',
+    proves('refused-for-content'),
+    async (name) => {
+      const { publisher, inputs } = publisherWith((entries) => {
+        const bad = entries.some(({ MessageBody }) => MessageBody === 'bad')
+        if (!bad) return { Successful: sent(entries) as never }
+        return Object.assign(awsError(name), { message: 'Message must be shorter than 262144 bytes.' })
+      })
+      const outcomes = await publisher.publish([message(0), message(1, 'bad'), message(2)])
+      expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'refused', 'accepted'])
+      expect(inputs.map(({ Entries }) => Entries.length)).toEqual([3, 1, 1, 1])
+    },
+  )
+
+  it('sends the group to a standard queue, or the source of an event without a group, so that no group delays the others', async () => {
+    const { publisher, inputs } = publisherWith(
+      (entries) => ({ Successful: sent(entries) as never }),
+      'https://sqs/1/orders',
+    )
+    const alone = { ...message(1), groupId: 'd1', deduplicationId: 'd1-r2' }
+    // Another program's row has no source, or one that SQS refuses as a group.
+    await publisher.publish([message(0), { ...alone, source: 'shop' }, alone, { ...alone, source: 'größe 1' }])
+    const groups = inputs[0]?.Entries.map(({ MessageGroupId }) => MessageGroupId)
+    expect(groups).toEqual(['g/0#:', 'shop', undefined, undefined])
+    expect(JSON.stringify(inputs)).not.toContain('MessageDeduplicationId')
+  })
+
+  it(
+    'sends the handlers of a replay in its only attribute, and counts its size',
+    proves('few-attributes'),
+    async () => {
+      const { publisher, inputs } = publisherWith((entries) => ({ Successful: sent(entries) as never }))
+      const rerun = '{"round":2,"handlers":["stats/count"]}'
+      const replayed = { ...message(0), rerun }
+      await publisher.publish([replayed, message(1)])
+      const MessageAttributes = { outbox: { DataType: 'String', StringValue: rerun } }
+      expect(inputs[0]?.Entries[0]).toMatchObject({ MessageBody: '{"n":0}', MessageAttributes })
+      expect(inputs[0]?.Entries[1]).not.toHaveProperty('MessageAttributes')
+      expect(publisher.sizeOf(replayed) - publisher.sizeOf(message(0))).toBe('outboxString'.length + rerun.length)
+    },
+  )
+
+  it('refuses unknown options, and a name that is too long', () => {
+    const client = { send: async () => ({}) } as never
+    expect(() => createSqsPublisher({ client, queueUrl: FIFO, delay: 5 } as never)).toThrow('"delay"')
+    expect(() => createSqsPublisher({ client, queueUrl: FIFO, name: 'n'.repeat(65) })).toThrow('1 to 64')
+    expect(createSqsPublisher({ client, queueUrl: FIFO, name: 'orders' }).name).toBe('orders')
+  })
+})

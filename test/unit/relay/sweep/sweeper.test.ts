@@ -1,0 +1,298 @@
+import { describe, expect, it } from 'vitest'
+import { beginRun } from '../../../../src/relay/run.ts'
+import { sweep } from '../../../../src/relay/sweep/sweeper.ts'
+import { HEARTBEAT_PK } from '../../../../src/table/heartbeat.ts'
+import { proves } from '../../../support/cases.ts'
+import { arrivals } from '../../../support/fake-queue.ts'
+import {
+  deadRow,
+  keyOfRow,
+  orderedRow,
+  REGION,
+  relayedRow,
+  stateOf,
+  unorderedRow,
+} from '../../../support/outbox-rows.ts'
+import { createRelayWorld, driven, type RelayWorld, records } from '../../../support/relay-world.ts'
+
+const MINUTE = 60_000
+const HOUR = 60 * MINUTE
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
+const events = (world: RelayWorld) => world.store.all().filter((row) => !row['pk']?.S?.startsWith('H#'))
+const pending = (world: RelayWorld) => events(world).filter((row) => stateOf(row) === 'pending').length
+const dayAgo = 1_700_000_000_000 - 24 * HOUR
+
+describe('the sweeper', () => {
+  it('leaves new rows to the relay for two minutes, and then sends them', proves('grace-period'), async () => {
+    const world = createRelayWorld()
+    world.store.put(unorderedRow('a'))
+    world.store.put(orderedRow('g', 1))
+    expect(await world.sweep()).toMatchObject({ pending: 2, relayed: 0 })
+    expect(world.queue.requests).toEqual([])
+    await world.clock.advance(2 * MINUTE)
+    expect(await world.sweep()).toMatchObject({ pending: 2, relayed: 2, timeIsUp: false, paused: [] })
+    expect(pending(world)).toBe(0)
+    expect(world.counts.get('swept')).toBe(2)
+  })
+
+  it(
+    'sends a row again if the relay crashed before it marked the row, without a second effect',
+    proves('relay-dies-before-marking'),
+    async () => {
+      const world = createRelayWorld()
+      world.store.fail('markRelayed')
+      await world.relay([unorderedRow('a'), orderedRow('g', 1)])
+      expect(pending(world)).toBe(2)
+      world.store.fix()
+      await world.clock.advance(2 * MINUTE)
+      await world.sweep()
+      expect(pending(world)).toBe(0)
+      expect(world.queue.accepted).toHaveLength(4)
+      expect(world.queue.delivered).toHaveLength(2)
+    },
+  )
+
+  it('sends a row at once if the clock of its writer is hours ahead, even if many others are pending', async () => {
+    const world = createRelayWorld()
+    const far = world.clock.now() + 9 * HOUR
+    const one = unorderedRow('far', { due: far, shard: 'p#07' })
+    world.store.put(one)
+    for (const n of range(1, 600))
+      world.store.put(unorderedRow(`k${n}`, { due: world.clock.now() + MINUTE, shard: 'p#07' }))
+    await world.sweep()
+    expect(stateOf(world.store.get(keyOfRow(one)))).toBe('relayed')
+    expect(world.queue.accepted).toHaveLength(1)
+  })
+
+  it('keeps a row without a route, and sends it when a later deployment adds the route', async () => {
+    const world = createRelayWorld({ routes: (queue) => [{ source: 'other', to: queue }] })
+    world.store.put(unorderedRow('a', { created: world.clock.now() - 10 * MINUTE }))
+    await world.sweep()
+    expect(pending(world)).toBe(1)
+    expect(world.counts.get('unroutedRows')).toBe(1)
+    const routed = createRelayWorld()
+    routed.store.put(unorderedRow('a', { created: dayAgo }))
+    await routed.sweep()
+    expect(pending(routed)).toBe(0)
+  })
+})
+
+describe('events with `deliverAt`', () => {
+  const waiting = (key: string, due: number, extra = {}) => unorderedRow(key, { due, shard: 't#3', ...extra })
+
+  it('are sent at their time during the run, and do not count as pending before', async () => {
+    const world = createRelayWorld()
+    const now = world.clock.now()
+    const rows = [waiting('missed', now - HOUR), waiting('soon', now + 40_000), waiting('later', now + 2 * MINUTE)]
+    for (const row of rows) world.store.put(row)
+    world.store.put(waiting('elsewhere', now, { region: 'eu-west-1' }))
+    const times: number[] = []
+    world.queue.before = async () => void times.push(world.clock.now() - now)
+    expect(await world.sweep()).toMatchObject({ pending: 0, oldestPendingMs: 0, relayed: 2 })
+    expect(times).toEqual([expect.closeTo(0, -2), expect.closeTo(40_000, -2)])
+    expect(Math.min(...times.slice(1))).toBeGreaterThanOrEqual(40_000)
+    expect(rows.map((row) => stateOf(world.store.get(keyOfRow(row))))).toEqual(['relayed', 'relayed', 'pending'])
+  })
+
+  it('become pending at their time, even if no destination answers', async () => {
+    const world = createRelayWorld()
+    world.queue.outage = 'ServiceUnavailable'
+    for (const n of range(1, 20)) world.store.put(waiting(`k${n}`, world.clock.now() + n))
+    await world.sweep()
+    expect(events(world).every((row) => row['shard']?.S?.startsWith('p#'))).toBe(true)
+    world.queue.outage = undefined
+    await world.clock.advance(2 * MINUTE)
+    expect(await world.sweep()).toMatchObject({ pending: 20, relayed: 20 })
+  })
+})
+
+describe('groups in a sweep', () => {
+  it('start at the lowest pending row, even if the index shows only a later one', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 4)) world.store.put(relayedRow(orderedRow('g', n)))
+    // The clock of the writer of 5 to 7 was ahead: their due comes later than that of row 9. Number 8 was never used.
+    for (const n of range(5, 7)) world.store.put(orderedRow('g', n, { created: world.clock.now() + HOUR }))
+    world.store.put(orderedRow('g', 9, { created: dayAgo }))
+    await world.sweep()
+    expect(arrivals(world.queue, 'shop/g')).toEqual([5, 6, 7, 9])
+  })
+
+  it('start with an early row that was redriven, and skip the relayed rows after it', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 3000)) world.store.put(relayedRow(orderedRow('g', n)))
+    world.store.put(orderedRow('g', 40, { created: dayAgo, redrives: 1 }))
+    for (const n of range(3001, 3003)) world.store.put(orderedRow('g', n, { created: dayAgo }))
+    await world.sweep()
+    expect(arrivals(world.queue, 'shop/g')).toEqual([40, 3001, 3002, 3003])
+    expect(world.queue.delivered[0]?.deduplicationId).toMatch(/-r1$/)
+    expect(world.store.rowsRead.get('readGroup')).toBeLessThan(100)
+  })
+})
+
+describe('the sweeper, with a backlog or an outage,', () => {
+  it('sends a large backlog in one run, and each row once', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 5000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo, shard: `p#0${n % 3}` }))
+    expect(await world.sweep()).toMatchObject({ relayed: 5000, timeIsUp: false, pending: 1500 })
+    expect(world.queue.accepted).toHaveLength(5000)
+  })
+
+  it(
+    'changes no row while SQS is down for an hour, and delivers everything afterwards',
+    proves('sqs-down-for-an-hour', 'outage-of-permission'),
+    async () => {
+      const world = createRelayWorld()
+      world.queue.outage = 'ServiceUnavailable'
+      await world.relay([
+        ...range(1, 200).map((n) => unorderedRow(`k${n}`)),
+        ...range(1, 50).map((n) => orderedRow('g', n)),
+      ])
+      const before = JSON.stringify(events(world))
+      for (const outage of [
+        'ServiceUnavailable',
+        'AccessDenied',
+        'KmsDisabled',
+        'QueueDoesNotExist',
+        'TimeoutError',
+        'RequestThrottled',
+      ]) {
+        await world.clock.advance(10 * MINUTE)
+        world.queue.outage = outage
+        const requests = world.queue.requests.length
+        expect(await world.sweep()).toMatchObject({ paused: ['queue'], relayed: 0 })
+        expect(world.queue.requests.length - requests).toBeLessThanOrEqual(20)
+      }
+      expect(JSON.stringify(events(world))).toBe(before)
+      world.queue.outage = undefined
+      await world.sweep()
+      expect(pending(world)).toBe(0)
+      expect(world.queue.delivered).toHaveLength(250)
+      expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 50))
+    },
+  )
+
+  it('continues in the next minute after it was killed', proves('sweeper-killed'), async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 300)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
+    for (const n of range(1, 40)) world.store.put(orderedRow('g', n, { created: dayAgo }))
+    const killed = Promise.withResolvers<void>()
+    let requests = 0
+    world.queue.before = async () => {
+      if (++requests < 12) return
+      killed.resolve()
+      await new Promise(() => {})
+    }
+    void sweep(beginRun(world.deps, MINUTE), REGION).catch(() => {})
+    await killed.promise
+    const untouched = events(world).filter((row) => stateOf(row) === 'pending')
+    expect(untouched.length).toBeGreaterThan(100)
+    expect(untouched.every((row) => row['redrives'] === undefined && row['accepted'] === undefined)).toBe(true)
+    world.queue.before = async () => {}
+    await world.sweep()
+    expect(pending(world)).toBe(0)
+    expect(new Set(world.queue.delivered.map(({ deduplicationId }) => deduplicationId)).size).toBe(340)
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
+  })
+
+  it('stops near the end of its time and says so; the next run continues', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 2000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
+    world.queue.before = () => world.clock.sleep(2000)
+    const start = world.clock.now()
+    expect(await world.sweep({ remainingMs: 20_000 })).toMatchObject({ timeIsUp: true })
+    expect(world.clock.now() - start).toBeLessThan(20_000)
+    world.queue.before = async () => {}
+    expect(await world.sweep()).toMatchObject({ timeIsUp: false })
+    expect(pending(world)).toBe(0)
+  })
+
+  it('starts with another shard each minute, so that rows that keep failing cannot delay all others', async () => {
+    const world = createRelayWorld()
+    const poison = range(1, 30).map((n) => unorderedRow(`bad${n}`, { created: dayAgo, shard: 'p#00', type: 'bad' }))
+    for (const row of [
+      ...poison,
+      ...range(1, 30).map((n) => unorderedRow(`k${n}`, { created: dayAgo, shard: 'p#30' })),
+    ])
+      world.store.put(row)
+    world.queue.fails = ({ type }) => (type === 'bad' ? 'SomethingNew' : undefined)
+    for (let run = 0; run < 64; run += 1) {
+      await world.sweep()
+      await world.clock.advance(MINUTE)
+    }
+    expect(pending(world)).toBe(30)
+  })
+
+  it(
+    'keeps the order with several relays and sweepers at once, and the queue removes the duplicates',
+    proves('many-relays-at-once'),
+    async () => {
+      const world = createRelayWorld()
+      const rows = range(1, 120).flatMap((n) =>
+        ['a', 'b', 'c'].map((group) => orderedRow(group, n, { created: dayAgo })),
+      )
+      for (const row of rows) world.store.put(row)
+      const started = records(rows.slice(0, 200))
+      let ticks = 0
+      world.queue.before = () => world.clock.sleep((++ticks * 7) % 40)
+      await Promise.all([
+        driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION)),
+        driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION)),
+        world.relayRecords(started),
+        world.relayRecords([...started].reverse()),
+      ])
+      for (const group of ['a', 'b', 'c']) expect(arrivals(world.queue, `shop/${group}`)).toEqual(range(1, 120))
+      expect(pending(world)).toBe(0)
+    },
+  )
+})
+
+describe('the report of the sweeper', () => {
+  it(
+    'has the number of pending rows and the age of the oldest one, which starts again after a redrive',
+    proves('oldest-pending-age'),
+    async () => {
+      const world = createRelayWorld()
+      world.queue.outage = 'ServiceUnavailable'
+      const now = world.clock.now()
+      world.store.put(unorderedRow('redriven', { created: dayAgo, redrives: 1, due: now }))
+      world.store.put(unorderedRow('old', { created: now - 5 * MINUTE }))
+      world.store.put(unorderedRow('new'))
+      expect(await world.sweep()).toMatchObject({ pending: 3 })
+      expect(world.counts.get('pendingRows')).toBe(3)
+      expect(world.counts.get('oldestPendingMs')).toBeGreaterThanOrEqual(5 * MINUTE)
+      expect(world.counts.get('oldestPendingMs')).toBeLessThan(5 * MINUTE + 1000)
+    },
+  )
+
+  it('has the number of dead rows in the first run, and then every 15 minutes', async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 3)) world.store.put(deadRow(unorderedRow(`k${n}`)))
+    expect(await world.sweep()).toMatchObject({ deadTotal: 3 })
+    for (const _ of range(1, 14)) {
+      await world.clock.advance(MINUTE)
+      expect(await world.sweep()).not.toHaveProperty('deadTotal')
+    }
+    await world.clock.advance(MINUTE)
+    expect(await world.sweep()).toMatchObject({ deadTotal: 3 })
+  })
+
+  it('is also written as a heartbeat that is in no index and never expires', async () => {
+    const world = createRelayWorld()
+    await world.sweep()
+    const beat = world.store.get({ pk: HEARTBEAT_PK, sk: REGION })
+    expect(Number(beat?.['at']?.N)).toBeLessThanOrEqual(world.clock.now())
+    expect(beat?.['keepSeconds']).toEqual({ N: '604800' })
+    expect(Object.keys(beat ?? {}).sort()).toEqual([
+      'at',
+      'dead',
+      'deadCountedAt',
+      'keepSeconds',
+      'oldestPendingMs',
+      'package',
+      'pending',
+      'pk',
+      'routes',
+      'sk',
+    ])
+  })
+})

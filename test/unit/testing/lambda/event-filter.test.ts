@@ -1,0 +1,45 @@
+import { describe, expect, it } from 'vitest'
+import { checkFilter, type FilterPattern, matchesFilter } from '../../../../src/testing/lambda/event-filter.ts'
+import { streamRecord } from '../../../../src/testing/lambda/lambda-events.ts'
+
+const record = streamRecord({
+  newImage: { pk: { S: 'K#shop/order' }, sk: { S: '-' }, shard: { S: 'p#07' }, region: { S: 'eu-central-1' } },
+})
+
+describe('event filter', () => {
+  it.each<FilterPattern>([
+    {},
+    { eventName: ['INSERT'] },
+    { eventName: ['MODIFY', 'INSERT'] },
+    { dynamodb: { NewImage: { shard: { S: [{ prefix: 'p#' }] }, region: { S: ['eu-central-1'] } } } },
+    { dynamodb: { Keys: { sk: { S: [{ suffix: '-' }] } } } },
+    { dynamodb: { NewImage: { expires: { N: [{ exists: false }] } } } },
+    { dynamodb: { NewImage: { shard: { S: [{ exists: true }] } } } },
+    { awsRegion: [{ 'anything-but': ['eu-west-1', 'eu-west-2'] }] },
+    { awsRegion: [{ 'anything-but': { prefix: 'eu-' } }] },
+    { eventName: [{ 'equals-ignore-case': 'insert' }] },
+  ])('%j matches a new pending row', (pattern) => {
+    expect(matchesFilter(record, [pattern])).toBe(true)
+  })
+
+  it.each<FilterPattern>([
+    { eventName: ['REMOVE'] },
+    { eventName: ['INSERT'], awsRegion: ['eu-west-1'] },
+    { dynamodb: { NewImage: { shard: { S: [{ prefix: 'd#' }] } } } },
+    { dynamodb: { OldImage: { shard: { S: [{ prefix: 'p#' }] } } } },
+    { dynamodb: { NewImage: { shard: { S: [{ exists: false }] } } } },
+    { awsRegion: [{ 'anything-but': { suffix: '-1' } }] },
+  ])('%j does not match a new pending row', (pattern) => {
+    expect(matchesFilter(record, [pattern])).toBe(false)
+  })
+
+  it('accepts a record if one of several patterns matches, or if there is no pattern', () => {
+    expect(matchesFilter(record, [{ eventName: ['REMOVE'] }, { eventName: ['INSERT'] }])).toBe(true)
+    expect(matchesFilter(record, [])).toBe(true)
+  })
+
+  it('refuses a rule that it does not support', () => {
+    const pattern = { dynamodb: { NewImage: { due: { N: [{ numeric: ['>', 5] }] } } } }
+    expect(() => checkFilter(pattern as unknown as FilterPattern)).toThrow('filter.dynamodb.NewImage.due.N')
+  })
+})

@@ -1,0 +1,65 @@
+import { describe, expect, it } from 'vitest'
+import { streamRecord } from '../../../../src/testing/lambda/lambda-events.ts'
+import { judgeQueueResponse } from '../../../../src/testing/lambda/queue-source.ts'
+import { judgeStreamResponse, nextStep } from '../../../../src/testing/lambda/stream-batches.ts'
+
+const batch = [8, 9, 10, 11].map((sequence) => streamRecord({ sequence }))
+const report = (...items: unknown[]) => ({ batchItemFailures: items.map((itemIdentifier) => ({ itemIdentifier })) })
+
+describe('a partial batch response', () => {
+  it('names the records or messages that failed, and a stream continues at the lowest number', () => {
+    const [, second, third, fourth] = batch.map(({ dynamodb }) => dynamodb.SequenceNumber)
+    expect(judgeStreamResponse(batch, report(fourth, second, third))).toEqual({ status: 'partial', from: 9n })
+    expect(judgeQueueResponse(['a', 'b', 'c'], report('b'))).toEqual(['a', 'c'])
+  })
+
+  it.each([undefined, null, '', {}, { batchItemFailures: null }, { batchItemFailures: [] }])(
+    'of %j means success',
+    (response) => {
+      expect(judgeStreamResponse(batch, response)).toEqual({ status: 'success' })
+      expect(judgeQueueResponse(['a', 'b'], response)).toEqual(['a', 'b'])
+    },
+  )
+
+  it.each([
+    report(''),
+    report(null),
+    report(123),
+    report('a', 'not in the batch'),
+    { batchItemFailures: [{ id: '1' }] },
+    { batchItemFailures: 'all' },
+    'text',
+    5,
+  ])('of %j fails the whole batch', (response) => {
+    expect(judgeStreamResponse(batch, response)).toEqual({ status: 'failure' })
+    expect(judgeQueueResponse(['a', 'b'], response)).toEqual([])
+  })
+})
+
+describe('a stream batch with two retries allowed', () => {
+  const failure = { status: 'failure' } as const
+  const partial = (from: bigint) => ({ status: 'partial', from }) as const
+  const again = (from: number, retries: number) => [{ records: batch.slice(from), retries }]
+
+  it.each([
+    ['that fails is retried', 0, failure, false, { step: 'retry', attempts: again(0, 1), split: false }],
+    ['that fails partly is retried from there', 1, partial(10n), false, { attempts: again(2, 2), split: false }],
+    ['that fails partly after its last retry loses the rest', 2, partial(10n), false, { records: batch.slice(2) }],
+    [
+      'with bisect, is split after a partial failure, and that is not a retry',
+      2,
+      partial(9n),
+      true,
+      { attempts: again(1, 2), split: true },
+    ],
+    [
+      'with bisect, counts a retry if it makes no progress',
+      1,
+      partial(8n),
+      true,
+      { attempts: again(0, 2), split: false },
+    ],
+  ] as const)('%s', (_, retries, verdict, bisect, step) => {
+    expect(nextStep({ records: batch, retries }, verdict, { maxRetries: 2, bisect })).toMatchObject(step)
+  })
+})

@@ -1,0 +1,92 @@
+import { BatchExecuteStatementCommand, DescribeTableCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
+import { GetQueueAttributesCommand } from '@aws-sdk/client-sqs'
+import { describe, expect, it } from 'vitest'
+import { createFakeDynamo, createFakeSqs, createManualClock } from '../../../../src/testing/index.ts'
+
+describe('the counts of a queue', () => {
+  const setUp = () => {
+    const clock = createManualClock()
+    const { client, queue, queueUrl } = createFakeSqs({ clock })
+    const counts = async () => {
+      const ask = new GetQueueAttributesCommand({ QueueUrl: queueUrl, AttributeNames: ['All'] })
+      const { Attributes = {} } = await client.send(ask)
+      return [Attributes.ApproximateNumberOfMessages, Attributes.ApproximateNumberOfMessagesNotVisible].map(Number)
+    }
+    const send = (MessageBody: string) => queue.accept({ MessageBody, MessageGroupId: MessageBody })
+    return { clock, queue, counts, send }
+  }
+
+  it('are exact by default', async () => {
+    const { counts, send } = setUp()
+    send('a')
+    expect(await counts()).toEqual([1, 0])
+  })
+
+  it('show each change only after the lag, while messages can be received at once', async () => {
+    const { clock, queue, counts, send } = setUp()
+    queue.setCountLag(60_000)
+    send('a')
+    await clock.advance(59_999)
+    expect(await counts()).toEqual([0, 0])
+    expect(queue.receive(1, 900_000)).toHaveLength(1)
+    await clock.advance(1)
+    expect(await counts()).toEqual([1, 0])
+    await clock.advance(60_000)
+    expect(await counts()).toEqual([0, 1])
+  })
+
+  it('stay too high after a purge, until the lag is ended', async () => {
+    const { queue, counts, send } = setUp()
+    send('a')
+    queue.setCountLag(60_000)
+    queue.purge()
+    expect(await counts()).toEqual([1, 0])
+    queue.setCountLag(0)
+    expect(await counts()).toEqual([0, 0])
+  })
+
+  it.each([-1, Number.NaN])('refuse a lag of %d', (ms) => {
+    expect(() => setUp().queue.setCountLag(ms)).toThrow('0 or more')
+  })
+})
+
+it('a single statement is refused with code and message, and the others of its batch are applied', async () => {
+  const { client, table } = createFakeDynamo({
+    failPart: (_action, _part, statement) =>
+      statement?.Statement?.includes('"ledger"') ? { code: 'AccessDenied', message: 'not authorized' } : undefined,
+  })
+  const Statements = ['ledger', 'outbox'].map((name) => ({
+    Statement: `INSERT INTO "${name}" VALUE {'pk': ?, 'sk': ?}`,
+    Parameters: [{ S: 'a' }, { S: 'b' }],
+  }))
+  const { Responses } = await client.send(new BatchExecuteStatementCommand({ Statements }))
+  expect(Responses).toEqual([{ Error: { Code: 'AccessDenied', Message: 'not authorized' } }, {}])
+  expect([table('ledger').items().length, table('outbox').items().length]).toEqual([0, 1])
+})
+
+it('an index cannot be read until it is active', async () => {
+  const { client, table, outboxTable: TableName } = createFakeDynamo()
+  const query = () =>
+    client.send(
+      new QueryCommand({
+        TableName,
+        IndexName: 'pending',
+        KeyConditionExpression: '#shard = :shard',
+        ExpressionAttributeNames: { '#shard': 'shard' },
+        ExpressionAttributeValues: { ':shard': { S: 'p#00' } },
+      }),
+    )
+  const status = async () =>
+    (await client.send(new DescribeTableCommand({ TableName }))).Table?.GlobalSecondaryIndexes?.[0]?.IndexStatus
+  table(TableName).setIndexState('pending', 'creating')
+  await expect(query()).rejects.toThrow('does not have the specified index')
+  table(TableName).setIndexState('pending', 'backfilling')
+  await expect(query()).rejects.toMatchObject({
+    name: 'ValidationException',
+    message: expect.stringContaining('backfilling'),
+  })
+  expect(await status()).toBe('CREATING')
+  table(TableName).setIndexState('pending', 'active')
+  expect([(await query()).Count, await status()]).toEqual([0, 'ACTIVE'])
+  expect(() => table(TableName).setIndexState('other', 'active')).toThrow('has no index other')
+})

@@ -1,0 +1,105 @@
+import { expect, it } from 'vitest'
+import { createManualClock } from '../../../../src/testing/clocks.ts'
+import { createQueueRegistry } from '../../../../src/testing/sqs/local-queue.ts'
+
+/** What `queue-source.test.ts` and the contract of SQS do not show of a queue. */
+function start(name = 'queue.fifo') {
+  const clock = createManualClock()
+  const queue = createQueueRegistry(clock).create(name, { VisibilityTimeout: '30' })
+  for (const MessageBody of ['a1', 'b1', 'a2'])
+    queue.accept({ MessageBody, MessageGroupId: MessageBody.slice(0, 1), MessageDeduplicationId: MessageBody })
+  return { clock, queue, bodies: () => queue.receive(10).map(({ body }) => body) }
+}
+
+it('a group is blocked from its first hidden message on, and the visible messages before it are delivered', async () => {
+  const { clock, queue, bodies } = start()
+  const [a1, a2] = queue.receive(3)
+  queue.accept({ MessageBody: 'a3', MessageGroupId: 'a' })
+  expect(queue.changeVisibility(a1?.handle ?? '', 0)).toBe('ok')
+  expect(bodies()).toEqual(['a1'])
+  expect(queue.changeVisibility(a1?.handle ?? '', 10_000)).toBe('ok')
+  expect(queue.changeVisibility(a2?.handle ?? '', 0)).toBe('ok')
+  await clock.advance(9999)
+  expect(bodies()).toEqual([])
+  await clock.advance(1)
+  expect(bodies()).toEqual(['a1', 'a2', 'a3'])
+})
+
+it('a group that becomes visible again comes after groups that were never received', async () => {
+  const { clock, queue, bodies } = start()
+  queue.receive(1)
+  await clock.advance(30_000)
+  expect(bodies()).toEqual(['b1', 'a1', 'a2'])
+})
+
+it('a purge forgets the deduplication ids', () => {
+  const { queue, bodies } = start()
+  queue.purge()
+  queue.accept({ MessageBody: 'again', MessageGroupId: 'a', MessageDeduplicationId: 'a1' })
+  expect(bodies()).toEqual(['again'])
+})
+
+it('a standard queue hides a message again after its visibility timeout has ended', async () => {
+  const { clock, queue, bodies } = start('queue')
+  const [a1] = queue.receive(1)
+  await clock.advance(30_000)
+  expect(queue.changeVisibility(a1?.handle ?? '', 1000)).toBe('ok')
+  expect(bodies()).toEqual(['b1', 'a2'])
+})
+
+it('a receipt handle expires with the visibility timeout, and a later receive does not make it valid again', async () => {
+  const { clock, queue } = start()
+  const firstReceivedAt = clock.now()
+  const handle = queue.receive(1)[0]?.handle ?? ''
+  await clock.advance(30_000)
+  const isExpired = () =>
+    expect([queue.delete(handle), queue.changeVisibility(handle, 0)]).toEqual(['expired', 'expired'])
+  isExpired()
+  expect(queue.receive(2)).toMatchObject([{ body: 'b1' }, { body: 'a1', receiveCount: 2, firstReceivedAt }])
+  isExpired()
+})
+
+it('a message can be hidden for at most twelve hours', async () => {
+  const { clock, queue } = start()
+  const handle = queue.receive(1)[0]?.handle ?? ''
+  await clock.advance(1)
+  expect(queue.changeVisibility(handle, 12 * 3_600_000)).toBe('too-long')
+  expect(queue.changeVisibility(handle, 12 * 3_600_000 - 1)).toBe('ok')
+})
+
+it('a delayed message does not block the messages before it', () => {
+  const { queue, bodies } = start()
+  queue.accept({ MessageBody: 'a3', MessageGroupId: 'a', DelaySeconds: 5 })
+  expect(bodies()).toEqual(['a1', 'a2', 'b1'])
+  expect(queue.depth()).toEqual({ visible: 0, invisible: 3, delayed: 1 })
+  queue.purge()
+  expect(queue.depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
+})
+
+it('messages of a standard queue are independent, and an old handle can still delete them', async () => {
+  const { clock, queue, bodies } = start('queue')
+  const [a1] = queue.receive(1)
+  expect(bodies()).toEqual(['b1', 'a2'])
+  await clock.advance(30_005)
+  expect(queue.delete(a1?.handle ?? '')).toBe('ok')
+  expect(queue.depth()).toEqual({ visible: 2, invisible: 0, delayed: 0 })
+})
+
+it('messages are deleted when a retention that was set ends, whether they are hidden or visible', async () => {
+  const { clock, queue, bodies } = start()
+  queue.setAttributes({ MessageRetentionPeriod: '60' })
+  const [a1] = queue.receive(1, 3_600_000)
+  await clock.advance(59_999)
+  queue.accept({ MessageBody: 'a3', MessageGroupId: 'a' })
+  expect(queue.depth()).toEqual({ visible: 3, invisible: 1, delayed: 0 })
+  await clock.advance(1)
+  expect(queue.depth()).toEqual({ visible: 1, invisible: 0, delayed: 0 })
+  expect(queue.delete(a1?.handle ?? '')).toBe('expired')
+  expect(bodies()).toEqual(['a3'])
+})
+
+it('without a retention that was set, a test can skip weeks', async () => {
+  const { clock, bodies } = start()
+  await clock.advance(40 * 86_400_000)
+  expect(bodies()).toEqual(['a1', 'a2', 'b1'])
+})
