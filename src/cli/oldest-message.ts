@@ -3,7 +3,7 @@ import { systemClock } from '../base/clock.ts'
 import { isFifo } from '../base/options.ts'
 import { STUCK } from '../deployment/deployed-settings.ts'
 import type { Environment } from '../deployment/settings.ts'
-import { queueName } from '../ops/sqs-queues.ts'
+import { queueName } from '../ops/store/sqs-queues.ts'
 import type { OutboxSystem } from '../ops/system.ts'
 import { withTimeout } from './client-settings.ts'
 

@@ -1,5 +1,5 @@
-import { progressText } from '../ops/inspect/owed.ts'
-import type { GroupEvent, GroupView } from '../ops/inspect/show-group.ts'
+import type { GroupEvent, GroupView } from '../ops/show/show-group.ts'
+import { progressText } from '../ops/wiring/owed.ts'
 import { count, groupText, shellWord, time } from '../ops/words.ts'
 import { type Field, renderEntries, renderFields, renderLines, renderUnchecked } from './render.ts'
 

@@ -1,6 +1,6 @@
 import Table from 'cli-table3'
 import { pagesOf } from '../base/pages.ts'
-import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
+import type { ScanEstimate } from '../ops/store/scan.ts'
 import type { MaybeUnchecked } from '../ops/unchecked.ts'
 import { scanText } from '../ops/words.ts'
 import type { Io } from './io.ts'

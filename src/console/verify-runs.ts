@@ -1,5 +1,5 @@
 import { checkOptions, given, inRange, invalidSetting } from '../base/options.ts'
-import type { ScanEstimate } from '../ops/inspect/list-rows.ts'
+import type { ScanEstimate } from '../ops/store/scan.ts'
 import type { CheckedSystem } from '../ops/system.ts'
 import { AFTER_SECONDS } from '../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../ops/verify/verify.ts'

@@ -1,6 +1,6 @@
 import type { OpenState, State } from '../ledger/state.ts'
 import type { RowState } from '../table/row.ts'
-import type { RowSummary } from './inspect/row-summary.ts'
+import type { RowSummary } from './row-summary.ts'
 
 /*
  * The one name of each state, for everything that a person reads. docs/concepts.md explains them. Results and stored

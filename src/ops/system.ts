@@ -6,7 +6,6 @@ import { isHandlerList } from '../deployment/declaration.ts'
 import { checkName } from '../event/validate.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { workerShards } from '../table/row.ts'
-import { type DeadLetterQueue, queueName } from './sqs-queues.ts'
 
 /** The resources of a deployed consumer. Several consumers can share a ledger or a queue. */
 export type ConsumerResources = {
@@ -97,12 +96,6 @@ function checkConsumer(path: string, consumer: ConsumerResources): void {
     throw invalidSetting(`${path}.handlers`, 'must be a list of names such as "shipping/ship"')
 }
 
-/** The dead-letter queues of all consumers, without duplicates. */
-export function deadLetterQueues({ sqs, consumers }: OutboxSystem): readonly DeadLetterQueue[] {
-  const pairs = new Map(consumers.map(({ deadLetterQueueUrl, queueUrl }) => [deadLetterQueueUrl, queueUrl]))
-  return [...pairs].map(([deadLetterQueueUrl, queueUrl]) => ({ client: sqs, queueUrl, deadLetterQueueUrl }))
-}
-
 /** The shards in which rows of `workerSources` wait. */
 export function knownWorkerShards({ workerSources = [] }: OutboxSystem): readonly string[] {
   return workerSources.flatMap(workerShards)
@@ -121,17 +114,4 @@ export function ledgerNamed({ dynamo, clock }: CheckedSystem, tableName: string)
 /** Whether `name` is this handler, or its consumer. */
 export function covers(name: string, handler: string): boolean {
   return handler === name || handler.startsWith(`${name}/`)
-}
-
-/** The consumer that runs a handler. `queue`: the name of the queue that its message came from, if that is known. */
-export function consumerOf(
-  { consumers }: OutboxSystem,
-  { ledger, name, queue }: { readonly ledger: LedgerTable; readonly name: string; readonly queue?: string },
-): ConsumerResources | undefined {
-  const sharing = consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
-  return (
-    sharing.find(({ queueUrl }) => queueName(queueUrl) === queue) ??
-    sharing.find((consumer) => covers(consumer.name, name)) ??
-    (queue === undefined && sharing.length === 1 ? sharing[0] : undefined)
-  )
 }

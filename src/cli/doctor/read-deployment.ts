@@ -20,7 +20,7 @@ import type {
   TableFacts,
   Unchecked,
 } from '../../ops/doctor/deployment.ts'
-import { readPulse } from '../../ops/inspect/status.ts'
+import { readPulse } from '../../ops/status/status.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
 import { describeIndex, describeKeys } from '../../table/definition.ts'
 import { createLambdaClient } from './lambda-client.ts'

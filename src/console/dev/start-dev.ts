@@ -1,6 +1,6 @@
 import { parse, resolve } from 'node:path'
 import { CONSUMERS_VARIABLE } from '../../deployment/settings.ts'
-import { readDeadLetter } from '../../ops/dead-letters/read-copy.ts'
+import { readDeadLetter } from '../../ops/letters/read-copy.ts'
 import { createOutbox } from '../../outbox/create-outbox.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import type { AppTables } from '../../testing/dynamodb/app-tables.ts'

@@ -1,8 +1,8 @@
 import { useSignal } from '@preact/signals'
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import type { Names } from '../../ops/dead-letters/dead-item.ts'
-import type { GroupRef } from '../../ops/forget/select.ts'
+import type { GroupRef } from '../../ops/find/find-event.ts'
+import type { Names } from '../../ops/letters/dead-item.ts'
 import { shellWord } from '../../ops/words.ts'
 import type { About } from '../api.ts'
 

@@ -1,5 +1,5 @@
-import type { Concern } from '../../ops/inspect/concern.ts'
-import { readStatus } from '../../ops/inspect/status.ts'
+import type { Concern } from '../../ops/concern.ts'
+import { readStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
 import type { Answers, DevTools } from '../api.ts'

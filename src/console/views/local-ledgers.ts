@@ -1,5 +1,5 @@
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { scanLedger } from '../../ops/ledger/open-lists.ts'
+import { scanLedger } from '../../ops/store/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 
 /** Reads all rows of all ledgers. Only for `dev`, where a scan costs nothing. */

@@ -1,7 +1,7 @@
-import { answersTo, checkReceiver } from '../handler-names.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { readDeployed } from '../wiring.ts'
+import { answersTo, checkReceiver } from '../wiring/handler-names.ts'
+import { readDeployed } from '../wiring/wiring.ts'
 
 /** Checks the new name of a redrive in the consumer whose queue gets the letters. See {@link checkReceiver}. */
 export async function checkNewName(

@@ -2,9 +2,9 @@ import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { pagesOf } from '../../base/pages.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, keyText, type RowKey } from '../../table/row.ts'
-import { type IndexedRow, indexedRows, readSummaries } from '../dynamo-outbox-rows.ts'
-import type { RowSummary } from '../inspect/row-summary.ts'
 import { wrongCursor } from '../paging.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { type IndexedRow, indexedRows, readSummaries } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
 
 const SHARDS_AT_ONCE = 4

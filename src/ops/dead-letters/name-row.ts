@@ -1,14 +1,14 @@
 import { HANDLER } from '../../base/options.ts'
 import { isGivenUp } from '../../ledger/state.ts'
-import { readRow } from '../dynamo-outbox-rows.ts'
-import { eventIdOf, mayHaveOtherId } from '../inspect/find-event.ts'
-import type { RowSummary } from '../inspect/row-summary.ts'
-import { readEverywhere } from '../ledger/read-event.ts'
+import { eventIdOf, mayHaveOtherId } from '../find/find-event.ts'
+import { type DeadItem, rowItem } from '../letters/dead-item.ts'
+import type { Selection } from '../letters/selection.ts'
+import type { RowSummary } from '../row-summary.ts'
 import { valuesOf } from '../several.ts'
+import { readRow } from '../store/dynamo-outbox-rows.ts'
+import { readEverywhere } from '../store/read-event.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { type DeadItem, rowItem } from './dead-item.ts'
-import type { Selection } from './selection.ts'
 
 type Selecting = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: Unchecked }
 

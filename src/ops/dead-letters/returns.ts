@@ -1,6 +1,6 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { sha256 } from '../../event/event.ts'
-import { readDeadLetter } from './read-copy.ts'
+import { readDeadLetter } from '../letters/read-copy.ts'
 
 /** The messages that this pass has sent back to their queue, and that became dead letters again. */
 type Returns = { readonly has: (message: Message) => boolean; readonly add: (message: Message) => void }

@@ -1,9 +1,9 @@
 import { errorName } from '../../base/errors.ts'
 import { PACKAGE_VERSION } from '../../base/version.ts'
 import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
-import { readHeartbeats } from '../dynamo-outbox-rows.ts'
+import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
-import { readDeployed } from '../wiring.ts'
+import { readDeployed } from '../wiring/wiring.ts'
 
 /** The first version that records itself. */
 export const FIRST_RECORDED = '0.2.0'

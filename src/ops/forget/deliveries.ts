@@ -2,12 +2,12 @@ import { batchRead } from '../../aws/batch-read.ts'
 import { keyOf } from '../../table/read-row.ts'
 import { itemKey, keyText } from '../../table/row.ts'
 import { queueHash, readSent, type Sent } from '../../table/sent.ts'
-import { handlersOf, hasHandler, typesIn } from '../handler-names.ts'
-import type { FoundEvent } from '../inspect/find-event.ts'
-import { openEntries } from '../ledger/open-lists.ts'
+import type { FoundEvent } from '../find/find-event.ts'
+import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { readWiring, type WiredConsumer, type Wiring } from '../wiring.ts'
+import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
+import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
 
 /*
  * A consumer that has no ledger row of an event may still have it in its queue, or may never have needed it. These

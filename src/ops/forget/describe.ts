@@ -2,8 +2,8 @@ import { given } from '../../base/options.ts'
 import type { Handling } from '../../ledger/handlings.ts'
 import { isGivenUp, type State, stateOf } from '../../ledger/state.ts'
 import type { RowState } from '../../table/row.ts'
-import { type Names, namesOf } from '../dead-letters/dead-item.ts'
-import type { FoundEvent } from '../inspect/find-event.ts'
+import type { FoundEvent } from '../find/find-event.ts'
+import { type Names, namesOf } from '../letters/dead-item.ts'
 import { isUndelivered } from './erase.ts'
 
 /** An event as it was before the call. */

@@ -1,15 +1,20 @@
-import { groupRows, readRow } from '../dynamo-outbox-rows.ts'
-import { readCauses, walkEffects } from '../inspect/chain.ts'
-import { type EventRef, eventOfRow, type FoundEvent, findEvent, hasNames, readKnown } from '../inspect/find-event.ts'
-import { type Known, type Search, searchLedgers, searchQueues } from '../inspect/search.ts'
-import { countMessages } from '../sqs-queues.ts'
-import { type CheckedSystem, deadLetterQueues } from '../system.ts'
+import { readCauses, walkEffects } from '../find/chain.ts'
+import {
+  type EventRef,
+  eventOfRow,
+  type FoundEvent,
+  findEvent,
+  type GroupRef,
+  hasNames,
+  readKnown,
+} from '../find/find-event.ts'
+import { type Known, type Search, searchLedgers, searchQueues } from '../find/search.ts'
+import { groupRows, readRow } from '../store/dynamo-outbox-rows.ts'
+import { countMessages, deadLetterQueues } from '../store/sqs-queues.ts'
+import type { CheckedSystem } from '../system.ts'
 import { findReplaced } from './dynamo-replaced.ts'
 
 /* Which events a call of `forget` names, and which are related to them. */
-
-/** Names all events of a group. */
-export type GroupRef = { readonly source: string; readonly group: string; readonly sequence?: never }
 
 /** `sequence: undefined` is a mistake, and must not select a whole group. */
 export function isGroup(ref: EventRef | GroupRef): ref is GroupRef {

@@ -1,9 +1,9 @@
 import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting } from '../../base/options.ts'
-import { answersTo, consumerPart, didYouMean, handlersOf } from '../handler-names.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { readDeployed, type WiredConsumer } from '../wiring.ts'
+import { answersTo, consumerPart, didYouMean, handlersOf } from '../wiring/handler-names.ts'
+import { readDeployed, type WiredConsumer } from '../wiring/wiring.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**

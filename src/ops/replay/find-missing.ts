@@ -1,10 +1,11 @@
 import { OutboxError } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
 import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/state.ts'
-import { lastWith, typesIn, WHY_UNKNOWN } from '../handler-names.ts'
+import { firstDelivery, identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import type { WiredConsumer } from '../wiring.ts'
+import { lastWith, typesIn, WHY_UNKNOWN } from '../wiring/handler-names.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type Choice, type Choose, takerOf } from './choose-handlers.ts'
 import { readHorizon } from './dynamo-horizon.ts'
 import { formerNames, renameWarning } from './former-names.ts'
@@ -12,7 +13,6 @@ import { readLedgerMemory } from './ledger-memory.ts'
 import { type Doubts, watchDoubts } from './missing-doubts.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
-import { firstDelivery, identityOf } from './select-row.ts'
 
 /** Warns of handlers that may have been renamed within the selected time. */
 export function renameWarnings(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly string[] {

@@ -1,6 +1,6 @@
 import { handlerNames } from '../../deployment/declaration.ts'
-import { handlersOf, hasHandler, lastWith, typesIn } from '../handler-names.ts'
-import type { WiredConsumer } from '../wiring.ts'
+import { handlersOf, hasHandler, lastWith, typesIn } from '../wiring/handler-names.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
 import { ranUntil } from './ledger-memory.ts'
 
 /** A handler that `name` may have replaced. `until`: when it may have run for the last time, in ms since 1970. */

@@ -1,6 +1,6 @@
 import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
 import { readMemory } from '../../ledger/dynamo-reads.ts'
-import type { WiredConsumer } from '../wiring.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
 
 /** Whether the ledger may have forgotten an event that was first delivered at this time, in ms since 1970. */
 export type IsForgotten = (deliveredAt: number) => boolean

@@ -4,7 +4,7 @@ import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { stateOf, wasHandled } from '../../ledger/state.ts'
 import type { PendingRow } from '../../table/read-row.ts'
-import { eventIn, identityOf } from './select-row.ts'
+import { eventIn, identityOf } from '../store/row-event.ts'
 
 /** What the ledger has about an event for one handler. */
 export type HandlerRow = {

@@ -1,7 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
-import { openEntries } from '../ledger/open-lists.ts'
 import { anyOf } from '../several.ts'
+import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { groupText } from '../words.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'

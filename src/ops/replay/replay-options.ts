@@ -1,10 +1,10 @@
 import { checkOptions, HANDLER, inRange, invalidSetting } from '../../base/options.ts'
 import { type Event, sha256 } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
-import type { ScanConsent } from '../inspect/list-rows.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { checkSeveral, type Several, valuesOf } from '../several.ts'
+import type { ScanConsent } from '../store/scan.ts'
 import type { CheckedSystem } from '../system.ts'
 
 export type ReplayOptions = ProgressOptions &

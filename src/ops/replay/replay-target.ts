@@ -8,10 +8,10 @@ import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import { createPause, createSender } from '../../relay/sender.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { keyText } from '../../table/row.ts'
+import { eventIn } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { ReplayRecord } from './dynamo-replay-record.ts'
 import type { ReplayOptions } from './replay-options.ts'
-import { eventIn } from './select-row.ts'
 
 /** Sends one event of a replay. False if the event is refused. */
 export type Send = (row: PendingRow, handlers: readonly string[]) => Promise<boolean>

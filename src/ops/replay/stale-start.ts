@@ -1,8 +1,8 @@
 import { numberOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS, rowState } from '../../table/row.ts'
-import { readHeartbeats } from '../dynamo-outbox-rows.ts'
+import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
+import { isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import { isDiscarded } from './select-row.ts'
 
 /**
  * Returns a function that tells whether later rows of a row's group may be gone already. A replay that began with such a

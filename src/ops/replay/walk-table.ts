@@ -4,10 +4,11 @@ import { createDynamoRowStore } from '../../engine/dynamo-row-store.ts'
 import { formatSequence, SEQUENCE_DIGITS } from '../../event/event.ts'
 import { keyOf, numberOf, type PendingRow, type RowImage } from '../../table/read-row.ts'
 import { groupKey, isOrderedKey, itemKey, keyText, type RowKey } from '../../table/row.ts'
-import { scanItems } from '../dynamo-outbox-rows.ts'
+import { scanItems } from '../store/dynamo-outbox-rows.ts'
+import { deliveredRow, type LeftReason } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'
-import { deliveredRow, isSelected, type LeftReason } from './select-row.ts'
+import { isSelected } from './select-row.ts'
 import { createStaleCheck } from './stale-start.ts'
 
 /** How far a replay has come. A lane is a group, or one row without a group. */

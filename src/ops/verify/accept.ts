@@ -1,10 +1,10 @@
 import { writeAcceptance } from '../../ledger/dynamo-accounts.ts'
 import type { HistoryEntry } from '../../table/history.ts'
-import { queueName } from '../sqs-queues.ts'
+import { queueName } from '../store/sqs-queues.ts'
+import { judgeDelivery, openHandlers, takers } from '../wiring/judge.ts'
 import type { Check, Loss } from './check.ts'
 import type { KeptEvent } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
-import { judgeDelivery, openHandlers, takers } from './judge.ts'
 import { createReader, isAccepted } from './look-up.ts'
 
 /** Notes that an operator has accepted a loss. It closes no row, so the event still runs if it was only late. */

@@ -3,14 +3,14 @@ import { eachAtOnce } from '../../base/pool.ts'
 import { placeInHold, stateOf } from '../../ledger/state.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
-import { typesIn } from '../handler-names.ts'
 import { isDenied } from '../unchecked.ts'
+import { typesIn } from '../wiring/handler-names.ts'
+import { currentOf, judgeDelivery, type Times, type Trace, takers } from '../wiring/judge.ts'
+import { deniedText, type Recipient } from '../wiring/recipients.ts'
 import { type Check, type Loss, tracesOf } from './check.ts'
 import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
 import { addOvertaken, addUnaccounted, addUnknown, type Tally } from './findings.ts'
-import { currentOf, judgeDelivery, type Times, type Trace, takers } from './judge.ts'
 import { createReader, glance, isAccepted, READS_AT_ONCE, type Reader, type ReadTrace } from './look-up.ts'
-import { deniedText, type Recipient } from './recipients.ts'
 
 /** What the earlier events of the group in progress mean for the later ones. Consumers are named by their queue. */
 export type Lane = {

@@ -1,10 +1,10 @@
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
+import type { Times } from '../wiring/judge.ts'
+import { type Recipient, type Recipients, readRecipients } from '../wiring/recipients.ts'
 import type { KeptEvent } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
-import type { Times } from './judge.ts'
 import { createQueueCheck, type IsBehind, type ReadTrace } from './look-up.ts'
-import { type Recipient, type Recipients, readRecipients } from './recipients.ts'
 
 export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: 21_600, unit: 'seconds' }
 

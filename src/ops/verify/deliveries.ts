@@ -3,24 +3,11 @@ import { type Event, uniqueId } from '../../event/event.ts'
 import { keyOf, numberOf, type RowImage, textOf, textsOf } from '../../table/read-row.ts'
 import { type RowKey, rowNames, rowState } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
-import { deliveredRow, eventIn, firstDelivery, isDiscarded } from '../replay/select-row.ts'
+import { deliveredRow, eventIn, firstDelivery, isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import { currentOf, type SentEvent, seenSince, type Times } from './judge.ts'
-import type { Recipient, Recipients } from './recipients.ts'
-
-/**
- * Why a delivery cannot be followed. `other-destination`: a bus, or a queue of no consumer of the system. `not-recorded`:
- * its row does not say where it was sent. `too-old`: the ledger may have forgotten it. `decoded`: only the consumer's
- * `decode` knows its id and type. `ignored`: one version ignores its type, and another one handles it.
- */
-export type UnknownReason =
-  | 'other-destination'
-  | 'not-recorded'
-  | 'except'
-  | 'denied'
-  | 'too-old'
-  | 'decoded'
-  | 'ignored'
+import type { SentEvent, Times } from '../wiring/judge.ts'
+import type { Recipient, Recipients } from '../wiring/recipients.ts'
+import { type UnknownReason, whyUnknown } from '../wiring/recipients.ts'
 
 /** An event of the outbox table, without its data. */
 export type KeptEvent = SentEvent &
@@ -88,14 +75,4 @@ function keptEvent(image: RowImage, key: RowKey): KeptEvent | undefined {
     expires: (numberOf(image['expires']) ?? Number.POSITIVE_INFINITY) * 1000,
     ...given({ group, sequence, life }),
   }
-}
-
-/** Why the ledger of a consumer cannot say what became of an event. Undefined if it can. */
-export function whyUnknown(
-  { first }: Pick<SentEvent, 'first'>,
-  recipient: Recipient,
-  now: number,
-): UnknownReason | undefined {
-  if ([...seenSince(recipient, first), ...currentOf(recipient)].some(({ decodeFirst }) => decodeFirst)) return 'decoded'
-  return recipient.manifests.some(({ keepSeconds }) => now - first > keepSeconds * 1000) ? 'too-old' : undefined
 }

@@ -1,6 +1,6 @@
 import { given } from '../../base/options.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
-import type { UnknownReason } from './deliveries.ts'
+import type { UnknownReason } from '../wiring/recipients.ts'
 
 /** An event that handlers of a consumer still owe. */
 export type UnaccountedEvent = {

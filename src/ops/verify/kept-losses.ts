@@ -1,11 +1,11 @@
 import { given } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
+import type { Recipient } from '../wiring/recipients.ts'
 import { type EarlierLoss, stillLost } from './accept.ts'
 import type { Check, Loss } from './check.ts'
 import type { KeptEvent } from './deliveries.ts'
 import { MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { READS_AT_ONCE } from './look-up.ts'
-import type { Recipient } from './recipients.ts'
 
 /** A loss as the verifier remembers it. It has no key, group or data, so `forget` need not look here. */
 export type KeptLoss = EarlierLoss & {

@@ -2,15 +2,23 @@ import { isFifo } from '../../base/options.ts'
 import { sourcedId } from '../../event/event.ts'
 import { glanceAtRows, type HoldHead, readAcceptance, readHoldHead } from '../../ledger/dynamo-accounts.ts'
 import { type Handling, readEvent } from '../../ledger/handlings.ts'
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { groupHash } from '../../ledger/open-index.ts'
 import { isActive, isDone, placeInHold } from '../../ledger/state.ts'
-import { openEntries } from '../ledger/open-lists.ts'
-import { queueName } from '../sqs-queues.ts'
+import { openEntries } from '../store/open-lists.ts'
+import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import {
+  currentOf,
+  type Identity,
+  isOf,
+  judgeOpen,
+  seenSince,
+  type Times,
+  type Trace,
+  takers,
+} from '../wiring/judge.ts'
+import type { Recipient } from '../wiring/recipients.ts'
 import type { KeptEvent } from './deliveries.ts'
-import { currentOf, judgeOpen, seenSince, type Times, type Trace, takers } from './judge.ts'
-import type { Recipient } from './recipients.ts'
 
 /* The reads of `verify` in a ledger. They reject with the errors of the AWS SDK. */
 
@@ -39,14 +47,6 @@ export async function glance(
       .filter(([event, own]) => own.every((row) => isDone(row) && isOf(event, row)))
       .map(([event, own]) => [event, own.map((row) => ({ name: row.name, row }))]),
   )
-}
-
-type Identity = Pick<KeptEvent, 'id'> & Partial<Pick<KeptEvent, 'ownId' | 'source' | 'life'>>
-
-/** An event of another source may have the same id, and an earlier event may have had the same hashed id. */
-export function isOf({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
-  const isSameSource = source === undefined || (row.event?.source ?? source) === source
-  return isSameSource && (life === undefined || (row.round ?? life) >= life)
 }
 
 /** Reads for one consumer. What it remembers gets old, so create a new one for each page. */

@@ -1,11 +1,11 @@
 import { VERIFIER } from '../../deployment/deployed-settings.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
+import { deniedText } from '../wiring/recipients.ts'
 import { type Check, openCheck } from './check.ts'
 import { readVerifierState, type StoredState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
 import { findingsOf } from './findings.ts'
 import { collectLosses, hasExpired, mergeLosses, noLosses, stillOpen, totalOf } from './kept-losses.ts'
 import { beginPass, continuePass } from './pass.ts'
-import { deniedText } from './recipients.ts'
 
 export type VerifierRun = {
   /** No step begins after this time, in ms since 1970. */

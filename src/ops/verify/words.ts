@@ -1,5 +1,5 @@
+import type { UnknownReason } from '../wiring/recipients.ts'
 import { count, shellWord } from '../words.ts'
-import type { UnknownReason } from './deliveries.ts'
 import type { Findings, OvertakenGroup } from './findings.ts'
 import type { UnrepairedReason } from './repair.ts'
 import type { VerifyResult } from './verify.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { type Pulse, readPulse } from '../../../src/ops/inspect/status.ts'
+import { type Pulse, readPulse } from '../../../src/ops/status/status.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { awsError } from '../../support/faults.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'

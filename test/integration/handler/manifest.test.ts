@@ -3,7 +3,7 @@ import { type Handler, on, permanentError } from '../../../src/consumer/index.ts
 import { readManifests } from '../../../src/ledger/dynamo-manifests.ts'
 import { replay } from '../../../src/ops/index.ts'
 import { checkSystem, type OutboxSystem } from '../../../src/ops/system.ts'
-import { readWiring } from '../../../src/ops/wiring.ts'
+import { readWiring } from '../../../src/ops/wiring/wiring.ts'
 import { rowOf } from '../../model/stage/edges.ts'
 import type { Fault } from '../../model/stage/faults.ts'
 import { MINUTE, openSite, type Runner } from '../../model/stage/site.ts'

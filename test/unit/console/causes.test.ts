@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import { findCauses } from '../../../src/console/views/causes.ts'
-import type { Concern } from '../../../src/ops/inspect/concern.ts'
-import { judgeStatus } from '../../../src/ops/inspect/concerns.ts'
-import type { HandlerStatus } from '../../../src/ops/inspect/failures.ts'
-import type { StatusFacts } from '../../../src/ops/inspect/status-facts.ts'
+import type { Concern } from '../../../src/ops/concern.ts'
+import { judgeStatus } from '../../../src/ops/status/concerns.ts'
+import type { HandlerStatus } from '../../../src/ops/status/failures.ts'
+import type { StatusFacts } from '../../../src/ops/status/status-facts.ts'
 
 const at = 1_800_000_000_000
 const HOUR = 3_600_000

@@ -1,5 +1,5 @@
 import { useLocation } from 'preact-iso/router'
-import type { GroupEvent } from '../../../ops/inspect/show-group.ts'
+import type { GroupEvent } from '../../../ops/show/show-group.ts'
 import { Act, EventLink, Failure, groupAddress, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 

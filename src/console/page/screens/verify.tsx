@@ -1,6 +1,6 @@
 import { useSignal } from '@preact/signals'
 import { useContext, useEffect } from 'preact/hooks'
-import type { ScanEstimate } from '../../../ops/inspect/list-rows.ts'
+import type { ScanEstimate } from '../../../ops/store/scan.ts'
 import { count, duration, scanText } from '../../../ops/words.ts'
 import type { VerifyRun } from '../../verify-runs.ts'
 import { Act, Failure, useAbout } from '../parts.tsx'

@@ -1,5 +1,5 @@
-import type { Verified } from '../../../ops/inspect/verified.ts'
 import { COUNT_NAMES } from '../../../ops/state-names.ts'
+import type { Verified } from '../../../ops/status/verified.ts'
 import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import { deliveries, skippedTexts, unknownTexts, unrepairedTexts } from '../../../ops/verify/words.ts'

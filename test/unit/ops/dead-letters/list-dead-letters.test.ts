@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { type DeadItem, failureKind } from '../../../../src/ops/dead-letters/dead-item.ts'
 import { groupDeadLetters } from '../../../../src/ops/dead-letters/list-dead-letters.ts'
+import { type DeadItem, failureKind } from '../../../../src/ops/letters/dead-item.ts'
 
 describe('failureKind', () => {
   it.each([

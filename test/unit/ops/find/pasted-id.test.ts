@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { spellingsOf, splitIds } from '../../../../src/ops/inspect/pasted-id.ts'
+import { spellingsOf, splitIds } from '../../../../src/ops/find/pasted-id.ts'
 
 const ID = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
 const OTHER = ID.replace('3f', '4e')

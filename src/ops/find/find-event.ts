@@ -1,0 +1,237 @@
+import { OutboxError } from '../../base/errors.ts'
+import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
+import { readContent } from '../../consumer/message.ts'
+import { uniqueId } from '../../event/event.ts'
+import type { LedgerEvent } from '../../ledger/handlings.ts'
+import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
+import { isDead } from '../../ledger/state.ts'
+import { type RowKey, type RowNames, rowKey } from '../../table/row.ts'
+import type { Copy } from '../letters/judge-copy.ts'
+import { readDeadLetter } from '../letters/read-copy.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { type FoundRow, readKeptId, readRow } from '../store/dynamo-outbox-rows.ts'
+import { readEverywhere, readNamed, type StoredEvent } from '../store/read-event.ts'
+import type { CheckedSystem } from '../system.ts'
+import { shellWord } from '../words.ts'
+import {
+  type Known,
+  type Search,
+  type SearchOptions,
+  searchIndex,
+  searchLedgers,
+  searchOutbox,
+  searchQueues,
+} from './search.ts'
+
+/**
+ * Names an event by its id, by its source and key, or by its place in a group. Unless `exact` is set, the key can also
+ * be "group sequence". That short form is refused if it fits two events.
+ */
+export type EventRef =
+  | { readonly id: string }
+  | { readonly source: string; readonly key: string; readonly exact?: boolean }
+  | { readonly source: string; readonly group: string; readonly sequence: number }
+
+type NamedRef = Exclude<EventRef, { readonly id: string }>
+
+/** What a search has found of one event. */
+export type FoundEvent = StoredEvent & {
+  /** Whether the outbox may have a row of it that only a scan would find. */
+  readonly needsScan: boolean
+  /** Its messages in the dead-letter queues, if those were read. */
+  readonly copies?: readonly Copy[] | undefined
+}
+
+/** Throws `INVALID_SETTING` if the reference is incomplete. */
+export function checkRef(owner: string, ref: EventRef): void {
+  const { id, source, key, group, sequence } = Object(ref)
+  const named =
+    group === undefined
+      ? ({ source: true, key: true, exact: true } as const)
+      : ({ source: true, group: true, sequence: true } as const)
+  checkOptions(owner, ref, id === undefined ? named : { id: true })
+  const isPlace = isText(group) && Number.isSafeInteger(sequence) && sequence >= 0
+  if (!isText(id) && !(isText(source) && (isText(key) || isPlace)))
+    throw invalidSetting(owner, 'must be an event id, a source and a key, or a source, a group and a sequence')
+  if (Buffer.byteLength(`${source}${key ?? group}`) > MAX_NAME_BYTES)
+    throw invalidSetting(owner, 'must name an event with a shorter source, key or group')
+}
+
+/** Longer names do not fit into the key of a row. */
+const MAX_NAME_BYTES = 1536
+
+/** The id of the event in the ledger and in the dead-letter queues. A foreign row may have a different id. */
+export function eventIdOf({
+  summary,
+  body = '',
+}: Pick<FoundRow, 'body'> & { readonly summary: Pick<RowSummary, 'id'> }): string {
+  const decoded = readContent(body)
+  return decoded.ok ? uniqueId(decoded.event) : summary.id
+}
+
+/** A UUID is the same in every table. The ledger puts the source before any other id. */
+export function mayHaveOtherId({ id = '' }: { readonly id?: string }): boolean {
+  return !/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id)
+}
+
+const NAMED = 5
+
+/** The id that all candidates have. Throws `INVALID_SETTING` if they are several events. */
+export function onlyId(candidates: readonly Known[], what: string, advice: string): string | undefined {
+  const ids = [...new Set(candidates.map(({ id }) => id))]
+  if (ids.length <= 1) return ids[0]
+  const list = `${ids.slice(0, NAMED).map(shellWord).join(', ')}${ids.length > NAMED ? ', …' : ''}`
+  throw new OutboxError('INVALID_SETTING', `${ids.length} events ${what}: ${list}. ${advice}.`)
+}
+
+/** Finds only the row of an event. By its names, that takes a few reads. */
+export async function findRow(system: CheckedSystem, ref: EventRef, how: SearchOptions): Promise<FoundRow | undefined> {
+  if ('id' in ref) return (await findEvent(system, ref, { ...how, unchecked: new Set() }))?.row
+  const rows = await Promise.all(readingsOf(ref).map((names) => readRow(system, rowKey(names))))
+  onlyId(
+    rows.flatMap((row) => row?.summary ?? []),
+    ...AMBIGUOUS,
+  )
+  return rows.find((row) => row !== undefined)
+}
+
+const AMBIGUOUS = ['have this name', 'Use an id, or --key, or --group with --sequence'] as const
+
+/**
+ * Finds an event. A ledger row leads to the outbox row, and the other way round. Only what neither has is searched.
+ * Undefined if names lead to no id. An id is returned even if nothing is known about it.
+ */
+export async function findEvent(system: CheckedSystem, ref: EventRef, search: Search): Promise<FoundEvent | undefined> {
+  if ('id' in ref) return findById(system, ref.id, search)
+  const readings = readingsOf(ref)
+  const found = (await Promise.all(readings.map((names) => findByNames(system, names, search)))).flat()
+  if (found.length === 0) {
+    const copies = await searchQueues(system, (known) => readings.some((names) => hasNames(known, names)), search)
+    const id = onlyId(
+      copies.map(({ letter }) => letter),
+      ...AMBIGUOUS,
+    )
+    return id === undefined ? undefined : { ...(await readKnown(system, id, namesIn(copies))), copies }
+  }
+  onlyId(found, ...AMBIGUOUS)
+  const [event] = found
+  return event?.needsScan ? findById(system, event.id, search) : event
+}
+
+/** `orders 7` is a key, or sequence 7 in the group `orders`. */
+function readingsOf(ref: NamedRef): readonly RowNames[] {
+  if (!('key' in ref)) return [ref]
+  const { source, key, exact } = ref
+  const [, group, digits] = /^(.+) (\d+)$/s.exec(key) ?? []
+  const sequence = Number(digits)
+  const isPlace = !exact && group !== undefined && Number.isSafeInteger(sequence)
+  return [{ source, key }, ...(isPlace ? [{ source, group, sequence }] : [])]
+}
+
+export function hasNames({ event = {} }: Known, names: Partial<EventNames>): boolean {
+  return Object.entries(names).every(([field, value]) => event[field as keyof EventNames] === value)
+}
+
+async function findByNames(system: CheckedSystem, names: RowNames, search: Search): Promise<readonly FoundEvent[]> {
+  const row = await readRow(system, rowKey(names))
+  if (row !== undefined) return [await eventOfRow(system, row)]
+  const kept = await readKeptId(system, rowKey(names))
+  if (kept !== undefined) return [await readKnown(system, kept, { type: '', ...names })]
+  const { found } = await searchLedgers(system, (known) => hasNames(known, names), search)
+  return Promise.all(found.slice(0, NAMED + 1).map(({ id }) => readKnown(system, id)))
+}
+
+export async function eventOfRow(system: CheckedSystem, row: FoundRow): Promise<FoundEvent> {
+  const decoded = readContent(row.body ?? '')
+  const own = decoded.ok ? nameEvent(decoded.event) : undefined
+  const found = await readNamed(system, eventIdOf(row), own)
+  return { ...found, names: own ?? ledgerNames(found), row, needsScan: false }
+}
+
+const ledgerNames = ({ handlings }: LedgerEvent): EventNames | undefined => handlings.find(({ event }) => event)?.event
+const namesIn = ([copy]: readonly Copy[]): EventNames | undefined => copy && readDeadLetter(copy.message).event
+
+/** Reads an event by its ledger id, and its row where its names lead. It searches nothing. */
+export async function readKnown(system: CheckedSystem, id: string, known?: EventNames): Promise<FoundEvent> {
+  const found = await readEverywhere(system, id)
+  const names = ledgerNames(found) ?? known
+  const there = names && (await readRow(system, rowKeyOf(id, names)))
+  // A key can be used again after its row has expired, and a foreign event can have the names of one of ours.
+  const row = there !== undefined && isRowOf(there, id, names) ? there : undefined
+  return { ...found, id, names, row, needsScan: row === undefined && (names?.id ?? id) !== id }
+}
+
+/** The id that the writer gave an event. */
+function ownId(id: string, names: EventNames | undefined): string {
+  return names?.id ?? id.replace(/@[0-9a-f]{16}$/, '')
+}
+
+function rowKeyOf(id: string, names: EventNames): RowKey {
+  const { source, key = ownId(id, names), group, sequence } = names
+  return rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
+}
+
+function isRowOf(row: FoundRow, id: string, names: EventNames | undefined): boolean {
+  const decoded = readContent(row.body ?? '')
+  const { source, id: own } = decoded.ok ? decoded.event : row.summary
+  if (names === undefined) return row.summary.id === id || eventIdOf(row) === id
+  return own === ownId(id, names) && (source ?? names.source) === names.source
+}
+
+async function findById(system: CheckedSystem, id: string, search: Search): Promise<FoundEvent> {
+  let event = await readKnown(system, id)
+  if (event.row !== undefined) return event
+  const fits = (row: FoundRow | undefined): row is FoundRow => row !== undefined && isRowOf(row, id, event.names)
+  const mayFit = (row: { readonly id?: string }): boolean =>
+    row.id === undefined || row.id === id || id.endsWith(`/${row.id}`)
+  const indexed = await searchIndex(system, mayFit)
+  let rows: readonly FoundRow[] | undefined = (
+    await Promise.all(indexed.filter(mayFit).map((key) => readRow(system, key)))
+  ).filter(fits)
+  // Rows of older versions do not name their event, but a copy does.
+  const mayHaveCopy =
+    event.handlings.length === 0 || event.handlings.some(({ row, parts }) => isDead(row) && parts === 0)
+  if (rows.length === 0 && event.names === undefined && mayHaveCopy) {
+    const copies = await searchQueues(system, (known) => known.id === id, search, event.handlings)
+    event = { ...(await readKnown(system, id, namesIn(copies))), copies }
+    if (event.row !== undefined) return event
+  }
+  if (rows.length === 0) rows = await scanForRow(system, event, search)
+  const found = await Promise.all((rows ?? []).map((row) => eventOfRow(system, row)))
+  onlyId(
+    found.map(({ row }) => ({ id: `${row?.summary.pk} ${row?.summary.sk}` })),
+    'have this id',
+    'Use source and key',
+  )
+  if (found[0] === undefined) return { ...event, needsScan: rows === undefined }
+  return event.handlings.length === 0
+    ? found[0]
+    : { ...event, names: event.names ?? found[0].names, row: found[0].row, needsScan: false }
+}
+
+/** A foreign row that only a consumer's `decode` can read does not show its event's id. A stored letter has its body. */
+async function scanForRow(
+  system: CheckedSystem,
+  { id, names, handlings }: FoundEvent,
+  search: Search,
+): Promise<readonly FoundRow[] | undefined> {
+  const body = handlings.find(({ parts }) => parts > 0)?.letter()?.body
+  let sawOpaque = false
+  const fits = (row: FoundRow): boolean => {
+    sawOpaque ||= isOpaque(row)
+    return isRowOf(row, id, names) || (row.body === body && isOpaque(row))
+  }
+  const rows = await searchOutbox(system, fits, search)
+  if (rows?.length === 0 && sawOpaque && body === undefined && handlings.length > 0)
+    search.unchecked.add(
+      'foreign rows that only `decode` can read: if the event came from one, use the id of that row too',
+    )
+  return rows
+}
+
+export function isOpaque({ body }: FoundRow): boolean {
+  return body !== undefined && !readContent(body).ok
+}
+
+/** Names all events of a group. */
+export type GroupRef = { readonly source: string; readonly group: string; readonly sequence?: never }

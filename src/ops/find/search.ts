@@ -1,0 +1,119 @@
+import { eachAtOnce } from '../../base/pool.ts'
+import type { Handling } from '../../ledger/handlings.ts'
+import type { EventNames } from '../../ledger/ledger-row.ts'
+import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
+import { eachCopy } from '../letters/each-copy.ts'
+import type { Copy } from '../letters/judge-copy.ts'
+import { readStored } from '../letters/stored-letters.ts'
+import type { ProgressOptions } from '../progress.ts'
+import type { RowSummary } from '../row-summary.ts'
+import {
+  type FoundRow,
+  foundRow,
+  type IndexedRow,
+  indexedRows,
+  readSummaries,
+  readTableSize,
+  scanItems,
+} from '../store/dynamo-outbox-rows.ts'
+import { openEntries, scanLedger } from '../store/open-lists.ts'
+import { estimateScan, type ScanConsent } from '../store/scan.ts'
+import { type CheckedSystem, knownWorkerShards, ledgers } from '../system.ts'
+import type { Unchecked } from '../unchecked.ts'
+import { count } from '../words.ts'
+
+/* The places where an event can be searched if no key leads to it. */
+
+export type SearchOptions = ProgressOptions &
+  ScanConsent & {
+    /** Reads whole ledger tables to find events whose rows have expired. Default: open failures, and the first 1 MB. */
+    readonly scanLedgers?: boolean
+  }
+
+export type Search = SearchOptions & { readonly unchecked: Unchecked }
+
+const AT_ONCE = 8
+
+/** Reading this much costs about 2,000 read units, and takes a second or two. */
+const SMALL_TABLE_BYTES = 16 * 1024 ** 2
+
+/** Agrees to scan a table for which that costs next to nothing. */
+export function isSmallTable({ bytes }: { readonly bytes: number }): boolean {
+  return bytes <= SMALL_TABLE_BYTES
+}
+
+/** Searches the rows that are not relayed yet. `mayFit` decides from the index, whose `id` can be missing. */
+export async function searchIndex(
+  system: CheckedSystem,
+  mayFit: (row: IndexedRow) => boolean,
+): Promise<readonly RowSummary[]> {
+  const found: RowSummary[] = []
+  const shards = [...ALL_DEAD_SHARDS, ...ALL_PENDING_SHARDS, ...ALL_WAITING_SHARDS, ...knownWorkerShards(system)]
+  await eachAtOnce(shards, AT_ONCE, async (shard) => {
+    for await (const page of indexedRows(system, shard))
+      found.push(...(await readSummaries(system, page.filter(mayFit))))
+  })
+  return found
+}
+
+/** Searches the whole outbox table. Undefined if `onEstimate` does not agree, or if the signal aborts. */
+export async function searchOutbox(
+  system: CheckedSystem,
+  fits: (row: FoundRow) => boolean,
+  { onEstimate, signal, onProgress }: SearchOptions,
+): Promise<readonly FoundRow[] | undefined> {
+  if (system.outboxTable === undefined || onEstimate === undefined) return undefined
+  if (!(await onEstimate(estimateScan(await readTableSize(system))))) return undefined
+  const found: FoundRow[] = []
+  let seen = 0
+  await eachAtOnce(Array(AT_ONCE).keys(), AT_ONCE, async (index) => {
+    for await (const items of scanItems(system, { index, total: AT_ONCE })) {
+      if (signal?.aborted) return
+      found.push(...items.flatMap((item) => foundRow(item).filter(fits)))
+      seen += items.length
+      onProgress?.(seen)
+    }
+  })
+  return signal?.aborted ? undefined : found
+}
+
+export type Known = { readonly id: string; readonly event?: Partial<EventNames> | undefined }
+
+/** Searches the ledgers. `whole`: finished events were all searched too. */
+export async function searchLedgers(
+  system: CheckedSystem,
+  fits: (known: Known) => boolean,
+  { signal, scanLedgers, unchecked }: Search,
+): Promise<{ readonly found: readonly Known[]; readonly whole: boolean }> {
+  const found = new Map<string, Known>()
+  const visit = ({ id, event }: Known): void => {
+    if (fits({ id, event })) found.set(id, { id, event })
+  }
+  let whole = true
+  for (const ledger of ledgers(system)) {
+    const isWhole = await scanLedger(ledger, visit, { all: scanLedgers, signal })
+    whole &&= isWhole
+    for (const list of ['dead', 'retrying'] as const)
+      for await (const entry of openEntries(ledger, { list, signal }, isWhole ? new Set() : unchecked)) visit(entry)
+  }
+  return { found: [...found.values()], whole }
+}
+
+/** Searches the dead-letter queues. Nobody else can receive their messages in the meantime. */
+export async function searchQueues(
+  system: CheckedSystem,
+  fits: (known: Known) => boolean,
+  search: Search,
+  named: readonly Handling[] = [],
+): Promise<readonly Copy[]> {
+  const found: Copy[] = []
+  let seen = 0
+  const { letters } = await readStored(system, { ...search, unchecked: new Set() })
+  const { hidden } = await eachCopy(system, letters, { ...search, named }, async (copies) => {
+    found.push(...copies.filter(({ letter }) => fits({ id: letter.id, event: letter.item })))
+    seen += copies.length
+    search.onProgress?.(seen)
+  })
+  if (hidden > 0) search.unchecked.add(`${count(hidden, 'message')} in the dead-letter queues: SQS did not show them`)
+  return found
+}

@@ -1,0 +1,231 @@
+import type { Message } from '@aws-sdk/client-sqs'
+import { given } from '../../base/options.ts'
+import { sha256 } from '../../event/event.ts'
+import { type Handling, readHandling } from '../../ledger/handlings.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import { type ExpectedCopy, noteLeftovers, readLeftovers } from '../../ledger/leftovers.ts'
+import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { MAX_BODY_BYTES } from '../../table/row.ts'
+import { type DeadLetterQueue, deadLetterQueues, queueName, remove } from '../store/sqs-queues.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { type Copy, judgeCopy } from './judge-copy.ts'
+import { groupOf, readDeadLetter } from './read-copy.ts'
+import { copyId, type DeadLetter, readStored } from './stored-letters.ts'
+import { SHOWN_OF_GROUP, walkDeadLetters } from './walk-queue.ts'
+
+/** Deletes copies from their queue. Returns those that are gone. */
+export type RemoveCopies = (copies: readonly Copy[]) => Promise<readonly Copy[]>
+
+type Visit = (copies: readonly Copy[], remove: RemoveCopies) => Promise<void>
+
+type Options = {
+  readonly signal?: AbortSignal | undefined
+  readonly unchecked: Unchecked
+  /** Ledger rows of events that the caller looks for. They identify old copies that only `decode` can read. */
+  readonly named?: readonly Handling[]
+  /** Only the groups of `letters` matter, and the search ends when their expected copies were seen. */
+  readonly isExact?: boolean
+}
+
+/** What a pass has left in one dead-letter queue. */
+type QueueRest = {
+  readonly queueUrl: string
+  /** Messages that SQS did not show, and that the ledger does not account for. */
+  readonly hidden: number
+  /** Copies that SQS did not show, and that the ledger accounts for. */
+  readonly unseen: readonly ExpectedCopy[]
+  /** Copies of dead letters that were resolved before this pass. */
+  readonly leftover: number
+  /** Notes the unseen copies of these letters as leftovers. Returns their number. */
+  readonly leave: (resolved: readonly DeadLetter[]) => Promise<number>
+}
+
+type Rest = Pick<QueueRest, 'hidden' | 'leftover'> & { readonly queues: readonly QueueRest[] }
+
+/** Reads all dead-letter queues, and matches their messages with the stored `letters`. */
+export async function eachCopy(
+  system: CheckedSystem,
+  letters: readonly DeadLetter[],
+  options: Options,
+  visit: Visit,
+): Promise<Rest> {
+  const queues: QueueRest[] = []
+  for (const queue of deadLetterQueues(system)) {
+    const consumers = system.consumers.filter(
+      ({ deadLetterQueueUrl }) => deadLetterQueueUrl === queue.deadLetterQueueUrl,
+    )
+    const own = letters.filter(({ item }) => item.queueUrl === queue.deadLetterQueueUrl)
+    if (options.signal?.aborted || (options.isExact && own.length === 0)) continue
+    queues.push(await readQueue({ ...system, consumers, ledgerTables: [] }, queue, own, options, visit))
+  }
+  const sum = (field: 'hidden' | 'leftover'): number => queues.reduce((total, rest) => total + rest[field], 0)
+  return { queues, hidden: options.isExact ? 0 : sum('hidden'), leftover: sum('leftover') }
+}
+
+/** How far the time in a ledger row can be from the time that SQS gives its copy, in ms. */
+const SKEW_MS = 60_000
+
+async function readQueue(
+  system: CheckedSystem,
+  queue: DeadLetterQueue,
+  letters: readonly DeadLetter[],
+  options: Options,
+  visit: Visit,
+): Promise<QueueRest> {
+  const { deadLetterQueueUrl: queueUrl } = queue
+  const ledger = ledgers(system)[0] as LedgerTable
+  const noted = (await ifAllowed(readLeftovers(ledger, queueName(queueUrl)), 'leftovers', new Set())) ?? []
+  const dead = new Map(letters.filter(({ item }) => item.state === 'dead').map((letter) => [copyId(letter), letter]))
+  const unseen = new Map([...noted, ...[...dead.values()].map(expectedCopy)].map((copy) => [copy.copyId, copy]))
+  let byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
+  /** The first message that stays, of each group in SQS. Hidden copies are newer than it. */
+  const fronts = new Map<string, Pick<ExpectedCopy, 'groupHash' | 'since'>>()
+  const staying = new Map<string, number>()
+  const notedIds = new Set(noted.map((copy) => copy.copyId))
+  /** A redrive deletes each copy that it can reach. Then its letter neither asks for a search nor explains a message. */
+  const isDeleted = (id: string, group: string): boolean =>
+    dead.get(id)?.item.redriven === true &&
+    !options.isExact &&
+    !notedIds.has(id) &&
+    (staying.get(group) ?? 0) < SHOWN_OF_GROUP
+  const hiddenIn = (group: string): readonly ExpectedCopy[] => {
+    const { groupHash = '', since = 0 } = fronts.get(group) ?? {}
+    return (byGroup.get(groupHash) ?? []).filter(
+      (copy) => unseen.has(copy.copyId) && copy.since >= since - SKEW_MS && !isDeleted(copy.copyId, group),
+    )
+  }
+  const match = createMatcher(system, dead, noted, options)
+  const wanted = new Set(letters.map(({ groupHash }) => groupHash))
+  const matters = (message: Message): boolean => {
+    const { id = '', event } = options.isExact ? readDeadLetter(message) : {}
+    if (event === undefined || letters.some((letter) => letter.id === id)) return true
+    return wanted.has(groupAt(placeOf({ id, name: '', event, groupId: groupOf(message) })))
+  }
+  const [visited, deleted] = [new Set<string>(), new Set<string>()]
+  const allSeen = new AbortController()
+  let leftover = 0
+
+  const visitPage = async (messages: readonly Message[]): Promise<readonly Message[]> => {
+    const copies = await Promise.all(messages.filter(matters).map(match))
+    const gone: Message[] = []
+    await visit(copies, async (chosen) => {
+      gone.push(
+        ...(await remove(
+          queue,
+          chosen.map(({ message }) => message),
+        )),
+      )
+      return chosen.filter(({ message }) => gone.includes(message))
+    })
+    for (const { message, letter, kind, copyId: id } of copies) {
+      const group = groupOf(message) ?? ''
+      const stays = !gone.includes(message)
+      unseen.delete(id)
+      visited.add(id)
+      if (stays) staying.set(group, (staying.get(group) ?? 0) + 1)
+      else deleted.add(id)
+      if (stays && kind === 'resolved') leftover += 1
+      if (stays && !fronts.has(group))
+        fronts.set(group, { groupHash: letter.groupHash, since: Number(message.Attributes?.SentTimestamp) })
+    }
+    if (options.isExact && dead.size > 0 && ![...unseen.values()].some(({ groupHash }) => wanted.has(groupHash)))
+      allSeen.abort()
+    return gone
+  }
+  const signal = AbortSignal.any([allSeen.signal, options.signal ?? allSeen.signal])
+  const expected = (group: string): number => hiddenIn(group).length
+  /** An event that has died since the listing has a letter too. Reading the index again is cheaper than a search. */
+  const refresh = async (): Promise<void> => {
+    for (const letter of (await readStored(system, { signal, unchecked: new Set() })).letters) {
+      const id = copyId(letter)
+      if (letter.item.state !== 'dead' || letter.item.queueUrl !== queueUrl || dead.has(id) || visited.has(id)) continue
+      dead.set(id, letter)
+      unseen.set(id, expectedCopy(letter))
+    }
+    byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
+  }
+  const { hidden } = await walkDeadLetters(queue, visitPage, {
+    signal,
+    expected,
+    refresh,
+    onlyExpected: options.isExact,
+  })
+
+  const behind = new Map(hidden === 0 ? [] : [...fronts.keys()].flatMap(hiddenIn).map((copy) => [copy.copyId, copy]))
+  return {
+    queueUrl,
+    hidden: Math.max(0, hidden - behind.size),
+    unseen: [...behind.values()],
+    leftover: leftover + [...behind.keys()].filter((id) => !dead.has(id)).length,
+    leave: async (resolved) => {
+      const left = resolved.map(expectedCopy).filter((copy) => behind.has(copy.copyId))
+      await noteLeftovers(
+        ledger,
+        queueName(queueUrl),
+        left,
+        noted.filter((copy) => deleted.has(copy.copyId)),
+      )
+      return left.length
+    },
+  }
+}
+
+function expectedCopy(letter: DeadLetter): ExpectedCopy {
+  const { id, groupHash, item, bodyHash } = letter
+  return { copyId: copyId(letter), id, groupHash, since: item.since, ...given({ bodyHash: bodyHash || undefined }) }
+}
+
+/** Call it before a letter is deleted, so that its copy can still be recognized. */
+export function rememberBody(letter: DeadLetter, handling: Handling | undefined): void {
+  try {
+    letter.bodyHash ??= largeHash(handling?.letter()?.body)
+  } catch {
+    // A damaged letter matches no copy.
+    letter.bodyHash = ''
+  }
+}
+
+/** Empty if the body leaves room for our attribute. */
+function largeHash(body = ''): string {
+  return Buffer.byteLength(body) > MAX_BODY_BYTES ? sha256(body) : ''
+}
+
+/** Finds the dead letter of a message. It reads the ledger only for messages that the listing does not explain. */
+function createMatcher(
+  system: CheckedSystem,
+  dead: ReadonlyMap<string, DeadLetter>,
+  noted: readonly ExpectedCopy[],
+  { named = [], unchecked }: Options,
+): (message: Message) => Promise<Copy & Pick<ExpectedCopy, 'copyId'>> {
+  const namedIds = new Map(named.flatMap(({ row }) => (row === undefined ? [] : [[copyId(row), row.id] as const])))
+  const matched = new Set<DeadLetter>()
+  const byBody = async (hash: string, sent: number): Promise<string | undefined> => {
+    for (const [id, letter] of dead) {
+      if (Math.abs(letter.item.since - sent) > SKEW_MS) continue
+      if (letter.bodyHash === undefined) rememberBody(letter, await readHandling(letter.ledger, letter))
+      if (letter.bodyHash !== hash || matched.has(letter)) continue
+      matched.add(letter)
+      return id
+    }
+    return noted.find(({ bodyHash, since }) => bodyHash === hash && Math.abs(since - sent) <= SKEW_MS)?.copyId
+  }
+  return async (message) => {
+    const { MessageDeduplicationId: deduplicationId = '' } = message.Attributes ?? {}
+    const facts = { ...readDeadLetter(message), ...given({ id: namedIds.get(deduplicationId) }) }
+    const {
+      handlers: [name],
+      round = 0,
+      since = 0,
+    } = facts
+    const hash = name === undefined && !dead.has(deduplicationId) ? largeHash(message.Body) : ''
+    const stated = name === undefined ? deduplicationId : copyId({ id: facts.id, name, round: round - 1 })
+    const id = (hash && (await byBody(hash, since))) || stated
+    const letter = dead.get(id)
+    if (letter !== undefined)
+      return { kind: 'stored', message, letter, items: [letter.item], handlings: [], copyId: id }
+    const note = hash === '' ? undefined : noted.find((copy) => copy.copyId === id)
+    const copy = await judgeCopy(system, message, { ...facts, id: note?.id ?? facts.id }, unchecked)
+    return { ...copy, kind: note === undefined ? copy.kind : 'resolved', copyId: id }
+  }
+}

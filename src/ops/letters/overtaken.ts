@@ -1,0 +1,111 @@
+import { isFifo } from '../../base/options.ts'
+import { formatSequence } from '../../event/event.ts'
+import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { isActive, stateOf } from '../../ledger/state.ts'
+import { rowNames } from '../../table/row.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { groupRows } from '../store/dynamo-outbox-rows.ts'
+import { readEverywhere } from '../store/read-event.ts'
+import { type CheckedSystem, covers } from '../system.ts'
+import { ifAllowed } from '../unchecked.ts'
+import { lastWith, typesIn } from '../wiring/handler-names.ts'
+import { type Deployed, readDeployed } from '../wiring/wiring.ts'
+import type { DeadItem } from './dead-item.ts'
+import type { DeadLetter } from './stored-letters.ts'
+
+/** Whether later events of its group run before this one. `unknown`: their rows are gone, or out of reach. */
+export type Overtaken = 'yes' | 'unknown' | undefined
+
+/**
+ * The highest sequence that was handled, and the lowest one down to which that was checked. `doubted`: the highest one
+ * that may be on its way to a handler whose types are not known.
+ */
+type Progress = { readonly handled: number; readonly checked: number; readonly doubted: number }
+
+/** Whether a handler holds the group, and which types it takes, if a manifest says so. */
+type Taker = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
+
+/** Most events of one group that are looked up in the ledger. */
+const MAX_LOOKUPS = 200
+
+/**
+ * Creates the check for one redrive. Ask for the events of a group in their order, before they are sent: the first
+ * question reads the group from its newest row down, and answers the later ones too. `as`: the handler's new name.
+ */
+export function createOrderCheck(
+  system: CheckedSystem,
+  dead: readonly DeadItem[],
+  as?: string,
+): (item: DeadItem, letter?: DeadLetter) => Promise<Overtaken> {
+  const unhandled = new Set(dead.map(({ handler, id }) => `${handler} ${id}`))
+  const known = new Map<string, Promise<Progress | undefined>>()
+  const staysHeld = (letter?: DeadLetter): boolean => letter?.hold !== undefined && as === undefined
+
+  let deployed: Promise<Deployed> | undefined
+  const typesOf = async ({ ledger, name }: DeadLetter): Promise<Taker['types']> => {
+    deployed ??= readDeployed({ ...system, ledgerTables: [] }, new Set())
+    const sharing = (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
+    return sharing.map((one) => typesIn(lastWith(one, as ?? name), as ?? name)).find((types) => types !== undefined)
+  }
+
+  const comesFirst = async (
+    { where, handler, type }: DeadItem,
+    row: RowSummary,
+    { isHeld, types }: Taker,
+  ): Promise<boolean | 'unknown'> => {
+    if (row.history.at(-1)?.action === 'discard') return false
+    if (where === 'row') return true
+    const { handlings } = await readEverywhere(system, row.id)
+    const own = handlings.filter(
+      ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
+    )
+    if (own.some((one) => stateOf(one.row) === 'handled')) return true
+    // A redriven event goes to the end of its queue. But a hold parks those before it, and SQS may have moved them too.
+    if (isHeld || handler === 'sqs') return false
+    if (own.length > 0) return own.some((one) => isActive(one.row))
+    return types?.includes(row.type ?? '') ?? (row.type === type || 'unknown')
+  }
+  const readProgress = async (
+    item: DeadItem,
+    rows: AsyncIterable<RowSummary>,
+    letter?: DeadLetter,
+  ): Promise<Progress> => {
+    let taker: Taker | undefined
+    let checked = Number.POSITIVE_INFINITY
+    let lookups = 0
+    let doubted = -1
+    for await (const row of rows) {
+      if (lookups === MAX_LOOKUPS || rowNames(row) === undefined) break
+      checked = Number(row.sk)
+      if (row.state === 'dead' || row.id === item.id || unhandled.has(`${item.handler} ${row.id}`)) continue
+      if (item.where === 'row' && row.state !== 'relayed') continue
+      lookups += 1
+      taker ??= { isHeld: staysHeld(letter), types: letter && (await typesOf(letter)) }
+      const isFirst = await comesFirst(item, row, taker)
+      if (isFirst === true) return { handled: checked, checked, doubted }
+      // `consumer/-` had no handler for its own type.
+      if (isFirst === 'unknown' && !item.handler.endsWith('/-')) doubted = Math.max(doubted, checked)
+    }
+    return { handled: -1, checked, doubted }
+  }
+
+  return async (item, letter) => {
+    const unknown = staysHeld(letter) ? undefined : 'unknown'
+    const { handler, source, group, sequence } = item
+    if (source === undefined || group === undefined || sequence === undefined)
+      return letter !== undefined && hasForeignGroup(letter) ? unknown : undefined
+    const name = JSON.stringify([handler, source, group])
+    if (!known.has(name)) {
+      const rows = groupRows(system, { source, group }, { from: formatSequence(sequence), descending: true })
+      known.set(name, ifAllowed(readProgress(item, rows, letter), name, new Set()))
+    }
+    const progress = await known.get(name)
+    if (progress !== undefined && progress.handled > sequence) return 'yes'
+    return progress !== undefined && progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown
+  }
+}
+
+/** Whether only SQS knows the group of this event. One without a group has its id as its message group. */
+function hasForeignGroup({ id, name, item, consumer, groupHash }: DeadLetter): boolean {
+  return item.type !== undefined && isFifo(consumer?.queueUrl ?? '') && groupHash !== groupAt(placeOf({ id, name }))
+}

@@ -1,0 +1,161 @@
+import { given } from '../../base/options.ts'
+import { sha256 } from '../../event/event.ts'
+import type { Handling } from '../../ledger/handlings.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
+import { groupAt, orderAt } from '../../ledger/open-index.ts'
+import { isActive, isDone, openState, placeInHold, stateOf } from '../../ledger/state.ts'
+import { openEntries } from '../store/open-lists.ts'
+import { readEverywhere } from '../store/read-event.ts'
+import { type CheckedSystem, type ConsumerResources, ledgers } from '../system.ts'
+import type { Unchecked } from '../unchecked.ts'
+import { consumerOf } from '../wiring/consumer-of.ts'
+import { type DeadItem, type Names, namesOf } from './dead-item.ts'
+
+/** A dead or parked message as a listing saw it, without its data. */
+export type DeadLetter = LedgerKey & {
+  readonly item: DeadItem
+  /** The same for one event, handler and ledger in every round. */
+  readonly tag: string
+  readonly ledger: LedgerTable
+  /** Undefined if the system has no consumer with its queue. */
+  readonly consumer: ConsumerResources | undefined
+  readonly round: number
+  /** The same for all events that have to stay in order. */
+  readonly groupHash: string
+  /** Sorts the events of a group. */
+  readonly order: string
+  readonly hold?: string
+  readonly position?: number
+  /** Set once its message was read. It identifies a copy that had no room for our attribute. */
+  bodyHash?: string
+}
+
+/** Identifies the copy of one death. The consumer uses it as deduplication id. */
+export function copyId({ id, name, round }: LedgerKey & { readonly round: number }): string {
+  return sha256(`${id} ${name} ${round}`)
+}
+
+type Found = Omit<Handling, 'row' | 'letter'> & { readonly row?: LedgerRow | undefined; readonly groupHash?: string }
+
+const REASONS: Readonly<Record<string, string>> = {
+  parked: 'parked behind a dead letter of its group',
+  unknown: 'outcome unknown: its ledger row is gone, so it may have been handled',
+}
+
+export function storedLetter(system: CheckedSystem, found: Found): DeadLetter {
+  const { id, name, row, ledger, openKey = row?.openKey ?? '', groupHash = groupAt(openKey) } = found
+  const state = row === undefined ? 'unknown' : openState(row)
+  const consumer = consumerOf(system, found)
+  const item: DeadItem = {
+    where: 'message',
+    id,
+    handler: name,
+    reason: REASONS[state] ?? row?.failure ?? 'no reason stored',
+    since: (state === 'dead' ? row?.changed : found.since) ?? 0,
+    state,
+    ...namesOf(found.event),
+    ...given({ attempts: row?.attempts, queueUrl: consumer?.deadLetterQueueUrl }),
+    ...(found.redrivenAt !== undefined && { redriven: true }),
+  }
+  const place = {
+    groupHash,
+    order: orderAt(openKey),
+    ...placeInHold(row),
+  }
+  return {
+    id,
+    name,
+    item,
+    tag: `${ledger.tableName} ${name} ${id}`,
+    ledger,
+    consumer,
+    round: row?.round ?? 0,
+    ...place,
+  }
+}
+
+export type Stored = {
+  readonly letters: readonly DeadLetter[]
+  /** Letters whose handlers are done. They only have to be deleted. */
+  readonly finished: readonly DeadLetter[]
+  /** All rows and letters of the events that were named by id. */
+  readonly named: readonly Handling[]
+  /** The named events are fully known without the index and the queues. Nothing else was read. */
+  readonly isExact: boolean
+}
+
+type Reading = {
+  readonly signal?: AbortSignal | undefined
+  readonly unchecked: Unchecked
+  /** These events are read from the table, which needs no index and does not lag. */
+  readonly ids?: readonly string[] | undefined
+  /** Also lists events that are being retried, and have no letter. */
+  readonly retrying?: boolean | undefined
+}
+
+/** Lists the letters of all ledgers. */
+export async function readStored(system: CheckedSystem, reading: Reading): Promise<Stored> {
+  const { signal, unchecked, ids = [], retrying = false } = reading
+  const all = new Map<string, DeadLetter>()
+  const isListed = ({ parts, row }: Found): boolean => parts > 0 || (retrying && isActive(row))
+  const add = (found: Found): void => {
+    const letter = storedLetter(system, found)
+    if (isListed(found)) all.set(letter.tag, letter)
+    else all.delete(letter.tag)
+  }
+  const named: Handling[] = []
+  let isExact = ids.length > 0
+  for (const id of ids) {
+    const { handlings } = await readEverywhere(system, id)
+    const open = handlings.filter(({ row }) => !isDone(row))
+    // An event that was moved may have left parked ones behind, which only the index shows.
+    const wasMoved = handlings.some(({ row }) => stateOf(row) === 'moved')
+    isExact &&= !wasMoved && open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
+    named.push(...handlings)
+  }
+  for (const ledger of isExact ? [] : ledgers(system)) {
+    for (const list of retrying ? (['retrying', 'dead'] as const) : (['dead'] as const))
+      for await (const entry of openEntries(ledger, { list, signal }, unchecked)) add({ ...entry, ledger })
+  }
+  named.forEach(add)
+  const { letters = [], finished = [] } = Object.groupBy(all.values(), ({ item }) =>
+    item.state === 'done' ? 'finished' : 'letters',
+  )
+  return { letters: withHeads(letters), finished, named, isExact }
+}
+
+/** A group whose later events a handler does not run, because one of its events became a dead letter. */
+export type HeldGroup = Pick<Names, 'source' | 'group'> &
+  /** The first event of the group. If it is `parked`, nothing blocks the group, and a redrive lets it go on. */
+  Pick<DeadItem, 'id' | 'handler' | 'state' | 'since'> & {
+    /** How many events are parked. */
+    readonly parked: number
+  }
+
+/** The longest held first. */
+export function heldGroups(letters: readonly DeadLetter[]): readonly HeldGroup[] {
+  const groups = [...byHold(letters).values()].map((members): HeldGroup => {
+    const { id, handler, since, state, source, group } = headOf(members).item
+    const parked = members.filter(({ item }) => item.state === 'parked').length
+    return { id, handler, since, parked, ...given({ state, source, group }) }
+  })
+  return groups.sort((a, b) => a.since - b.since)
+}
+
+function withHeads(letters: readonly DeadLetter[]): readonly DeadLetter[] {
+  const heads = new Map([...byHold(letters)].map(([hold, members]) => [hold, headOf(members).id]))
+  return letters.map((letter) => {
+    const behind = heads.get(letter.hold) ?? letter.id
+    return behind === letter.id ? letter : { ...letter, item: { ...letter.item, behind } }
+  })
+}
+
+export function byHold(letters: readonly DeadLetter[]): ReadonlyMap<string | undefined, readonly DeadLetter[]> {
+  const held = letters.filter(({ hold }) => hold !== undefined)
+  return Map.groupBy(held, ({ hold }) => hold)
+}
+
+export function headOf(members: readonly DeadLetter[]): DeadLetter {
+  return members.reduce((first, other) => ((other.position ?? 0) < (first.position ?? 0) ? other : first))
+}

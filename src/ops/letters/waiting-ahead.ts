@@ -1,0 +1,48 @@
+import { isFifo } from '../../base/options.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { OpenEntry } from '../../ledger/list-open.ts'
+import { groupHash } from '../../ledger/open-index.ts'
+import { openEntries } from '../store/open-lists.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+import { consumerOf } from '../wiring/consumer-of.ts'
+import type { DeadItem } from './dead-item.ts'
+import type { DeadLetter } from './stored-letters.ts'
+
+/** An event that waits in a queue, with the handler that lets it wait. */
+export type WaitingEvent = { readonly id: string; readonly handler: string }
+
+/**
+ * A redrive goes to the end of its FIFO group. If an event there waits for the redriven one, neither runs. This check
+ * finds such an event. It lists the retries of a ledger once, or with `byGroup` those of each group that is asked for.
+ */
+export function createWaitCheck(
+  system: CheckedSystem,
+  byGroup: boolean,
+): (item: DeadItem, letter?: DeadLetter) => Promise<WaitingEvent | undefined> {
+  const lists = new Map<string, Promise<ReadonlyMap<string, readonly OpenEntry[]>>>()
+  const read = async (ledger: LedgerTable, group: Parameters<typeof groupHash>[0] | undefined) => {
+    const waiting: OpenEntry[] = []
+    for await (const entry of openEntries(ledger, { list: 'retrying', group }, new Set()))
+      if (entry.state === 'waiting') waiting.push(entry)
+    return Map.groupBy(waiting, (entry) => entry.groupHash)
+  }
+  return async (item, letter) => {
+    const { source, group } = item
+    const names = source === undefined || group === undefined ? undefined : { source, group }
+    const hash = letter?.groupHash ?? (names && groupHash(names))
+    if (hash === undefined || item.handler === 'worker') return undefined
+    for (const ledger of letter === undefined ? ledgers(system) : [letter.ledger]) {
+      const only = byGroup ? names : undefined
+      const key = `${ledger.tableName} ${only && hash}`
+      if (!lists.has(key)) lists.set(key, read(ledger, only))
+      const blocks = ({ id, name }: OpenEntry): boolean => {
+        const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
+        const isInQueue = queueUrl !== undefined && queueUrl === (letter?.consumer?.queueUrl ?? queueUrl)
+        return isInQueue && isFifo(queueUrl) && !(id === item.id && name === item.handler)
+      }
+      const found = (await lists.get(key))?.get(hash)?.find(blocks)
+      if (found !== undefined) return { id: found.id, handler: found.name }
+    }
+    return undefined
+  }
+}

@@ -1,0 +1,86 @@
+import { HANDLER } from '../../base/options.ts'
+import { handlerNames } from '../../deployment/declaration.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import { openEntries, scanLedger } from '../store/open-lists.ts'
+import { type CheckedSystem, covers, ledgers } from '../system.ts'
+import type { MaybeWarned } from '../wiring/handler-names.ts'
+import {
+  answersTo,
+  areDeclared,
+  consumerPart,
+  handlersOf,
+  hasHandler,
+  suggest,
+  undeclaredError,
+} from '../wiring/handler-names.ts'
+import { type Deployed, readDeployed } from '../wiring/wiring.ts'
+
+export type KnownNames = MaybeWarned & {
+  /** Whether a handler of this name is known. If not, the name may be wrong, and then nothing stops. */
+  readonly confirmed: boolean
+  /** The handlers that are known: those that are declared, or else those that last ran. */
+  readonly handlers: readonly string[]
+}
+
+/**
+ * Finds the ledgers that need the pause of a handler or consumer: all of them if its consumer is unknown. Throws
+ * `INVALID_SETTING` if the deployment declares that consumer's handlers, and no version has had this one.
+ */
+export async function findPaused(
+  system: CheckedSystem,
+  name: string,
+): Promise<KnownNames & { readonly fitting: readonly LedgerTable[] }> {
+  const deployed = await readDeployed(system, new Set())
+  const consumer = consumerPart(name)
+  const owners = deployed.consumers.filter((one) => one.name === consumer || answersTo(one, name))
+  // During a deployment, a handler that is no longer declared may still run.
+  const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
+  const hasRun = versions.some((one) => hasHandler(one, name))
+  // After a rollback to a version without manifests, the newest one may lack a handler that runs.
+  const isRecorded = hasRun || areDeclared(owners)
+  const all = await Promise.all(
+    ledgers(system).map(async (ledger) => {
+      const { listed, isWhole } = listedIn(deployed, ledger)
+      return { ledger, handlers: isWhole && isRecorded ? listed : [...listed, ...(await handlersOnRows(ledger, name))] }
+    }),
+  )
+  const handlers = [...new Set(all.flatMap((one) => one.handlers))].sort()
+  const isDeployed = handlers.some((handler) => covers(name, handler))
+  const confirmed = isDeployed || hasRun
+  if (!confirmed && areDeclared(owners)) throw undeclaredError(name, handlers, 'Nothing was paused.')
+  const fitting = all.filter(
+    ({ ledger, handlers }) =>
+      handlers.some((handler) => covers(consumer, handler)) ||
+      owners.some((one) => one.ledgerTable === ledger.tableName),
+  )
+  const warning = `No sign that ${name} ${hasRun ? 'is still deployed' : 'has handled an event'}. If the name is wrong, nothing stops.${suggest(name, handlers)}`
+  return {
+    fitting: (fitting.length > 0 ? fitting : all).map(({ ledger }) => ledger),
+    confirmed,
+    handlers,
+    ...(!isDeployed && { warnings: [warning] }),
+  }
+}
+
+/** The handlers that are declared, or last ran. `isWhole`: no consumer of this ledger lacks such a list. */
+function listedIn(
+  { consumers, others }: Deployed,
+  ledger: LedgerTable,
+): { readonly listed: readonly string[]; readonly isWhole: boolean } {
+  const own = consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
+  const workers = others.filter((one) => one.ledger.tableName === ledger.tableName)
+  const lastRun = [...Map.groupBy(workers, (one) => one.name).values()].flatMap(([newest]) => newest ?? [])
+  const listed = [...own.flatMap(handlersOf), ...lastRun.flatMap(handlerNames)]
+  return { listed, isWhole: listed.length > 0 && own.every((one) => handlersOf(one).length > 0) }
+}
+
+/** Older versions store no manifest, so only a sample of their rows has their names. It has `name` if that has an open failure. */
+async function handlersOnRows(ledger: LedgerTable, name: string): Promise<readonly string[]> {
+  const names = new Set<string>()
+  const isWhole = await scanLedger(ledger, (row) => names.add(row.name))
+  for (const list of isWhole ? [] : (['retrying', 'dead'] as const)) {
+    const first = await openEntries(ledger, { list, handler: name, pageSize: 10 }, new Set()).next()
+    if (!first.done) names.add(first.value.name)
+  }
+  return [...names].filter((one) => HANDLER.test(one))
+}

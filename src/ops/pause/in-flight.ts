@@ -1,0 +1,22 @@
+import { IN_FLIGHT } from '../../deployment/deployed-settings.ts'
+import type { Concern } from '../concern.ts'
+import type { QueueDepth } from '../store/sqs-queues.ts'
+import { count } from '../words.ts'
+
+const LIMIT = `A message that waits for a retry or a pause counts as in flight, and at ${IN_FLIGHT.limit.toLocaleString('en')} the queue delivers nothing more`
+
+export function* aboutFillingQueues({
+  consumers,
+}: {
+  readonly consumers: readonly { readonly name: string; readonly queue: QueueDepth }[]
+}): Generator<Concern> {
+  for (const { name, queue } of consumers)
+    if (queue.inFlight >= IN_FLIGHT.warning)
+      yield { kind: 'filling', text: `${name} has ${count(queue.inFlight, 'message')} in flight. ${LIMIT}` }
+}
+
+/** During a pause, the messages that are visible now will be in flight too. */
+export function warnBeforePause(name: string, { visible, inFlight }: QueueDepth): string | undefined {
+  if (visible + inFlight < IN_FLIGHT.warning) return undefined
+  return `The queue of ${name} has ${count(visible + inFlight, 'message')}. ${LIMIT}, also for other handlers.`
+}

@@ -1,0 +1,135 @@
+import { checkOptions, given, HANDLER, invalidSetting } from '../../base/options.ts'
+import { endPause, listPauses, type Pause, setPause } from '../../ledger/dynamo-pauses.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import { signature } from '../row-summary.ts'
+import { openEntries } from '../store/open-lists.ts'
+import { readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
+import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
+import { ifAllowed, ifAny, type Unchecked } from '../unchecked.ts'
+import { consumerOf } from '../wiring/consumer-of.ts'
+import { findPaused, type KnownNames } from './find-paused.ts'
+import { warnBeforePause } from './in-flight.ts'
+
+/** A pause that is in force. */
+export type PauseState = Pause & {
+  readonly ledgerTable: string
+  /**
+   * When SQS would delete the oldest of its events, in ms since 1970. Without `readOldestMessage`, it counts from the
+   * start of the pause or the oldest open failure, and an older message goes earlier. Absent for workers.
+   */
+  readonly deadline?: number
+}
+
+export type ResumeOptions = {
+  /** `consumer/handler`, or `consumer` for all its handlers. The consumer's name is the one in `createConsumer`. */
+  readonly name: string
+  /** Reports what would be done, and changes nothing. Default: false. */
+  readonly dryRun?: boolean
+}
+
+export type PauseOptions = ResumeOptions & {
+  /** Who does this. Recorded. 1–64 printable ASCII characters. */
+  readonly by: string
+  /** Why. Recorded. 1–128 bytes. */
+  readonly reason?: string
+  /** When the pause ends by itself, in ms since 1970. Default: it lasts until `resume`. */
+  readonly until?: number
+}
+
+const RESUME = { name: true, dryRun: true } satisfies Record<keyof ResumeOptions, true>
+const PAUSE = { ...RESUME, by: true, reason: true, until: true } satisfies Record<keyof PauseOptions, true>
+
+export type PauseReport = KnownNames & {
+  /** One for each ledger that got the pause. */
+  readonly pauses: readonly PauseState[]
+}
+
+/**
+ * Pauses a handler or a consumer. Within 10 seconds, it starts no more events. They wait in their queue, in order, and
+ * use up no attempts. The pause is stored in the ledger, so it survives deployments. Their messages count as in flight, and
+ * at 120,000 the queue delivers nothing more: `warnings` says so once it has half as many.
+ *
+ * Throws `INVALID_SETTING`, also for an unknown handler of a consumer whose `handlers` are declared, and errors of the
+ * AWS SDK unchanged.
+ */
+export async function pause(system: OutboxSystem, options: PauseOptions): Promise<PauseReport> {
+  checkOptions('pause', options, PAUSE)
+  const checked = checkTarget('pause', system, options)
+  const { name, until, dryRun } = options
+  const { at, by, reason } = signature({ ...options, at: checked.clock.now() })
+  if (until !== undefined && !(Number.isSafeInteger(until) && until > at && until <= LATEST))
+    throw invalidSetting('until', 'must be a time in the future')
+  const { fitting, ...found } = await findPaused(checked, name)
+  const pauses: PauseState[] = []
+  const warnings = [...(found.warnings ?? [])]
+  for (const ledger of fitting) {
+    const consumer = consumerOf(checked, { ledger, name })
+    const filling = consumer && warnBeforePause(consumer.name, await readQueueDepth(checked.sqs, consumer.queueUrl))
+    if (filling !== undefined) warnings.push(filling)
+    // A repeated pause keeps its start, because events have waited since then.
+    const since = (await listPauses(ledger)).find((one) => one.name === name)?.operator?.since ?? at
+    const operator = { by, since, ...given({ reason, until }) }
+    pauses.push(await withDeadline(checked, ledger, { name, operator }))
+    if (!dryRun) await setPause(ledger, name, operator)
+  }
+  return { pauses, ...found, ...given({ warnings: ifAny(warnings) }) }
+}
+
+const LATEST = Date.UTC(9999, 0)
+
+export type ResumeReport = {
+  /** The pauses that were ended. */
+  readonly ended: readonly PauseState[]
+  /** All pauses that are still in force. */
+  readonly pauses: readonly PauseState[]
+}
+
+/**
+ * Ends the pause with this name, whether an operator or the handler has set it. A consumer and each of its handlers have
+ * pauses of their own. Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ */
+export async function resume(system: OutboxSystem, options: ResumeOptions): Promise<ResumeReport> {
+  checkOptions('resume', options, RESUME)
+  const checked = checkTarget('resume', system, options)
+  const all = (await Promise.all(ledgers(checked).map((ledger) => pausesIn(checked, ledger)))).flat()
+  const { ended = [], pauses = [] } = Object.groupBy(all, ({ name }) => (name === options.name ? 'ended' : 'pauses'))
+  for (const ledger of options.dryRun ? [] : ledgers(checked))
+    if (ended.some(({ ledgerTable }) => ledgerTable === ledger.tableName)) await endPause(ledger, options.name)
+  return { ended, pauses }
+}
+
+export async function readPauses(system: CheckedSystem, unchecked: Unchecked): Promise<readonly PauseState[]> {
+  const read = async (ledger: LedgerTable): Promise<readonly PauseState[]> =>
+    (await ifAllowed(
+      pausesIn(system, ledger),
+      `pauses in table ${ledger.tableName}: that needs dynamodb:Query`,
+      unchecked,
+    )) ?? []
+  return (await Promise.all(ledgers(system).map(read))).flat()
+}
+
+async function pausesIn(system: CheckedSystem, ledger: LedgerTable): Promise<readonly PauseState[]> {
+  return Promise.all((await listPauses(ledger)).map((one) => withDeadline(system, ledger, one)))
+}
+
+function checkTarget(owner: string, system: OutboxSystem, { name }: ResumeOptions): CheckedSystem {
+  const checked = checkSystem(owner, system)
+  if (typeof name !== 'string' || !HANDLER.test(name.includes('/') ? name : `${name}/all`))
+    throw invalidSetting('name', 'must be "consumer/handler", or "consumer" for all its handlers')
+  if (ledgers(checked).length === 0)
+    throw invalidSetting(owner, 'needs a ledger: name a consumer, or the ledger table of your workers (--ledger-table)')
+  return checked
+}
+
+async function withDeadline(system: CheckedSystem, ledger: LedgerTable, pause: Pause): Promise<PauseState> {
+  const state = { ...pause, ledgerTable: ledger.tableName }
+  const { queueUrl } = consumerOf(system, { ledger, name: pause.name }) ?? {}
+  const times = queueUrl === undefined ? undefined : await readQueueTimes(system.sqs, queueUrl)
+  if (queueUrl === undefined || times === undefined) return state
+  const now = system.clock.now()
+  const age = await system.readOldestMessage?.(queueUrl).catch(() => undefined)
+  let oldest = Math.min(now - (age ?? 0), pause.operator?.since ?? now)
+  for await (const { since, parts } of openEntries(ledger, { list: 'retrying', handler: pause.name }, new Set()))
+    if (parts === 0) oldest = Math.min(oldest, since)
+  return { ...state, deadline: oldest + times.retentionMs }
+}

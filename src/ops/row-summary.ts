@@ -1,0 +1,138 @@
+import { failureReason } from '../base/errors.ts'
+import { given, invalidSetting } from '../base/options.ts'
+import { type PulledRow, readPulledRow } from '../deprecated/pulled-row.ts'
+import { type HistoryEntry, type OperatorAction, readHistory } from '../table/history.ts'
+import { identify, keyOf, numberOf, type RowImage } from '../table/read-row.ts'
+import { isOrderedKey, type RowKey, type RowNames, type RowState, rowNames, rowState } from '../table/row.ts'
+
+/** A row of the outbox table without its data. Times are in ms since 1970, unless noted. */
+export type RowSummary = RowKey &
+  PulledRow & {
+    /** The event's id. For a row of another program: the id in its message. */
+    readonly id: string
+    /** `waiting`: scheduled. `worker`: pending for workers. */
+    readonly state: RowState
+    readonly source?: string
+    /** The event's key, or its id if it has none. For an event in a group: "group sequence". */
+    readonly key?: string
+    readonly group?: string
+    readonly type?: string
+    readonly created?: number
+    /** When the sweeper may send it. Absent for relayed and canceled rows. */
+    readonly due?: number
+    /** @hidden */
+    readonly shard?: string
+    readonly region?: string
+    /** How often it was redriven. */
+    readonly redrives: number
+    /** Destinations that have accepted the event while others have not. */
+    readonly accepted: readonly string[]
+    /** The shard in which a dead row waited for workers. @hidden */
+    readonly origin?: string
+    /** Why the row became dead. It stays after a redrive. */
+    readonly failure?: string
+    /** When DynamoDB deletes a relayed or canceled row, in seconds since 1970. */
+    readonly expires?: number
+    /** When the data was deleted on request. */
+    readonly forgotten?: number
+    readonly history: readonly HistoryEntry[]
+  }
+
+/** The attributes that a summary needs. */
+export const SUMMARY_ATTRIBUTES = [
+  'pk',
+  'sk',
+  'v',
+  'id',
+  'type',
+  'created',
+  'due',
+  'shard',
+  'region',
+  'redrives',
+  'origin',
+  'accepted',
+  'failure',
+  'expires',
+  'canceled',
+  'forgotten',
+  'history',
+  'group',
+  'sequence',
+  'instance',
+  'claims',
+  'note',
+] as const
+
+/** If the row only keeps the key of an ordered event: the names of that event. */
+export function orderedNames(image: RowImage): RowNames | undefined {
+  const key = keyOf(image)
+  const source = key === undefined ? undefined : rowNames(key)?.source
+  const group = image['group']?.S
+  const sequence = numberOf(image['sequence'])
+  if (source === undefined || group === undefined || sequence === undefined || image['v'] === undefined)
+    return undefined
+  return { source, group, sequence }
+}
+
+/**
+ * Summarizes an item of the outbox table. Undefined if it is not an event: a row that only keeps a key, the sweeper's
+ * heartbeat, or an item whose keys are not text.
+ */
+export function summarizeRow(image: RowImage, history: unknown): RowSummary | undefined {
+  const key = keyOf(image)
+  if (key === undefined || key.pk.startsWith('H#') || orderedNames(image) !== undefined) return undefined
+  const { accepted, canceled, type, shard, region, failure, origin, created, due, expires, forgotten } = image
+  return {
+    ...key,
+    id: identify(image, key).id,
+    ...namesOf(key),
+    ...readPulledRow(image, key),
+    state: rowState(shard?.S, canceled),
+    ...given({ type: type?.S, shard: shard?.S, region: region?.S, failure: failure?.S, origin: origin?.S }),
+    ...given({ created: numberOf(created), due: numberOf(due) }),
+    ...given({ expires: numberOf(expires), forgotten: numberOf(forgotten) }),
+    redrives: numberOf(image['redrives']) ?? 0,
+    accepted: accepted?.SS ?? [],
+    history: readHistory(history),
+  }
+}
+
+function namesOf(key: RowKey): Pick<RowSummary, 'source' | 'key' | 'group'> {
+  const identity = rowNames(key)
+  if (identity === undefined) return {}
+  const names = { source: identity.source, key: key.pk.slice(identity.source.length + 3) }
+  return 'group' in identity && isOrderedKey(key)
+    ? { ...names, key: `${identity.group} ${identity.sequence}`, group: identity.group }
+    : names
+}
+
+export type { HistoryEntry, OperatorAction }
+
+const MAX_REASON_BYTES = 128
+
+/** Creates an entry. Throws `INVALID_SETTING` if `by` or `reason` is invalid. */
+export function historyEntry(action: OperatorAction, who: Parameters<typeof signature>[0]): HistoryEntry {
+  return { action, ...signature(who) }
+}
+
+/** Who does something, when and why. Throws like {@link historyEntry}. */
+export function signature({
+  by,
+  reason,
+  at,
+}: {
+  readonly by: string
+  readonly reason?: string | undefined
+  readonly at: number
+}): Omit<HistoryEntry, 'action'> {
+  if (typeof by !== 'string' || !/^[ -~]{1,64}$/.test(by))
+    throw invalidSetting('by', 'must be your name, in 1–64 printable ASCII characters')
+  if (reason !== undefined && !isReason(reason))
+    throw invalidSetting('reason', `must be text with 1–${MAX_REASON_BYTES} bytes`)
+  return { at, by, ...(reason === undefined ? {} : { reason: failureReason(reason) }) }
+}
+
+function isReason(reason: unknown): boolean {
+  return typeof reason === 'string' && reason.trim() !== '' && Buffer.byteLength(reason) <= MAX_REASON_BYTES
+}

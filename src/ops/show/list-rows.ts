@@ -1,0 +1,107 @@
+import { checkOptions, invalidSetting } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
+import {
+  ALL_DEAD_SHARDS,
+  ALL_PENDING_SHARDS,
+  ALL_WAITING_SHARDS,
+  ROW_STATES,
+  type RowKey,
+  type RowState,
+} from '../../table/row.ts'
+import type { ProgressOptions } from '../progress.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { indexedRows, readSummaries } from '../store/dynamo-outbox-rows.ts'
+import { type ScanConsent, scanFor } from '../store/scan.ts'
+import { type CheckedSystem, checkSystem, knownWorkerShards, type OutboxSystem } from '../system.ts'
+import type { MaybeUnchecked } from '../unchecked.ts'
+
+export type ListOptions = ProgressOptions &
+  ScanConsent & {
+    /**
+     * Only rows in this state. `worker`: pending for workers. `waiting` is the older name of `scheduled`, and such rows
+     * have it as their `state`. `pull` is the deprecated name of `worker`.
+     */
+    readonly state: RowState | 'scheduled' | 'pull'
+    /** Most rows to return. Default: 1000. */
+    readonly limit?: number
+  }
+
+const OPTIONS = {
+  state: true,
+  limit: true,
+  onEstimate: true,
+  signal: true,
+  onProgress: true,
+} satisfies Record<keyof ListOptions, true>
+
+export type RowList = MaybeUnchecked & {
+  readonly rows: readonly RowSummary[]
+  /** Whether there may be more rows: the limit was reached, or the call was aborted. */
+  readonly more: boolean
+}
+
+/** The values of `state` that help and errors offer. */
+export const LISTED_STATES = ROW_STATES.map((state) => (state === 'waiting' ? 'scheduled' : state))
+
+const AT_ONCE = 8
+const DEFAULT_LIMIT = 1000
+
+/**
+ * Lists the rows of one state, without their data. Pending, scheduled and dead rows come from the index, the longest due
+ * first. That takes one query for each partition of the index, and one read per 100 rows. Rows of workers come from
+ * there too, if `workerSources` names their sources. Any other state needs a scan of the whole table, and `onEstimate`
+ * must agree to it.
+ *
+ * Throws `INVALID_SETTING`, `INVALID_USE` if it needs a scan and `onEstimate` is missing, and errors of the AWS SDK
+ * unchanged.
+ */
+export async function listRows(system: OutboxSystem, options: ListOptions): Promise<RowList> {
+  checkOptions('listRows', options, OPTIONS)
+  const { state, limit = DEFAULT_LIMIT } = options
+  if (state === 'pull') return listRows(system, { ...options, state: 'worker' })
+  if (state === 'scheduled') return listRows(system, { ...options, state: 'waiting' })
+  if (!ROW_STATES.includes(state)) throw invalidSetting('state', `must be one of ${LISTED_STATES.join(', ')}`)
+  if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
+  const checked = checkSystem('listRows', system)
+  if (checked.outboxTable === undefined)
+    return { rows: [], more: false, unchecked: ['rows: the system has no `outboxTable`'] }
+  const shards = shardsOf(checked, state)
+  if (shards.length > 0) return listShards(checked, { ...options, shards, limit })
+  const { rows, more } = await scanFor(checked, { ...options, limit, isWanted: (row) => row.state === state })
+  return { rows: [...rows].sort((a, b) => (a.created ?? 0) - (b.created ?? 0)), more }
+}
+
+/** The shards that contain all rows of a state. Empty if the index does not have them all. */
+function shardsOf(system: CheckedSystem, state: RowState): readonly string[] {
+  if (state === 'pending') return ALL_PENDING_SHARDS
+  if (state === 'dead') return ALL_DEAD_SHARDS
+  if (state === 'waiting') return ALL_WAITING_SHARDS
+  return state === 'worker' ? knownWorkerShards(system) : []
+}
+
+type ShardList = ListOptions & { readonly shards: readonly string[]; readonly limit: number }
+
+async function listShards(system: CheckedSystem, list: ShardList): Promise<RowList> {
+  const { state, shards, limit, signal, onProgress } = list
+  const found: (RowKey & { readonly due: number })[] = []
+  let cut = false
+  const readShard = async (shard: string): Promise<void> => {
+    if (signal?.aborted) return
+    let mine = 0
+    for await (const page of indexedRows(system, shard, { limit: limit + 1 })) {
+      found.push(...page)
+      mine += page.length
+      onProgress?.(found.length)
+      // Rows come ordered by `due`, so the rest of this shard cannot be in the result.
+      if (mine > limit || signal?.aborted) break
+    }
+    cut ||= mine > limit
+  }
+  await eachAtOnce(shards, AT_ONCE, readShard)
+  const wanted = found.sort((a, b) => a.due - b.due).slice(0, limit)
+  const rows = await readSummaries(system, wanted)
+  return {
+    rows: rows.filter((row) => row.state === state).sort((a, b) => (a.due ?? 0) - (b.due ?? 0)),
+    more: cut || found.length > limit || signal?.aborted === true,
+  }
+}

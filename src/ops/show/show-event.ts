@@ -1,0 +1,143 @@
+import { checkOptions, given, inRange } from '../../base/options.ts'
+import type { HandlerState } from '../../ledger/handlings.ts'
+import type { EventNames } from '../../ledger/ledger-row.ts'
+import { isDead, isDone, nextTry } from '../../ledger/state.ts'
+import { type Chain, readChain } from '../find/chain.ts'
+import { checkRef, type EventRef, type FoundEvent, findEvent } from '../find/find-event.ts'
+import { readPastedRef } from '../find/resolve-ids.ts'
+import { type Search, type SearchOptions, searchQueues } from '../find/search.ts'
+import type { DeadItem } from '../letters/dead-item.ts'
+import type { Copy } from '../letters/judge-copy.ts'
+import { storedLetter } from '../letters/stored-letters.ts'
+import { type PauseState, readPauses } from '../pause/pause.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { countMessages, type DeadLetterQueue, deadLetterQueues, peek } from '../store/sqs-queues.ts'
+import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
+import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { type Owed, readProgress } from '../wiring/owed.ts'
+import { NO_LEDGER } from './list-retries.ts'
+import { type Blocker, findBlockers } from './waits-behind.ts'
+
+export type ShowOptions = SearchOptions & {
+  /** Also returns the body, which contains the event's data. Default: false. */
+  readonly data?: boolean
+  /** The page of `chain`, from 1. Default: 1. */
+  readonly page?: number
+  /** Events on a page of `chain`, 1–1000. Default: 50. */
+  readonly pageSize?: number
+}
+
+const OPTIONS = {
+  data: true,
+  page: true,
+  pageSize: true,
+  scanLedgers: true,
+  onEstimate: true,
+  signal: true,
+  onProgress: true,
+} satisfies Record<keyof ShowOptions, true>
+
+const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
+const PAGE_SIZE = { min: 1, max: 1000, default: 50, unit: 'events' }
+
+export type EventView = MaybeUnchecked &
+  Owed & {
+    readonly id: string
+    /** Its source, type, key and group. Absent if the message is not an event. */
+    readonly event?: EventNames
+    /** Absent if the row has expired, was never written, or cannot be found by its id without a scan. */
+    readonly row?: RowSummary
+    /** The event as CloudEvents JSON. Only with `data`. */
+    readonly body?: string
+    /** What each handler has done with the event. Those that have not started are only in `owedBy`. */
+    readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
+    /** Its dead letters, also parked ones. */
+    readonly deadLetters: readonly DeadItem[]
+    readonly waitsBehind?: readonly Blocker[]
+    /** Pauses of handlers that have not finished it. They matter if these handlers take its type. */
+    readonly pauses?: readonly PauseState[]
+    /** What caused it, and what it caused. */
+    readonly chain?: Chain
+    readonly forgotten?: true
+  }
+
+/**
+ * Shows one event: its row, what each handler and each operator has done, which handlers still owe it, its dead
+ * letters, what it waits for, and its causes and effects. Undefined if it finds nothing.
+ *
+ * It reads the dead-letter queues only if the tables cannot say where the event is. Nobody else can receive these
+ * messages in the meantime.
+ *
+ * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ */
+export async function showEvent(
+  system: OutboxSystem,
+  ref: EventRef,
+  options: ShowOptions = {},
+): Promise<EventView | undefined> {
+  checkOptions('showEvent', options, OPTIONS)
+  checkRef('showEvent', ref)
+  const checked = checkSystem('showEvent', system)
+  const paging = {
+    page: inRange('page', options.page, PAGE),
+    pageSize: inRange('pageSize', options.pageSize, PAGE_SIZE),
+  }
+  const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
+  const event = await findEvent(checked, await readPastedRef(checked, ref, options), { ...options, unchecked })
+  if (event === undefined) return undefined
+  const { id, names, row, handlings, forgotten } = event
+  const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
+  if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return undefined
+  const findProgress = await readProgress(checked, unchecked)
+  const [chain, blockers, pauses] = await Promise.all([
+    readChain(checked, event, { ...options, ...paging }, findProgress),
+    findBlockers(checked, event, unchecked),
+    readPauses(checked, unchecked),
+  ])
+  const letters = handlings.filter(({ parts }) => parts > 0)
+  const isWaitedFor = ({ name }: PauseState): boolean => {
+    const paused = handlings.filter((one) => covers(name, one.name))
+    return paused.length === 0 || paused.some((one) => !isDone(one.row))
+  }
+  return {
+    id,
+    ...given({ event: names, row: row?.summary }),
+    ...given({ body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined }),
+    ...findProgress(event),
+    handlers: handlings.flatMap((one) =>
+      one.row === undefined ? [] : [{ ...one.row, ledgerTable: one.ledger.tableName }],
+    ),
+    deadLetters: [
+      ...letters.map((one) => storedLetter(checked, one).item).filter(({ state }) => state !== 'done'),
+      ...copies.flatMap(({ kind, items }) => (kind === 'only' ? items : [])),
+    ],
+    ...given({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain }),
+    ...given({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
+  }
+}
+
+/** On a mere suspicion, longer dead-letter queues are not read. */
+const SHORT_QUEUES = 1000
+
+/** Finds messages without a letter: the copies of an older version, and what SQS has moved. */
+async function findCopies(
+  system: CheckedSystem,
+  { id, row, handlings }: FoundEvent,
+  search: Search,
+): Promise<readonly Copy[]> {
+  const open = handlings.flatMap((one) => (one.parts === 0 && !isDone(one.row) ? (one.row ?? []) : []))
+  if (!open.some(isDead)) {
+    const isUnseen = handlings.length === 0 && (row?.summary.state ?? 'relayed') === 'relayed'
+    const isLate = open.some((one) => (nextTry(one) ?? Number.POSITIVE_INFINITY) < system.clock.now())
+    const countOrPeek = async (queue: DeadLetterQueue): Promise<number | undefined> => {
+      const counted = await countMessages(queue)
+      return counted === 0 ? peek(system.sqs, queue.deadLetterQueueUrl, system.clock).catch(() => undefined) : counted
+    }
+    const counts = isUnseen || isLate ? await Promise.all(deadLetterQueues(system).map(countOrPeek)) : []
+    const messages = counts.reduce((sum: number, one = Number.POSITIVE_INFINITY) => sum + one, 0)
+    if (messages > SHORT_QUEUES)
+      search.unchecked.add('whether SQS has moved it to a dead-letter queue: `dead-letters --handler sqs` says')
+    if (messages === 0 || messages > SHORT_QUEUES) return []
+  }
+  return searchQueues(system, (known) => known.id === id, search, handlings)
+}

@@ -1,0 +1,243 @@
+import { checkOptions, given, inRange, invalidSetting, isText } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
+import { formatSequence } from '../../event/event.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
+import { listOpenInGroup } from '../../ledger/list-open.ts'
+import { textOf } from '../../table/read-row.ts'
+import type { RowState } from '../../table/row.ts'
+import type { GroupRef } from '../find/find-event.ts'
+import { checkRef, eventIdOf, type FoundEvent, hasNames } from '../find/find-event.ts'
+import { type NameInOutbox, nameInOutbox } from '../state-names.ts'
+import { type FoundRow, foundRow, readGroupItems } from '../store/dynamo-outbox-rows.ts'
+import { ifListed, scanLedger } from '../store/open-lists.ts'
+import { readNamed } from '../store/read-event.ts'
+import { eventIn } from '../store/row-event.ts'
+import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
+import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { type FindProgress, type Progress, readProgress } from '../wiring/owed.ts'
+import { NO_LEDGER } from './list-retries.ts'
+
+export type ShowGroupOptions = {
+  /** Events on a page, 1–1000. Default: 50. */
+  readonly limit?: number
+  /** `next` of the page before. It is a sequence as text, so you can also start behind any other. Default: the first page. */
+  readonly after?: string
+  /** The page, from 1. The pages before it are read too, so prefer `after`. Default: 1. */
+  readonly page?: number
+  /** Also returns the bodies, which contain the events' data. Default: false. */
+  readonly data?: boolean
+  /** Reads whole ledger tables, to list handled events whose rows have expired too. Default: false. */
+  readonly scanLedgers?: boolean
+  /** Stops the call, which then rejects with the reason of the signal. */
+  readonly signal?: AbortSignal
+}
+
+const OPTIONS = {
+  limit: true,
+  after: true,
+  page: true,
+  data: true,
+  scanLedgers: true,
+  signal: true,
+} satisfies Record<keyof ShowGroupOptions, true>
+
+const LIMIT = { min: 1, max: 1000, default: 50, unit: 'events' }
+const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
+const AT_ONCE = 8
+
+/** An event of a group. Times are in ms since 1970. */
+export type GroupEvent = Progress & {
+  readonly id: string
+  readonly sequence: number
+  readonly type?: string
+  readonly key?: string
+  /** Of its row in the outbox table. `no row`: it has expired, or is in another outbox. */
+  readonly state: NameInOutbox | 'no row'
+  readonly created?: number
+  /** When a scheduled event is sent. */
+  readonly due?: number
+  /** Why its row is dead. */
+  readonly failure?: string
+  /** The event as CloudEvents JSON. Only with `data`, and only while it is stored. */
+  readonly body?: string
+}
+
+export type GroupView = MaybeUnchecked & {
+  readonly source: string
+  readonly group: string
+  /** In the order of the group. */
+  readonly events: readonly GroupEvent[]
+  /** Pass it as `after` to get the next page. Absent on the last page. */
+  readonly next?: string
+}
+
+/** An event that a ledger knows. */
+type Listed = { readonly id: string; readonly event?: EventNames | undefined }
+
+/** What the tables have at one sequence. It can be used again after its row has expired, so there may be several events. */
+type Place = {
+  readonly sequence: number
+  item?: Parameters<typeof foundRow>[0]
+  readonly listed: Map<string, EventNames>
+}
+
+type Reading = {
+  readonly system: CheckedSystem
+  readonly group: GroupRef
+  readonly unchecked: Unchecked
+}
+
+/**
+ * Shows one page of the events of a group, in their order, with the state of each handler. It lists the rows that the
+ * outbox table still keeps, and the events that are retried, parked or dead, also if their rows have expired.
+ *
+ * A page costs one query for each event and ledger, and a few more. That does not grow with the group. It reads no
+ * queue. What a permission does not allow to read in a ledger is named in `unchecked`.
+ *
+ * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ */
+export async function showGroup(
+  system: OutboxSystem,
+  ref: GroupRef,
+  options: ShowGroupOptions = {},
+): Promise<GroupView> {
+  checkOptions('showGroup', options, OPTIONS)
+  const group = checkGroup(ref)
+  const checked = checkSystem('showGroup', system)
+  const { after, data = false, scanLedgers, signal } = options
+  const [limit, page] = [inRange('limit', options.limit, LIMIT), inRange('page', options.page, PAGE)]
+  if (after !== undefined && !(/^\d{1,16}$/.test(after) && Number.isSafeInteger(Number(after))))
+    throw invalidSetting('after', 'must be `next` of an earlier page, which is a sequence')
+  const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
+  if (checked.outboxTable === undefined)
+    unchecked.add('events that no handler has failed: the system has no `outboxTable`')
+  const reading = { system: checked, group, unchecked }
+  const scanned = scanLedgers ? await scanForGroup(reading, signal) : []
+
+  let places: readonly Place[] = []
+  let from: number | undefined = after === undefined ? 0 : Number(after) + 1
+  for (let skipped = 0; skipped < page; skipped++) {
+    signal?.throwIfAborted()
+    if (from === undefined) return { ...group, events: [], ...given({ unchecked: ifAny(unchecked) }) }
+    const ahead = await readPlaces(reading, { from, limit: limit + 1 }, scanned)
+    places = ahead.slice(0, limit)
+    from = ahead[limit]?.sequence
+  }
+  const findProgress = await readProgress(checked, unchecked)
+  const described = new Map<Place, readonly GroupEvent[]>()
+  await eachAtOnce(places, AT_ONCE, async (place) => {
+    signal?.throwIfAborted()
+    described.set(place, await describePlace(reading, place, { findProgress, data }))
+  })
+  const next = from === undefined ? undefined : String(places.at(-1)?.sequence)
+  const events = places.flatMap((place) => described.get(place) ?? [])
+  return { ...group, events, ...given({ next, unchecked: ifAny(unchecked) }) }
+}
+
+/** Whether {@link showGroup} would list any event. */
+export async function hasGroup(system: CheckedSystem, group: GroupRef, unchecked: Unchecked): Promise<boolean> {
+  return (await readPlaces({ system, group, unchecked }, { from: 0, limit: 1 }, [])).length > 0
+}
+
+function checkGroup(ref: GroupRef): GroupRef {
+  checkOptions('showGroup', ref, { source: true, group: true })
+  const { source, group } = ref
+  if (!isText(source) || !isText(group)) throw invalidSetting('showGroup', 'must get a source and a group')
+  checkRef('showGroup', { source, group, sequence: 0 })
+  return { source, group }
+}
+
+async function scanForGroup({ system, group, unchecked }: Reading, signal?: AbortSignal): Promise<readonly Listed[]> {
+  const found: Listed[] = []
+  const visit = ({ id, event }: Listed): void => {
+    if (hasNames({ id, event }, group)) found.push({ id, event })
+  }
+  for (const ledger of ledgers(system))
+    if (!(await scanLedger(ledger, visit, { all: true, signal })))
+      unchecked.add(`handled events whose rows have expired: that needs dynamodb:Scan on table ${ledger.tableName}`)
+  return found
+}
+
+/** The first `limit` sequences that the outbox table or a ledger has. */
+async function readPlaces(
+  { system, group, unchecked }: Reading,
+  { from, limit }: { readonly from: number; readonly limit: number },
+  scanned: readonly Listed[],
+): Promise<readonly Place[]> {
+  const readOpen = (ledger: LedgerTable): Promise<readonly Listed[] | undefined>[] =>
+    (['dead', 'retrying'] as const).map((list) =>
+      ifListed(listOpenInGroup(ledger, { list, group, from, limit }), ledger, unchecked),
+    )
+  const [items, ...open] = await Promise.all([
+    readGroupItems(system, group, { from: formatSequence(from), limit }),
+    ...ledgers(system).flatMap(readOpen),
+  ])
+  const places = new Map<number, Place>()
+  const placeAt = (sequence: number): Place => {
+    const place = places.get(sequence) ?? { sequence, listed: new Map() }
+    places.set(sequence, place)
+    return place
+  }
+  for (const item of items) placeAt(Number(textOf(item['sk']))).item = item
+  for (const { id, event } of [...open.flatMap((entries) => entries ?? []), ...scanned])
+    if (event?.sequence !== undefined && event.sequence >= from) placeAt(event.sequence).listed.set(id, event)
+  return [...places.values()].sort((one, other) => one.sequence - other.sequence).slice(0, limit)
+}
+
+async function describePlace(
+  reading: Reading,
+  { sequence, item, listed }: Place,
+  { findProgress, data }: { readonly findProgress: FindProgress; readonly data: boolean },
+): Promise<readonly GroupEvent[]> {
+  const [row] = item === undefined ? [] : foundRow(item)
+  const content = eventIn(row?.body)
+  const own = row && (await lookUp(reading, eventIdOf(row), content && nameEvent(content), row))
+  const isOwn = (id: string): boolean => id === own?.id || own?.handlings.some((one) => one.id === id) === true
+  const older = await Promise.all(
+    [...listed].filter(([id]) => !isOwn(id)).map(([id, names]) => lookUp(reading, id, names, undefined)),
+  )
+  return [...older, ...(own === undefined ? [] : [own])].map((event): GroupEvent => {
+    const { id, names, handlings, forgotten, unread } = event
+    const { summary, body: stored } = event.row ?? {}
+    const is = (state: RowState): boolean => summary?.state === state
+    const body = data ? (stored ?? handlings.find(({ parts }) => parts > 0)?.letter()?.body) : undefined
+    return {
+      id,
+      sequence,
+      ...given({ type: names?.type ?? summary?.type, key: names?.key }),
+      state: summary === undefined ? (forgotten ? 'forgotten' : 'no row') : nameInOutbox(summary),
+      ...given({ created: summary?.created, due: is('waiting') ? summary?.due : undefined }),
+      ...given({ failure: is('dead') ? summary?.failure : undefined }),
+      ...findProgress(event, unread),
+      ...given({ body }),
+    }
+  })
+}
+
+/** Reads an event in each ledger that may be read. */
+async function lookUp(
+  { system, unchecked }: Reading,
+  id: string,
+  names: EventNames | undefined,
+  row: FoundRow | undefined,
+): Promise<FoundEvent & { readonly unread: ReadonlySet<string> }> {
+  const unread = new Set<string>()
+  const read = async ({ tableName }: LedgerTable) => {
+    const reading = readNamed({ ...system, consumers: [], ledgerTables: [tableName] }, id, names)
+    const found = await ifAllowed(reading, `the handlers in table ${tableName}: that needs dynamodb:Query`, unchecked)
+    if (found === undefined) unread.add(tableName)
+    return found ?? []
+  }
+  const found = (await Promise.all(ledgers(system).map(read))).flat()
+  const handlings = found.flatMap((one) => one.handlings)
+  return {
+    id: found.find((one) => one.id !== id)?.id ?? id,
+    names: names ?? handlings.find(({ event }) => event)?.event,
+    row,
+    handlings,
+    forgotten: found.some(({ forgotten }) => forgotten),
+    needsScan: false,
+    unread,
+  }
+}

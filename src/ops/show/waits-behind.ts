@@ -1,0 +1,101 @@
+import { given, isFifo } from '../../base/options.ts'
+import { firstInHold } from '../../ledger/dynamo-reads.ts'
+import { isDone, openState, stateOf } from '../../ledger/state.ts'
+import { rowNames } from '../../table/row.ts'
+import type { FoundEvent } from '../find/find-event.ts'
+import { type Names, namesOf } from '../letters/dead-item.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { groupRows } from '../store/dynamo-outbox-rows.ts'
+import { openEntries } from '../store/open-lists.ts'
+import { type CheckedSystem, covers, ledgers } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { consumerOf } from '../wiring/consumer-of.ts'
+
+/** An earlier event of the same group that has to finish first. */
+export type Blocker = Names & {
+  readonly id: string
+  /** `consumer/handler`. If the earlier event is still in the outbox: `relay` or `worker`. */
+  readonly handler: string
+  readonly state: string
+  /** It is a dead letter that was sent again, and has not run yet. */
+  readonly redriven?: true
+  readonly reason?: string
+}
+
+/** Finds what an event waits for: in a hold, in a queue, or in the outbox. */
+export async function findBlockers(
+  system: CheckedSystem,
+  event: FoundEvent,
+  unchecked: Unchecked,
+): Promise<readonly Blocker[]> {
+  const found = [...(await inHolds(event, unchecked)), ...(await inQueues(system, event, unchecked))]
+  return found.length > 0 ? found : inOutbox(system, event.row?.summary)
+}
+
+async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Promise<readonly Blocker[]> {
+  const found: Blocker[] = []
+  for (const { ledger, name: handler, row: own } of handlings) {
+    if (own?.hold === undefined || isDone(own)) continue
+    const first = await ifAllowed(
+      firstInHold(ledger, own.hold),
+      'held groups: that needs dynamodb:BatchGetItem on the ledger',
+      unchecked,
+    )
+    if (first === undefined || first.id === id) continue
+    const { row } = first
+    found.push({
+      id: first.id,
+      handler,
+      state: row === undefined ? 'unknown' : openState(row),
+      ...(stateOf(row) === 'redriven' && { redriven: true }),
+      ...namesOf(row?.event),
+      ...given({ reason: row?.failure }),
+    })
+  }
+  return found
+}
+
+/** A consumer that has a row of the event has reached it. */
+async function inQueues(
+  system: CheckedSystem,
+  { names, handlings }: FoundEvent,
+  unchecked: Unchecked,
+): Promise<readonly Blocker[]> {
+  const { source, group, sequence } = names ?? {}
+  if (source === undefined || group === undefined || sequence === undefined) return []
+  const found: Blocker[] = []
+  for (const ledger of ledgers(system)) {
+    for await (const { id, name, state, event, row } of openEntries(
+      ledger,
+      { list: 'retrying', group: { source, group } },
+      unchecked,
+    )) {
+      const isReached = handlings.some((one) => covers(name.split('/', 1)[0] ?? '', one.name))
+      const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
+      if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
+        continue
+      found.push({ id, handler: name, state, ...namesOf(event), ...given({ reason: row?.failure }) })
+    }
+  }
+  return found
+}
+
+/** Of a longer backlog, the answer is a row in its middle. */
+const MAX_ROWS = 1000
+
+async function inOutbox(system: CheckedSystem, own: RowSummary | undefined): Promise<readonly Blocker[]> {
+  const { source, group } = own ?? {}
+  if (own === undefined || source === undefined || group === undefined || !['pending', 'worker'].includes(own.state))
+    return []
+  let first = own
+  let rows = 0
+  for await (const row of groupRows(system, { source, group }, { to: own.sk, descending: true })) {
+    if (row.state !== own.state || rows === MAX_ROWS) break
+    first = row
+    rows += 1
+  }
+  const handler = own.state === 'worker' ? 'worker' : 'relay'
+  return first.sk === own.sk
+    ? []
+    : [{ id: first.id, handler, state: 'pending', ...rowNames(first), ...given({ type: first.type }) }]
+}

@@ -1,0 +1,222 @@
+import { errorName } from '../../base/errors.ts'
+import { given, isFifo } from '../../base/options.ts'
+import type { Concern } from '../concern.ts'
+import type { HeldGroup } from '../letters/stored-letters.ts'
+import { aboutFillingQueues } from '../pause/in-flight.ts'
+import type { PauseState } from '../pause/pause.ts'
+import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../store/sqs-queues.ts'
+import { type CheckedSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
+import { isDenied, type Unchecked } from '../unchecked.ts'
+import { consumerOf } from '../wiring/consumer-of.ts'
+import { count, duration, groupText, shellWord, time } from '../words.ts'
+import type { RowCount, StatusFacts } from './status-facts.ts'
+import { aboutVerified } from './verified.ts'
+
+export type Verdict = {
+  /** Empty if nothing that was checked needs attention. */
+  readonly concerns: readonly Concern[]
+  /** Explanations of waits that may be harmless. */
+  readonly notes: readonly string[]
+}
+
+/** A queue that is not empty. */
+type Backlog = QueueDepth &
+  Partial<QueueTimes> & {
+    readonly name: string
+    readonly ageMs: number | undefined
+    /** Whether a retry or a pause is a reason for messages to be in flight. */
+    readonly isExplained: boolean
+  }
+
+export async function readBacklogs(
+  system: CheckedSystem,
+  { consumers, handlers, pauses }: StatusFacts,
+  unchecked: Unchecked,
+): Promise<readonly Backlog[]> {
+  const waiting = [...pauses, ...handlers.filter(({ nextAt }) => nextAt !== undefined)]
+  const explained = waiting.flatMap(({ name }) => {
+    const named = system.consumers.filter((consumer) => covers(consumer.name, name))
+    return named.length > 0 ? named : ledgers(system).flatMap((ledger) => consumerOf(system, { ledger, name }) ?? [])
+  })
+  const read = async ({ name, queue }: StatusFacts['consumers'][number]): Promise<Backlog> => {
+    let why = 'only CloudWatch knows that'
+    const ageMs = await system.readOldestMessage?.(queue.queueUrl).catch((error: unknown) => {
+      why = isDenied(error) ? 'that needs cloudwatch:GetMetricStatistics' : errorName(error)
+      return undefined
+    })
+    const isExplained = explained.some(({ queueUrl }) => queueUrl === queue.queueUrl)
+    const what = `how long the messages of ${name} have waited`
+    if (ageMs === undefined) unchecked.add(`${what}: ${why}`)
+    else if (!isFifo(queue.queueUrl) && queue.inFlight > 0 && !isExplained && ageMs <= OLD_MESSAGE_MS)
+      unchecked.add(`${what}: the age of a standard queue leaves out those that were received three times`)
+    return { name, ageMs, isExplained, ...queue, ...(await readQueueTimes(system.sqs, queue.queueUrl)) }
+  }
+  return Promise.all(consumers.filter(({ queue }) => queue.visible + queue.inFlight > 0).map(read))
+}
+
+/** The sweeper runs every minute. After three missed runs, something is wrong. */
+const SWEEPER_LATE_MS = 180_000
+const OLD_MESSAGE_MS = 300_000
+const NAMED_HOLDS = 5
+
+/** Decides what needs attention. `leftover`: messages in the dead-letter queues that are copies of resolved dead letters. */
+export function judgeStatus(
+  facts: StatusFacts,
+  backlogs: readonly Backlog[],
+  system: Pick<OutboxSystem, 'outboxTable'>,
+  leftover = 0,
+): Verdict {
+  const unexplained = backlogs.filter(
+    ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
+  )
+  return {
+    concerns: [
+      ...aboutOutbox(facts, system),
+      ...aboutHandlers(facts, leftover),
+      ...aboutQueues(facts, backlogs),
+      ...aboutFillingQueues(facts),
+      ...aboutVerified(facts.verified),
+    ],
+    notes: [
+      ...aboutLeftovers(leftover),
+      ...unexplained.map(
+        ({ name, inFlight, visibilityMs }) =>
+          `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
+          `not start, as after a bad deployment, they and their groups wait for the queue's visibility timeout` +
+          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. If it cannot use its ledger, its log says "ledger unavailable".`,
+      ),
+    ],
+  }
+}
+
+function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'outboxTable'>): Generator<Concern> {
+  const { at, sweepers, pending, waiting, workers, dead } = facts
+  if (sweepers.length === 0 && outboxTable !== undefined)
+    yield { kind: 'no-sweeper', text: 'the sweeper has never run', command: 'doctor' }
+  for (const { region, agoMs, at: since } of sweepers.filter(({ agoMs }) => agoMs > SWEEPER_LATE_MS))
+    yield {
+      kind: 'sweeper',
+      text: `the sweeper of ${region} last ran ${duration(agoMs)} ago`,
+      since,
+      command: 'doctor',
+    }
+  const overdue = ({ overdueMs }: RowCount, what: string, state: string): Concern[] =>
+    overdueMs === undefined
+      ? []
+      : [
+          {
+            kind: 'overdue',
+            text: `${what} is overdue by ${duration(overdueMs)}`,
+            since: at - overdueMs,
+            command: `list --state ${state}`,
+          },
+        ]
+  yield* overdue(pending, 'a pending event', 'pending')
+  yield* overdue(waiting, 'a scheduled event', 'scheduled')
+  for (const rows of workers)
+    yield* overdue(
+      rows,
+      `an event for the workers of ${shellWord(rows.source)}`,
+      `worker --worker-source=${shellWord(rows.source)}`,
+    )
+  if (dead.count > 0)
+    yield {
+      kind: 'dead',
+      text: count(dead.count, 'dead row'),
+      since: at - (dead.oldestMs ?? 0),
+      command: 'dead-letters',
+    }
+}
+
+function* aboutLeftovers(leftover: number): Generator<string> {
+  if (leftover > 0)
+    yield `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. \`redrive --all --yes\` deletes such copies.`
+}
+
+function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts, leftover: number): Generator<Concern> {
+  for (const pause of pauses) {
+    const command = pause.operator && `resume ${pause.name}`
+    yield { kind: 'paused', text: pauseText(pause), ...given({ since: pause.operator?.since, command }) }
+  }
+  for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
+    const command = `list --state retrying --handler ${shellWord(name)}`
+    const open = [retrying > 0 && count(retrying, 'retrying event'), waiting > 0 && count(waiting, 'waiting event')]
+    if (overdue > 0)
+      yield {
+        kind: 'retrying',
+        text: `${name} has ${open.filter(Boolean).join(' and ')}, the oldest for ${duration(at - since)}`,
+        since,
+        command,
+      }
+    if (late === 0 || pauses.some((pause) => covers(pause.name, name))) continue
+    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, or the messages are gone, as after a purge or a rollback (then use \`verify --repair\`). If you have renamed or removed the handler for good, use \`discard --retrying\``
+    yield { kind: 'late', text, since: nextAt, command: 'doctor' }
+  }
+  const failed = handlers.filter(({ dead }) => dead > 0)
+  const stored = failed.reduce((sum, { dead }) => sum + dead, 0)
+  const queues = new Map(
+    consumers.map(({ deadLetters }) => [deadLetters.queueUrl, deadLetters.visible + deadLetters.inFlight]),
+  )
+  const copies = [...queues.values()].reduce((sum, messages) => sum + messages, 0)
+  const more =
+    stored > 0 && copies > stored ? `, and ${count(copies - stored, 'more message')} in the dead-letter queues` : ''
+  const since = stored === 0 ? undefined : Math.min(...failed.map((handler) => handler.since))
+  const redriven = failed.reduce((sum, handler) => sum + (handler.redriven ?? 0), 0)
+  const sent = redriven === 0 ? '' : ` (${redriven.toLocaleString('en')} redriven)`
+  if (leftover > 0 && copies > leftover)
+    yield {
+      kind: 'unread',
+      text: `${count(copies - leftover, 'message')} in the dead-letter queues, behind copies of resolved dead letters`,
+      command: 'dead-letters',
+    }
+  if (leftover === 0 && stored + copies > 0)
+    yield {
+      kind: 'dead',
+      text: count(stored || copies, 'dead letter') + sent + more,
+      command: 'dead-letters',
+      ...given({ since }),
+    }
+  for (const hold of holds.slice(0, NAMED_HOLDS))
+    yield {
+      kind: 'held',
+      text: holdText(hold),
+      since: hold.since,
+      command: `${hold.state === 'parked' ? 'redrive' : 'show'} ${shellWord(hold.id)}`,
+    }
+  if (holds.length > NAMED_HOLDS)
+    yield { kind: 'held', text: count(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }
+}
+
+function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<Concern> {
+  for (const { name, queueUrl, ageMs = 0, retentionMs } of backlogs) {
+    const orEarlier = isFifo(queueUrl) ? '' : ', or earlier'
+    const end = retentionMs === undefined ? '' : `. SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
+    if (ageMs > OLD_MESSAGE_MS)
+      yield {
+        kind: 'queue',
+        text: `a message of ${name} has waited for ${duration(ageMs)}${end}`,
+        consumer: name,
+        since: at - ageMs,
+      }
+  }
+  for (const { queueUrl, unread } of consumers.flatMap(({ queue, deadLetters }) => [queue, deadLetters])) {
+    const why = unread?.includes('AccessDenied') ? 'missing permission: sqs:GetQueueAttributes' : unread
+    if (why !== undefined) yield { kind: 'unread', text: `${queueName(queueUrl)} cannot be read (${why})` }
+  }
+}
+
+export function pauseText({ name, operator, until = 0, reason, deadline }: PauseState): string {
+  const because = (text?: string): string => (text === undefined ? '' : ` (${text})`)
+  const end = operator?.until === undefined ? '' : `, until ${time(operator.until)}`
+  const what =
+    operator === undefined
+      ? `has paused itself until ${time(until)}${because(reason)}`
+      : `is paused by ${operator.by} since ${time(operator.since)}${end}${because(operator.reason)}`
+  return `${name} ${what}${deadline === undefined ? '' : `. SQS deletes its oldest event at about ${time(deadline)}`}`
+}
+
+export function holdText(hold: HeldGroup): string {
+  const parked = count(hold.parked, 'parked event')
+  const why = hold.state === 'parked' ? ', and no dead letter before them' : ` behind ${shellWord(hold.id)}`
+  return `${hold.handler} holds ${groupText(hold)}: ${parked}${why}`
+}

@@ -1,0 +1,93 @@
+import { given } from '../../base/options.ts'
+import { type DeadItem, failureKind } from '../letters/dead-item.ts'
+import { type HeldGroup, heldGroups, readStored } from '../letters/stored-letters.ts'
+import { NO_LEDGER, type Retry, retryOf } from '../show/list-retries.ts'
+import { openEntries } from '../store/open-lists.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+import type { Unchecked } from '../unchecked.ts'
+
+/** The events that a handler has not finished because something failed. Times are in ms since 1970. */
+export type HandlerStatus = {
+  readonly name: string
+  readonly retrying: number
+  /** Events that wait without using up attempts. */
+  readonly waiting: number
+  readonly dead: number
+  /** Those of `dead` that were sent again, and that no consumer has claimed since. Absent if there are none. */
+  readonly redriven?: number
+  readonly parked: number
+  /** Retrying and waiting events that have been open for more than a minute, or have failed three times. */
+  readonly overdue: number
+  /** Retrying and waiting events that were not tried at their time. */
+  readonly late: number
+  /** Of the oldest retrying or waiting event. If there is none: of the oldest dead letter. */
+  readonly since: number
+  /** The most frequent reason, and an event that has it. */
+  readonly failure: string
+  readonly example: string
+  /** The same for its dead letters. Only if it also has retrying or waiting events, which those three describe. */
+  readonly ofDead?: { readonly since: number; readonly failure: string; readonly example: string }
+  /** The earliest next try. */
+  readonly nextAt?: number
+}
+
+export type Failures = {
+  /** Only handlers with open failures, by name. */
+  readonly handlers: readonly HandlerStatus[]
+  readonly holds: readonly HeldGroup[]
+}
+
+const OVERDUE_MS = 60_000
+const OVERDUE_ATTEMPTS = 3
+const LATE_MS = 120_000
+
+/** Reads both lists of the index `open` in all ledgers. */
+export async function readFailures(system: CheckedSystem, unchecked: Unchecked): Promise<Failures> {
+  const readRetries = async (ledger: Parameters<typeof openEntries>[0]): Promise<readonly Retry[]> => {
+    const found: Retry[] = []
+    for await (const entry of openEntries(ledger, { list: 'retrying' }, unchecked)) found.push(retryOf(entry))
+    return found
+  }
+  if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
+  const [{ letters }, ...lists] = await Promise.all([
+    readStored(system, { unchecked }),
+    ...ledgers(system).map(readRetries),
+  ])
+  const retries = Map.groupBy(lists.flat(), ({ handler }) => handler)
+  // A dead letter that was redriven and is being retried is in both lists.
+  const retried = new Set(lists.flat().map(({ handler, id }) => `${handler} ${id}`))
+  const resting = letters.filter(({ name, id }) => !retried.has(`${name} ${id}`)).map(({ item }) => item)
+  const dead = Map.groupBy(resting, ({ handler }) => handler)
+  const names = [...new Set([...retries.keys(), ...dead.keys()])].sort()
+  const now = system.clock.now()
+  return {
+    handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
+    holds: heldGroups(letters),
+  }
+}
+
+function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNullable<HandlerStatus['ofDead']> {
+  const oldestFirst = items.toSorted((a, b) => a.since - b.since)
+  const causes = [...Map.groupBy(oldestFirst, ({ reason }) => failureKind(reason)).values()]
+  const { id = '', reason = '' } = causes.sort((a, b) => b.length - a.length)[0]?.[0] ?? {}
+  return { since: oldestFirst[0]?.since ?? now, failure: reason, example: id }
+}
+
+function summarize(name: string, retries: readonly Retry[], letters: readonly DeadItem[], now: number): HandlerStatus {
+  const dead = letters.filter(({ state }) => state !== 'parked')
+  const waiting = retries.filter(({ state }) => state === 'waiting').length
+  const telling: readonly (Retry | DeadItem)[] = [retries, dead].find(({ length }) => length > 0) ?? letters
+  return {
+    name,
+    retrying: retries.length - waiting,
+    waiting,
+    dead: dead.length,
+    ...given({ redriven: dead.filter(({ redriven }) => redriven).length || undefined }),
+    parked: letters.length - dead.length,
+    overdue: retries.filter(({ since, attempts }) => now - since > OVERDUE_MS || attempts >= OVERDUE_ATTEMPTS).length,
+    late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,
+    ...mainFailure(telling, now),
+    ...(retries.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),
+    ...given({ nextAt: retries.toSorted((a, b) => a.nextAt - b.nextAt)[0]?.nextAt }),
+  }
+}

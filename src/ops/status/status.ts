@@ -1,0 +1,152 @@
+import { errorName } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
+import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
+import { readPauses } from '../pause/pause.ts'
+import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../store/dynamo-outbox-rows.ts'
+import { peek, queueName, readQueueDepth } from '../store/sqs-queues.ts'
+import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
+import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
+import { readFailures } from './failures.ts'
+import { countResolvedCopies } from './resolved-copies.ts'
+import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
+import { findStuck } from './stuck.ts'
+import { readVerified } from './verified.ts'
+import { readWiringNotes } from './wiring-notes.ts'
+
+export type { Pulse, RowCount } from './status-facts.ts'
+
+export type OutboxStatus = StatusFacts & Verdict & MaybeUnchecked
+
+/** At most this many pages of a shard are counted: about 5 MB, or 25,000 rows. */
+const PAGES_PER_SHARD = 5
+/** The sweeper runs every minute, so it should have sent a row this long after its `due`. */
+const OVERDUE_MS = 90_000
+const SHARDS_AT_ONCE = 16
+
+/**
+ * Counts pending, scheduled and dead rows, the open failures of each handler, and the messages in each queue
+ * (approximately, as SQS does). `concerns` says what needs attention. It waits a second for a dead-letter queue that SQS
+ * counts as empty, because that count can be a minute old.
+ *
+ * It costs one query for each of 80 shards, 8 more for each source of workers, 18 for each ledger, and about three requests
+ * per consumer. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
+ * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
+ */
+export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
+  const checked = checkSystem('readStatus', system)
+  const unchecked: Unchecked = new Set()
+  const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses, verified] = await Promise.all([
+    readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
+    countShards(checked, ALL_PENDING_SHARDS),
+    countWaiting(checked),
+    countWorkers(checked, unchecked),
+    countShards(checked, ALL_DEAD_SHARDS),
+    readFailures(checked, unchecked),
+    readPauses(checked, unchecked),
+    readVerified(checked, unchecked),
+  ])
+  const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...given({ verified }) }
+  const [backlogs, leftover, wiringNotes] = await Promise.all([
+    readBacklogs(checked, facts, unchecked),
+    countResolvedCopies(checked, facts),
+    readWiringNotes(checked, unchecked),
+  ])
+  const verdict = judgeStatus(facts, backlogs, checked, leftover)
+  const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
+  const stuck = await findStuck(checked, unexplained, unchecked)
+  return {
+    ...facts,
+    concerns: [...verdict.concerns, ...stuck],
+    notes: [...verdict.notes, ...wiringNotes],
+    pull: workers,
+    ...given({ unchecked: ifAny(unchecked) }),
+  }
+}
+
+/** Looks into each dead-letter queue that SQS counts as empty. A consumer's own queue cannot be read without harm. */
+async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, unchecked: Unchecked): Promise<Pulse> {
+  const depths = pulse.consumers.map(({ deadLetters }) => deadLetters)
+  const empty = depths.filter(({ visible, inFlight, unread }) => visible + inFlight === 0 && unread === undefined)
+  const seen = new Map<string, number>()
+  const look = async (url: string): Promise<void> => {
+    try {
+      seen.set(url, await peek(sqs, url, clock))
+    } catch (error) {
+      const why = isDenied(error) ? 'that needs sqs:ReceiveMessage' : errorName(error)
+      unchecked.add(`whether ${queueName(url)} has got messages in the last minute: ${why}`)
+    }
+  }
+  await Promise.all(Array.from(new Set(empty.map(({ queueUrl }) => queueUrl)), look))
+  const consumers = pulse.consumers.map(({ deadLetters, ...consumer }) => ({
+    ...consumer,
+    deadLetters: { ...deadLetters, visible: seen.get(deadLetters.queueUrl) ?? deadLetters.visible },
+  }))
+  return { ...pulse, consumers }
+}
+
+async function countWorkers(system: CheckedSystem, unchecked: Unchecked): Promise<OutboxStatus['workers']> {
+  const unknown = 'events for workers: if you have workers, name their sources with --worker-source'
+  const found =
+    system.workerSources === undefined ? await ifAllowed(findWorkerSources(system), unknown, unchecked) : undefined
+  if (found?.whole === false) unchecked.add(unknown)
+  const sources = system.workerSources ?? found?.sources ?? []
+  return Promise.all(sources.map(async (source) => ({ source, ...(await countShards(system, workerShards(source))) })))
+}
+
+/** Reads only the sweepers and the queues: one query, and two requests per consumer. Throws like {@link readStatus}. */
+export async function readPulse(system: OutboxSystem): Promise<Pulse> {
+  const checked = checkSystem('readPulse', system)
+  const { sqs, consumers, clock } = checked
+  const at = clock.now()
+  const [beats, depths] = await Promise.all([
+    readHeartbeats(checked),
+    Promise.all(
+      consumers.map(async ({ name, queueUrl, deadLetterQueueUrl }) => ({
+        name,
+        queue: await readQueueDepth(sqs, queueUrl),
+        deadLetters: await readQueueDepth(sqs, deadLetterQueueUrl),
+      })),
+    ),
+  ])
+  return { at, sweepers: beats.map((beat) => ({ ...beat, agoMs: at - beat.at })), consumers: depths }
+}
+
+async function countShards(system: CheckedSystem, shards: readonly string[]): Promise<RowCount> {
+  const { first, ...counted } = await readShards(system, shards, createdAt)
+  return { ...counted, ...(first === undefined ? {} : { oldestMs: Math.max(0, system.clock.now() - first) }) }
+}
+
+async function countWaiting(system: CheckedSystem): Promise<OutboxStatus['waiting']> {
+  const { first, ...counted } = await readShards(system, ALL_WAITING_SHARDS, ({ due }) => due)
+  return { ...counted, ...given({ nextAt: first }) }
+}
+
+/** `first`: the earliest time that `timeOf` returns. */
+async function readShards(system: CheckedSystem, shards: readonly string[], timeOf: (row: IndexedRow) => number) {
+  let count = 0
+  let capped = false
+  let first: number | undefined
+  let due = Number.POSITIVE_INFINITY
+  const countShard = async (shard: string): Promise<void> => {
+    let pages = 0
+    for await (const rows of indexedRows(system, shard)) {
+      if (pages === PAGES_PER_SHARD) {
+        capped = true
+        return
+      }
+      pages += 1
+      count += rows.length
+      due = Math.min(due, rows[0]?.due ?? due)
+      if (rows.length > 0) first = Math.min(first ?? Number.POSITIVE_INFINITY, ...rows.map(timeOf))
+    }
+  }
+  await eachAtOnce(shards, SHARDS_AT_ONCE, countShard)
+  const overdueMs = system.clock.now() - due
+  return { count, capped, first, ...(overdueMs > OVERDUE_MS && { overdueMs }) }
+}
+
+function createdAt({ created, due }: IndexedRow): number {
+  return created ?? due - GRACE_MS
+}

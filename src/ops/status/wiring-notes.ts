@@ -1,0 +1,40 @@
+import { errorName } from '../../base/errors.ts'
+import { readUnfinished, unfinishedNote } from '../replay/unfinished.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { unroutedNotes } from '../wiring/unrouted.ts'
+import { readWiring } from '../wiring/wiring.ts'
+import { count } from '../words.ts'
+
+const NAMED_REPLAYS = 5
+
+/** Notes of `status` on forgotten routes and unfinished replays. A ledger that may not be read is named by its pauses. */
+export async function readWiringNotes(system: CheckedSystem, unchecked: Unchecked): Promise<readonly string[]> {
+  const [wiring, replays = []] = await Promise.all([
+    readWiring(system, new Set()),
+    ifAllowed(readUnfinished(system), 'unfinished replays: that needs dynamodb:Query on the outbox table', unchecked),
+  ])
+  const more = replays.length - NAMED_REPLAYS
+  return [
+    ...unroutedNotes(wiring),
+    ...replays.slice(0, NAMED_REPLAYS).map((replay) => unfinishedNote(replay, system.clock.now())),
+    ...(more > 0 ? [`${count(more, 'older replay is', 'older replays are')} not finished either.`] : []),
+  ]
+}
+
+/** For `doctor`, which must go on if a table is missing. `skipped`: what was not compared with the routes, and why. */
+export async function checkRoutes(
+  system: CheckedSystem,
+): Promise<{ readonly notes: readonly string[]; readonly skipped?: string }> {
+  if (system.outboxTable === undefined || system.consumers.length === 0) return { notes: [] }
+  const skip = (why: string): string => `Routes were not compared with handlers${why}.`
+  try {
+    const wiring = await readWiring(system, new Set())
+    if (wiring.routes === undefined) return { notes: [], skipped: skip(': no routes of the sweeper were found') }
+    const unknown = wiring.consumers.filter(({ current }) => current === undefined || current.decodeFirst)
+    const names = unknown.map(({ name }) => name).join(', ')
+    return { notes: unroutedNotes(wiring), ...(names && { skipped: skip(` for ${names}: the types are not known`) }) }
+  } catch (error) {
+    return { notes: [], skipped: skip(`: ${errorName(error)}`) }
+  }
+}

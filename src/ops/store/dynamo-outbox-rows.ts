@@ -1,0 +1,231 @@
+import {
+  type AttributeValue,
+  DescribeTableCommand,
+  GetItemCommand,
+  QueryCommand,
+  ScanCommand,
+} from '@aws-sdk/client-dynamodb'
+import { batchRead } from '../../aws/batch-read.ts'
+import { plainItem } from '../../aws/marshal.ts'
+import { given } from '../../base/options.ts'
+import { OUTBOX_TABLE } from '../../table/definition.ts'
+import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../../table/heartbeat.ts'
+import { type GroupRange, groupQuery } from '../../table/queries.ts'
+import { bodyOf, identify, keyOf, numberOf } from '../../table/read-row.ts'
+import { groupKey, itemKey, type RowKey, rowKey, rowNames, rowState } from '../../table/row.ts'
+import { readSent, type Sent } from '../../table/sent.ts'
+import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from '../row-summary.ts'
+import type { CheckedSystem } from '../system.ts'
+
+/** An entry in the index `pending`, which contains all rows that are not relayed yet. */
+export type IndexedRow = RowKey & {
+  /** Missing if the row or the index has no `id`. Then only the row itself tells. */
+  readonly id?: string
+  readonly due: number
+  readonly created?: number
+}
+
+export type FoundRow = {
+  readonly summary: RowSummary
+  readonly body: string | undefined
+  readonly sent?: Sent | undefined
+}
+
+type Item = Record<string, AttributeValue>
+
+const PROJECTION = {
+  ProjectionExpression: SUMMARY_ATTRIBUTES.map((name) => `#${name}`).join(', '),
+  ExpressionAttributeNames: Object.fromEntries(SUMMARY_ATTRIBUTES.map((name) => [`#${name}`, name])),
+}
+
+/**
+ * Reads a shard of the index page by page, ordered by `due`. About 30 rows (4 KB) cost half a read unit. The index is a
+ * moment behind the table, so a row that has just changed may appear in its old state. Throws errors of the AWS SDK
+ * unchanged.
+ */
+export async function* indexedRows(
+  { dynamo, outboxTable }: CheckedSystem,
+  shard: string,
+  { limit, after }: { readonly limit?: number; readonly after?: IndexedRow | undefined } = {},
+): AsyncGenerator<readonly IndexedRow[]> {
+  if (outboxTable === undefined) return
+  let from: Item | undefined = after && { ...itemKey(after), shard: { S: shard }, due: { N: String(after.due) } }
+  do {
+    const page = await dynamo.send(
+      new QueryCommand({
+        TableName: outboxTable,
+        IndexName: OUTBOX_TABLE.index?.name,
+        KeyConditionExpression: '#shard = :shard',
+        ExpressionAttributeNames: { '#shard': 'shard' },
+        ExpressionAttributeValues: { ':shard': { S: shard } },
+        Limit: limit,
+        ExclusiveStartKey: from,
+      }),
+    )
+    yield (page.Items ?? []).flatMap(indexedRow)
+    from = page.LastEvaluatedKey
+  } while (from !== undefined)
+}
+
+function indexedRow(item: Item): IndexedRow[] {
+  const key = keyOf(item)
+  const due = numberOf(item['due'])
+  if (key === undefined || due === undefined) return []
+  const id = item['id'] && identify(item, key).id
+  return [{ ...key, due, ...given({ id, created: numberOf(item['created']) }) }]
+}
+
+/**
+ * Reads rows without their data, with consistent reads. Leaves out rows that do not exist any more. One request per 100
+ * rows.
+ */
+export async function readSummaries(system: CheckedSystem, keys: readonly RowKey[]): Promise<readonly RowSummary[]> {
+  const { dynamo: client, outboxTable: tableName = '', clock } = system
+  const items = await batchRead({ client, tableName, clock }, keys.map(itemKey), {
+    ConsistentRead: true,
+    ...PROJECTION,
+  })
+  return items.flatMap(summaryOf)
+}
+
+/**
+ * Reads one row with its body, with a consistent read. If the row only keeps the key of an ordered event, reads the
+ * event's row.
+ */
+export async function readRow(system: CheckedSystem, key: RowKey): Promise<FoundRow | undefined> {
+  if (system.outboxTable === undefined) return undefined
+  const command = new GetItemCommand({ TableName: system.outboxTable, Key: itemKey(key), ConsistentRead: true })
+  const { Item } = await system.dynamo.send(command)
+  const names = Item === undefined ? undefined : orderedNames(Item)
+  if (names === undefined) return foundRow(Item ?? {})[0]
+  // The event's row may have expired, and another event may have taken its sequence.
+  const found = await readRow(system, rowKey(names))
+  return found?.summary.id === Item?.['id']?.S ? found : undefined
+}
+
+/** The event in an item, if it is one. */
+export function foundRow(item: Item): FoundRow[] {
+  return summaryOf(item).map((summary) => ({ summary, body: bodyOf(item['body']), sent: readSent(item) }))
+}
+
+/** Reads the rows of a group without their data, in order, and only as far as the caller goes. */
+export async function* groupRows(
+  { dynamo, outboxTable }: CheckedSystem,
+  group: { readonly source: string; readonly group: string },
+  range: Pick<GroupRange, 'from' | 'to' | 'descending'> = {},
+): AsyncGenerator<RowSummary> {
+  if (outboxTable === undefined) return
+  const query = { ...groupQuery(outboxTable, { ...range, pk: groupKey(group), limit: 50 }), ...PROJECTION }
+  let from: Item | undefined
+  do {
+    const page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: from }))
+    yield* (page.Items ?? []).flatMap(summaryOf)
+    from = page.LastEvaluatedKey
+  } while (from !== undefined)
+}
+
+/** Reads up to `limit` whole rows of a group, in order, from a sort key on. Their bodies stay packed: see {@link foundRow}. */
+export async function readGroupItems(
+  { dynamo, outboxTable }: CheckedSystem,
+  group: { readonly source: string; readonly group: string },
+  { from, limit }: { readonly from: string; readonly limit: number },
+): Promise<readonly Item[]> {
+  if (outboxTable === undefined) return []
+  const items: Item[] = []
+  let after: Item | undefined
+  do {
+    const query = groupQuery(outboxTable, { pk: groupKey(group), from, limit: limit - items.length })
+    const page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: after }))
+    items.push(...(page.Items ?? []).filter((item) => rowNames(keyOf(item) ?? { pk: '', sk: '' }) !== undefined))
+    after = page.LastEvaluatedKey
+  } while (after !== undefined && items.length < limit)
+  return items
+}
+
+/** Finds the sources whose rows wait for workers, in the first 1 MB of the index. `whole`: that was all of it. */
+export async function findWorkerSources({
+  dynamo,
+  outboxTable,
+}: CheckedSystem): Promise<{ readonly sources: readonly string[]; readonly whole: boolean }> {
+  if (outboxTable === undefined) return { sources: [], whole: true }
+  const { Items = [], LastEvaluatedKey } = await dynamo.send(
+    new ScanCommand({ TableName: outboxTable, IndexName: OUTBOX_TABLE.index?.name }),
+  )
+  const keys = Items.filter(({ shard }) => rowState(shard?.S) === 'worker').flatMap((item) => keyOf(item) ?? [])
+  return {
+    sources: [...new Set(keys.flatMap((key) => rowNames(key)?.source ?? []))],
+    whole: LastEvaluatedKey === undefined,
+  }
+}
+
+/** The id in the row that keeps the key of an ordered event. That row lives longer than the event's own row. */
+export async function readKeptId({ dynamo, outboxTable }: CheckedSystem, key: RowKey): Promise<string | undefined> {
+  if (outboxTable === undefined) return undefined
+  const { Item } = await dynamo.send(new GetItemCommand({ TableName: outboxTable, Key: itemKey(key) }))
+  return Item?.['id']?.S
+}
+
+type Segment = { readonly index: number; readonly total: number; readonly after?: RowKey | undefined }
+
+/** Reads all rows of the table without their data. See {@link scanItems}. */
+export async function* scanRows(system: CheckedSystem, segment: Segment): AsyncGenerator<readonly RowSummary[]> {
+  for await (const items of scanItems(system, segment, PROJECTION)) yield items.flatMap(summaryOf)
+}
+
+/**
+ * Reads one segment of the table. Groups come in any order, but the rows of a group come in sequence and in one
+ * segment. `after`: continues after this row, even if the row does not exist any more. AWS bills the whole table with
+ * its data: half a read unit for each 4 KB.
+ */
+export async function* scanItems(
+  { dynamo, outboxTable }: CheckedSystem,
+  { index, total, after }: Segment,
+  projection: Partial<typeof PROJECTION> = {},
+): AsyncGenerator<readonly Item[]> {
+  let from: Item | undefined = after === undefined ? undefined : itemKey(after)
+  do {
+    const page = await dynamo.send(
+      new ScanCommand({
+        TableName: outboxTable,
+        Segment: index,
+        TotalSegments: total,
+        ...projection,
+        ExclusiveStartKey: from,
+      }),
+    )
+    yield page.Items ?? []
+    from = page.LastEvaluatedKey
+  } while (from !== undefined)
+}
+
+/** DynamoDB's own figures, which can be six hours old. */
+export async function readTableSize({ dynamo, outboxTable }: CheckedSystem): Promise<{ rows: number; bytes: number }> {
+  const { Table } = await dynamo.send(new DescribeTableCommand({ TableName: outboxTable }))
+  return { rows: Table?.ItemCount ?? 0, bytes: Table?.TableSizeBytes ?? 0 }
+}
+
+/** Reads when the sweeper last ran in each Region, and what it found. */
+export async function readHeartbeats({
+  dynamo,
+  outboxTable,
+}: CheckedSystem): Promise<readonly (Heartbeat & { readonly region: string })[]> {
+  if (outboxTable === undefined) return []
+  const { Items = [] } = await dynamo.send(
+    new QueryCommand({
+      TableName: outboxTable,
+      ConsistentRead: true,
+      KeyConditionExpression: 'pk = :heartbeats',
+      ExpressionAttributeValues: { ':heartbeats': { S: HEARTBEAT_PK } },
+    }),
+  )
+  return Items.flatMap((item) => {
+    const beat = readHeartbeat(item)
+    return beat === undefined ? [] : [{ ...beat, region: item['sk']?.S ?? '' }]
+  })
+}
+
+function summaryOf(item: Item): RowSummary[] {
+  const { history } = item
+  const summary = summarizeRow(item, history === undefined ? undefined : plainItem({ history })['history'])
+  return summary === undefined ? [] : [summary]
+}

@@ -1,0 +1,64 @@
+import type { Update } from '@aws-sdk/client-dynamodb'
+import type { Event } from '../../event/event.ts'
+import { type Change, guardedUpdate } from '../../table/guard.ts'
+import { withEntry } from '../../table/history.ts'
+import { identify, storedIdOf } from '../../table/read-row.ts'
+import { rowKey } from '../../table/row.ts'
+import { type Act, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../../table/transitions.ts'
+import type { HistoryEntry, RowSummary } from '../row-summary.ts'
+import type { CheckedSystem } from '../system.ts'
+import { historyValue, sendUpdate } from './dynamo-update.ts'
+
+/** `changed`: the row has changed since it was read, so nothing was written. */
+export type RowChange = 'written' | 'changed'
+
+/*
+ * Sends the changes of operators, which `table/transitions.ts` describes. Each succeeds only if the row is still as it was
+ * read:
+ *
+ *     operator A   reads: dead, round 0 ──▶ pending, round 1
+ *     operator B   reads: dead, round 0 ───────────▶ refused, because A has changed the row
+ *
+ * If only the answer to A is lost, A's SDK tries again. That is refused too, and reported as changed. The row is pending.
+ */
+
+export function redriveDeadRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
+  return changeRow(system, row, toRedrive(row, actOn(system, row, entry)))
+}
+
+export function discardDeadRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
+  return changeRow(system, row, toDiscard(actOn(system, row, entry)))
+}
+
+/** The same change, for a transaction. */
+export function discardUpdate(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Update {
+  const change = toDiscard(actOn(system, row, entry))
+  const { UpdateExpression, ...input } = guardedUpdate(system.outboxTable ?? '', { ...row, storedId: row.id }, change)
+  return { ...input, UpdateExpression }
+}
+
+export function forgetRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
+  return changeRow(system, row, toForget(row, { at: entry.at, history: historyValue([entry]) }))
+}
+
+export async function forgetKey(
+  { dynamo, outboxTable }: CheckedSystem,
+  { source, key, id }: Pick<Event, 'source' | 'key' | 'id'>,
+): Promise<void> {
+  if (key === undefined || outboxTable === undefined) return
+  // If the condition fails, the row has expired, or belongs to a newer event.
+  await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...rowKey({ source, key }), storedId: id }, TO_FORGET_KEY))
+}
+
+function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): Act {
+  return { at: clock.now(), history: historyValue(withEntry(row.history, entry)) }
+}
+
+async function changeRow(system: CheckedSystem, row: RowSummary, change: Change): Promise<RowChange> {
+  const { dynamo, outboxTable = '' } = system
+  let found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: row.id }, change))
+  // The id of a foreign row may be derived. Then the refusal shows what the row stores instead.
+  if (found !== undefined && storedIdOf(found) !== row.id && identify(found, row).id === row.id)
+    found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
+  return found === undefined ? 'written' : 'changed'
+}

@@ -1,0 +1,38 @@
+import { sourcedId } from '../../event/event.ts'
+import { type Handling, type LedgerEvent, readEvent } from '../../ledger/handlings.ts'
+import type { EventNames } from '../../ledger/ledger-row.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+import type { FoundRow } from './dynamo-outbox-rows.ts'
+
+/** All that the tables have about one event. */
+export type StoredEvent = LedgerEvent & {
+  /** Its id in the ledgers. */
+  readonly id: string
+  readonly names: EventNames | undefined
+  readonly row: FoundRow | undefined
+}
+
+/** Reads an event in all ledgers of the system. */
+export async function readEverywhere(system: CheckedSystem, id: string): Promise<LedgerEvent> {
+  const all = await Promise.all(ledgers(system).map((ledger) => readEvent(ledger, id)))
+  return { handlings: all.flatMap(({ handlings }) => handlings), forgotten: all.some(({ forgotten }) => forgotten) }
+}
+
+/** Reads the event with these names. If an event of another source has taken its id, it is stored under a longer one. */
+export async function readNamed(
+  system: CheckedSystem,
+  id: string,
+  names: EventNames | undefined,
+): Promise<LedgerEvent & { readonly id: string }> {
+  const found = await readEverywhere(system, id)
+  const isOwn = ({ event }: Handling): boolean => event === undefined || event.source === names?.source
+  if (names === undefined || found.handlings.every(isOwn)) return { ...found, id }
+  const longer = sourcedId({ id, ...names })
+  const beside = await readEverywhere(system, longer)
+  const handlings = [...found.handlings.filter(isOwn), ...beside.handlings]
+  return {
+    id: beside.handlings.length === 0 && handlings.length > 0 ? id : longer,
+    handlings,
+    forgotten: beside.forgotten,
+  }
+}

@@ -1,0 +1,105 @@
+import { OutboxError } from '../../base/errors.ts'
+import { handlerNames } from '../../deployment/declaration.ts'
+import type { Manifest } from '../../ledger/dynamo-manifests.ts'
+import { covers } from '../system.ts'
+import type { Unchecked } from '../unchecked.ts'
+import type { WiredConsumer } from './wiring.ts'
+
+export type MaybeWarned = {
+  /** What may be wrong, such as a handler's name. The call went on. Absent if there is nothing to say. */
+  readonly warnings?: readonly string[]
+}
+
+/** `shop` for `shop/pay`. */
+export const consumerPart = (name: string): string => name.replace(/\/.*/, '')
+
+/** The handlers of a consumer: those that its deployment declares, or else those with which it last ran. */
+export function handlersOf({ handlers, current }: WiredConsumer): readonly string[] {
+  return handlers ?? (current === undefined ? [] : handlerNames(current))
+}
+
+/** Whether the consumer has, or had, the name in `createConsumer` with which `name` begins. */
+export function answersTo({ handlers = [], manifests = [] }: WiredConsumer, name: string): boolean {
+  const wanted = consumerPart(name)
+  return handlers.some((handler) => covers(wanted, handler)) || manifests.some((one) => one.name === wanted)
+}
+
+export function hasHandler(manifest: Manifest, name: string): boolean {
+  return handlerNames(manifest).some((handler) => covers(name, handler))
+}
+
+/** The types that a version's handler takes. Undefined if the version lacks it, or its `decode` may change types. */
+export function typesIn(manifest: Manifest | undefined, name: string): readonly string[] | undefined {
+  if (manifest === undefined || manifest.decodeFirst || !hasHandler(manifest, name)) return undefined
+  return manifest.handlers.flatMap((one) => (covers(name, `${manifest.name}/${one.name}`) ? one.types : []))
+}
+
+/** The version in which a handler last ran. */
+export function lastWith({ current, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
+  return [current, ...manifests].find((one) => one !== undefined && hasHandler(one, name))
+}
+
+/**
+ * Checks a handler to which messages are about to be sent, in one of these consumers. Throws `INVALID_SETTING` if their
+ * deployment declares its handlers, and this is none of them. Otherwise it can only return a warning, because a new
+ * handler is in no manifest before its consumer has run.
+ */
+export function checkReceiver(consumers: readonly WiredConsumer[], name: string, unchecked: Unchecked): string[] {
+  const known = consumers.flatMap(handlersOf)
+  if (known.includes(name)) return []
+  if (areDeclared(consumers)) throw undeclaredError(name, known, 'Nothing was sent.')
+  if (known.length === 0) {
+    unchecked.add(`whether ${name} exists: ${WHY_UNKNOWN}`)
+    return []
+  }
+  return [
+    `${name} was not a handler when its consumer last ran.${suggest(name, known)} Unless it was deployed since, each event waits 10 minutes, holds up its group, and becomes a dead letter.`,
+  ]
+}
+
+export const WHY_UNKNOWN = 'no list of handlers was found. A consumer stores one when it first runs with this version'
+
+export function areDeclared(consumers: readonly WiredConsumer[]): boolean {
+  return consumers.length > 0 && consumers.every(({ handlers }) => handlers !== undefined)
+}
+
+export function undeclaredError(name: string, known: readonly string[], outcome: string): OutboxError {
+  return new OutboxError('INVALID_SETTING', `The deployment has no handler ${name}.${suggest(name, known)} ${outcome}`)
+}
+
+const MOST_LISTED = 20
+
+/** Names the closest handler, or else all of them. It begins with a space, and is empty if none is known. */
+export function suggest(name: string, known: readonly string[]): string {
+  const names = [...new Set(known)].sort()
+  const listed = names.slice(0, MOST_LISTED).join(', ') + (names.length > MOST_LISTED ? ', …' : '')
+  return didYouMean(name, names) || (names.length === 0 ? '' : ` Known handlers: ${listed}.`)
+}
+
+/** Empty if no name is close. `name` is a handler or a consumer, and is compared with names of its kind. */
+export function didYouMean(name: string, known: readonly string[]): string {
+  const isHandler = name.includes('/')
+  // The consumer's name is the same for all its handlers, so its length must not make them all look close.
+  const most = Math.max(2, Math.floor(name.slice(name.indexOf('/') + 1).length / 3))
+  const [closest] = known
+    .map((one) => (isHandler ? one : consumerPart(one)))
+    .map((one) => ({ one, edits: editsBetween(name.toLowerCase(), one.toLowerCase()) }))
+    .filter(({ one, edits }) => one !== name && edits <= most)
+    .sort((a, b) => a.edits - b.edits)
+  const meant = closest?.one ?? known.find((one) => !isHandler && one.endsWith(`/${name}`))
+  return meant === undefined ? '' : ` Did you mean ${meant}?`
+}
+
+/** The Levenshtein distance. */
+function editsBetween(from: string, to: string): number {
+  let above = Array.from({ length: to.length + 1 }, (_, n) => n)
+  for (const [row, character] of [...from].entries()) {
+    const costs = [row + 1]
+    for (const [n, other] of [...to].entries()) {
+      const replaced = (above[n] ?? 0) + Number(character !== other)
+      costs.push(Math.min(replaced, (above[n + 1] ?? 0) + 1, (costs[n] ?? 0) + 1))
+    }
+    above = costs
+  }
+  return above.at(-1) ?? 0
+}

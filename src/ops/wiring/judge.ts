@@ -1,0 +1,194 @@
+import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { isActive, isDone, nextTry, stateOf } from '../../ledger/state.ts'
+import { covers } from '../system.ts'
+
+/* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/internals/verify.md has the reasons. */
+
+/** What a ledger has about one event and handler. Times are in ms since 1970. */
+export type Trace = {
+  readonly name: string
+  readonly row: LedgerRow | undefined
+  readonly hasLetter?: boolean
+  /** When an operator has last sent its letter again. */
+  readonly sentAgainAt?: number | undefined
+  /** Other events stand before it in its hold. Then it needs no message, even if its row is still that of a retry. */
+  readonly isHeld?: boolean
+  /** Only for an event at the head of its hold: since when it is there. */
+  readonly headSince?: number | undefined
+}
+
+/** What is known about a consumer. */
+export type Versions = {
+  readonly manifests: readonly Manifest[]
+  readonly current: Manifest | undefined
+  /** The names under which it writes ledger rows. */
+  readonly names: readonly string[]
+  readonly pauseEnds: readonly { readonly name: string; readonly end: number }[]
+}
+
+export type Times = { readonly now: number; readonly afterMs: number }
+
+/** An event as it was sent. Times are in ms since 1970. */
+export type SentEvent = {
+  readonly type: string
+  /** The earliest time at which a handler can have got it. */
+  readonly first: number
+  /** When its outbox row is deleted. */
+  readonly expires: number
+}
+
+export type Verdict = {
+  /** `ignored`: it has no row, and a version that ignores its type may have taken it, while another one handles it. */
+  readonly status: 'finished' | 'waiting' | 'unaccounted' | 'ignored'
+  /** The handlers that still owe it. Empty if no known version has a handler for it. */
+  readonly handlers: readonly string[]
+  /** Its message is at the head of its FIFO group, so later events cannot run. */
+  readonly blocks?: boolean
+  /** Current handlers that did not get it, because a version without them took it. */
+  readonly skipped?: readonly string[]
+  /** The handlers of a version that took it are not known. */
+  readonly lacksManifest?: boolean
+}
+
+/** An operator needs time to repair an event, and after that its row is gone. */
+const LAST_CALL_MS = 2 * 86_400_000
+
+/** `isBehind`: an earlier event of its FIFO group waits in the queue. */
+export function judgeDelivery(
+  event: SentEvent,
+  traces: readonly Trace[],
+  versions: Versions,
+  times: Times & { readonly isBehind?: boolean },
+): Verdict {
+  if (traces.length === 0) {
+    const ran = seenSince(versions, event.first)
+    const ignores = (one: Manifest): boolean =>
+      one.ignore.includes(event.type) && takers([one], event.type).length === 0
+    const isHandled = takers([...ran, ...currentOf(versions)], event.type).length > 0
+    if (ran.some(ignores)) return { status: isHandled ? 'ignored' : 'finished', handlers: [] }
+  }
+  const stored = new Set(traces.flatMap(({ row }) => row?.version ?? []))
+  const took = versions.manifests.filter(({ version }) => stored.has(version))
+  const owed = takers(stored.size === 0 ? currentOf(versions) : took, event.type)
+  const lacksManifest =
+    versions.current === undefined || [...stored].some((one) => !took.some(({ version }) => version === one))
+  const open = openHandlers(owed, traces)
+  const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
+  // A paused handler writes no row. So it may keep the message in the queue even if it does not owe the event.
+  const blocks = takers(versions.manifests, event.type).some(
+    (name) => !traces.some((trace) => trace.name === name) && waitsForPause(name, versions, times),
+  )
+  if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
+
+  const verdict = {
+    ...judgeOpen(open, versions, times),
+    ...(blocks && { status: 'waiting' as const, blocks }),
+    ...more,
+  }
+  // A letter does not expire, so it can wait as long as it takes.
+  const needsRow = open.length === 0 || open.some(({ hasLetter }) => !hasLetter)
+  return needsRow && times.now >= event.expires - LAST_CALL_MS ? { ...verdict, status: 'unaccounted' } : verdict
+}
+
+/** For handlers that have not finished an event. They share one message, so if one of them waits, all do. */
+export function judgeOpen(
+  open: readonly Trace[],
+  versions: Versions,
+  times: Times & { readonly isBehind?: boolean },
+): Verdict {
+  const handlers = open.map(({ name }) => name).sort()
+  const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
+  const isPaused = (handlers.length === 0 ? versions.names : handlers).some((name) =>
+    waitsForPause(name, versions, times),
+  )
+  // A redrive goes to the end of the queue, so it keeps nothing waiting before it has run.
+  const blocks = isPaused || onTime.some(({ row }) => isActive(row))
+  return { status: blocks || onTime.length > 0 || times.isBehind ? 'waiting' : 'unaccounted', handlers, blocks }
+}
+
+/** Those of `owed` that have no row, and each handler whose row is not finished. */
+export function openHandlers(owed: readonly string[], traces: readonly Trace[]): readonly Trace[] {
+  // "No handler" stands for the whole message. Its redrive runs all handlers, and its discard gives up all.
+  const whole = traces.find(({ name, row }) => name.endsWith('/-') && stateOf(row) !== 'moved')
+  const rowless = owed.filter((name) => !traces.some((trace) => trace.name === name))
+  const own = whole === undefined ? traces : traces.filter((trace) => trace === whole || trace.hasLetter)
+  return [
+    ...own.filter((trace) => expectedAt(trace) !== undefined),
+    ...(whole === undefined ? rowless.map((name) => ({ name, row: undefined })) : []),
+  ]
+}
+
+/** When its message should reach the handler. Undefined if none is expected: it is done, closed, dead or parked. */
+export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince = 0 }: Trace): number | undefined {
+  if (isDone(row) || isHeld) return undefined
+  if (row === undefined) return hasLetter && sentAgainAt === 0 ? undefined : sentAgainAt
+  switch (stateOf(row)) {
+    case 'dead':
+      return undefined
+    // Without a letter, only its message still has the event.
+    case 'exhausted':
+      return hasLetter ? undefined : row.changed
+    case 'parked':
+      return Math.max(headSince, row.changed, sentAgainAt)
+    default:
+      return Math.max(nextTry(row) ?? 0, headSince, sentAgainAt)
+  }
+}
+
+/** After a pause, the consumer gets as long for its backlog as for a new event. */
+export function waitsForPause(name: string, versions: Versions, { now, afterMs }: Times): boolean {
+  if (!versions.pauseEnds.some((pause) => covers(pause.name, name) && now < pause.end + afterMs)) return false
+  // The pause of a handler that was removed keeps no message in the queue.
+  const running = [...seenSince(versions, now - afterMs), ...currentOf(versions)]
+  return running.length === 0 || !/\/[^-]/.test(name) || takers(running).includes(name)
+}
+
+/** The current handlers that a version without them has passed by, although they had run before. */
+function findSkipped(
+  { type, first }: SentEvent,
+  traces: readonly Trace[],
+  took: readonly Manifest[],
+  versions: Versions,
+): readonly string[] {
+  const rows = traces.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
+  // A later round has overwritten the times of the first one.
+  const takenAt = Math.min(...rows.map((row) => (row.round > 0 ? first : (row.since ?? row.changed))))
+  const wasKnown = (name: string): boolean =>
+    versions.manifests.some((one) => one.firstSeen <= takenAt && takers([one], type).includes(name))
+  const had = (name: string): boolean => traces.some((one) => one.name === name || one.name.endsWith('/-'))
+  const owed = takers(took, type)
+  return took.length === 0
+    ? []
+    : takers(currentOf(versions), type).filter((name) => !owed.includes(name) && !had(name) && wasKnown(name))
+}
+
+/** The versions that may have run at this time or later. */
+export function seenSince({ manifests }: Pick<Versions, 'manifests'>, time: number): readonly Manifest[] {
+  return manifests.filter(({ lastSeen }) => lastSeen + MANIFEST_EVERY_MS >= time)
+}
+
+export function currentOf({ current }: Pick<Versions, 'current'>): readonly Manifest[] {
+  return current === undefined ? [] : [current]
+}
+
+/** The handlers of these versions that take a type, as `consumer/handler`. Without a type: all. */
+export function takers(manifests: readonly Manifest[], type?: string): readonly string[] {
+  const names = manifests.flatMap(({ name, handlers }) =>
+    handlers.filter(({ types }) => type === undefined || types.includes(type)).map((one) => `${name}/${one.name}`),
+  )
+  return [...new Set(names)]
+}
+
+export type Identity = {
+  readonly id: string
+  readonly ownId?: string
+  readonly source?: string
+  readonly life?: number
+}
+
+/** An event of another source may have the same id, and an earlier event may have had the same hashed id. */
+export function isOf({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
+  const isSameSource = source === undefined || (row.event?.source ?? source) === source
+  return isSameSource && (life === undefined || (row.round ?? life) >= life)
+}

@@ -1,0 +1,80 @@
+import { handlerNames } from '../../deployment/declaration.ts'
+import { type Manifest, readManifests } from '../../ledger/dynamo-manifests.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import { isSameQueue } from '../../table/sent.ts'
+import type { RouteOutline } from '../../table/stored-routes.ts'
+import { readRoutes } from '../store/dynamo-routes.ts'
+import { type CheckedSystem, type ConsumerResources, ledgerNamed, ledgers } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+
+/** What a consumer of the system has recorded about itself. */
+export type WiredConsumer = ConsumerResources & {
+  readonly ledger: LedgerTable
+  /** Each version that has run, the most recently seen first. Undefined if the ledger may not be read. */
+  readonly manifests: readonly Manifest[] | undefined
+  /** The newest manifest. If the deployment declares the handlers, the newest that has these, if one has run. */
+  readonly current: Manifest | undefined
+  /** Its queue, and those that it had before: a deployment may have replaced one, and left its messages behind. */
+  readonly queueUrls: readonly string[]
+}
+
+export type Wiring = {
+  readonly consumers: readonly WiredConsumer[]
+  /** The manifests that belong to none of them, such as those of workers. The most recently seen of a ledger first. */
+  readonly others: readonly (Manifest & { readonly ledger: LedgerTable })[]
+  /** The routes of the sweepers' last runs. Undefined if they are not known. That does not go into `unchecked`. */
+  readonly routes: readonly RouteOutline[] | undefined
+}
+
+/** Reads the handlers as {@link readDeployed} does, and the routes with two more queries. */
+export async function readWiring(system: CheckedSystem, unchecked: Unchecked): Promise<Wiring> {
+  const [deployed, routes] = await Promise.all([readDeployed(system, unchecked), readRoutes(system)])
+  return { ...deployed, routes }
+}
+
+export type Deployed = Omit<Wiring, 'routes'>
+
+/** Reads which handlers have run, with one query for each ledger. A ledger that may not be read goes into `unchecked`. */
+export async function readDeployed(system: CheckedSystem, unchecked: Unchecked): Promise<Deployed> {
+  const read = async (ledger: LedgerTable) => {
+    const what = `the handlers in table ${ledger.tableName}: that needs dynamodb:Query`
+    return [ledger.tableName, await ifAllowed(readManifests(ledger), what, unchecked)] as const
+  }
+  const stored = new Map(await Promise.all(ledgers(system).map(read)))
+  const consumers = system.consumers.map((consumer): WiredConsumer => {
+    const all = stored.get(consumer.ledgerTable)
+    const manifests = all && ownManifests(system, consumer, all)
+    const queueUrls = [...new Set([consumer.queueUrl, ...(manifests ?? []).flatMap(({ queueUrl }) => queueUrl ?? [])])]
+    const current = manifests?.find((manifest) => isDeclared(consumer, manifest)) ?? manifests?.[0]
+    return { ...consumer, ledger: ledgerNamed(system, consumer.ledgerTable), manifests, current, queueUrls }
+  })
+  const owned = new Set(consumers.flatMap(({ manifests = [] }) => manifests))
+  const others = [...stored].flatMap(([tableName, all = []]) =>
+    all
+      .filter((manifest) => !owned.has(manifest))
+      .map((manifest) => ({ ...manifest, ledger: ledgerNamed(system, tableName) })),
+  )
+  return { consumers, others }
+}
+
+/** Those of its queue, and those with one of its names on a queue that no other consumer of the system has. */
+function ownManifests(
+  { consumers }: CheckedSystem,
+  consumer: ConsumerResources,
+  all: readonly Manifest[],
+): readonly Manifest[] {
+  const isOn = ({ queueUrl }: Manifest, one: ConsumerResources): boolean =>
+    queueUrl !== undefined && isSameQueue(queueUrl, one.queueUrl)
+  const names = new Set([
+    consumer.name,
+    ...(consumer.handlers ?? []).map((handler) => handler.slice(0, handler.indexOf('/'))),
+    ...all.filter((manifest) => isOn(manifest, consumer)).map(({ name }) => name),
+  ])
+  const isFormer = (manifest: Manifest): boolean =>
+    manifest.queueUrl !== undefined && names.has(manifest.name) && !consumers.some((one) => isOn(manifest, one))
+  return all.filter((manifest) => isOn(manifest, consumer) || isFormer(manifest))
+}
+
+function isDeclared({ handlers }: ConsumerResources, manifest: Manifest): boolean {
+  return handlers?.toSorted().join() === handlerNames(manifest).sort().join()
+}
