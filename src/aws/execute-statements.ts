@@ -5,24 +5,16 @@ import {
   type DynamoDBClient,
 } from '@aws-sdk/client-dynamodb'
 
-/*
- * Statements are written in the forms that DynamoDB is known to accept: `attribute_not_exists`, and a SET for each
- * assignment before a REMOVE. The local engine dynoxide cannot parse these two, and has its own forms for them.
- */
-
 /**
  * The clients whose engine has refused a statement, and has taken its local form. DynamoDB refuses statements with the
  * same code for other reasons too, such as the size of a row. So a client can change back in the same way.
  */
 const localClients = new WeakSet<object>()
 
-/** The part of an UPDATE between the table and WHERE. An assignment is a text such as `"due" = ?`. */
-export function updateClauses(assignments: readonly string[], removed: readonly string[]): string {
-  const set = `SET ${assignments.join(removed.length === 0 ? ', ' : ' SET ')}`
-  return [set, ...removed.map((name) => `REMOVE "${name}"`)].join(' ')
-}
-
-/** The same statement for dynoxide. Values are parameters, so the text contains only names. */
+/**
+ * The same statement for the local engine dynoxide, which cannot parse `attribute_not_exists` or a second SET. Values are
+ * parameters, so the text contains only names.
+ */
 export function localForm(statement: string): string {
   return statement
     .replace(/attribute_not_exists\(("\w+")\)/g, '$1 IS MISSING')

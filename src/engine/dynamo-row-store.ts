@@ -11,9 +11,11 @@ import {
 import { batchRead } from '../aws/batch-read.ts'
 import { executeStatements } from '../aws/execute-statements.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
+import { BUSY, THROTTLING } from '../aws/throttling.ts'
+import type { Change } from '../aws/update.ts'
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
-import { type Change, type ExpectedRow, guardedUpdate } from '../table/guard.ts'
+import { type ExpectedRow, guardedUpdate } from '../table/guard.ts'
 import { heartbeatKey, heartbeatUpdate, readHeartbeat } from '../table/heartbeat.ts'
 import { countQuery, groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
@@ -106,21 +108,14 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
   }
 }
 
-const PASSING_CODES: ReadonlyMap<string, MarkAnswer> = new Map([
-  ['TransactionConflict', 'busy'],
-  ['InternalServerError', 'busy'],
-  ['ThrottlingError', 'throttled'],
-  ['ProvisionedThroughputExceeded', 'throttled'],
-  ['RequestLimitExceeded', 'throttled'],
-])
-
 /** A mark without a response counts as failed. */
 function markAnswer(response: BatchStatementResponse | undefined): MarkAnswer {
   if (response === undefined) return 'failed'
   if (response.Error === undefined) return 'written'
   const { Code = '' } = response.Error
   if (Code === 'ConditionalCheckFailed') return 'stale'
-  return PASSING_CODES.get(Code) ?? 'failed'
+  if (THROTTLING.includes(Code)) return 'throttled'
+  return BUSY.includes(Code) ? 'busy' : 'failed'
 }
 
 function indexEntry(item: RowImage): IndexEntry[] {

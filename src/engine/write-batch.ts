@@ -1,3 +1,4 @@
+import { THROTTLING } from '../aws/throttling.ts'
 import { jitter } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
@@ -9,13 +10,6 @@ export const ROWS_PER_WRITE = 25
 const TRIES = 3
 /** Between two tries, in ms. With longer pauses, hand-overs pile up. With shorter ones, writers get too little of the table. */
 const LONGEST_PAUSE_MS = 500
-
-/** The errors with which DynamoDB throttles a whole request. */
-const THROTTLING: ReadonlySet<string> = new Set([
-  'ThrottlingException',
-  'ProvisionedThroughputExceededException',
-  'RequestLimitExceeded',
-])
 
 /**
  * Changes up to 25 rows, and tries again those that were busy or throttled. Returns the last answer for each row. Never
@@ -36,7 +30,7 @@ export async function writeBatch<Row>(
   let open = rows
   let isReported = false
   const answersTo = (error: unknown): readonly MarkAnswer[] => {
-    const isThrottled = THROTTLING.has(errorName(error))
+    const isThrottled = THROTTLING.includes(errorName(error))
     // Throttling can last for hundreds of tries.
     if (!(isThrottled && isReported)) report(errorName(error), open.length)
     isReported ||= isThrottled

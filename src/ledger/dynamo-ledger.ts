@@ -1,7 +1,9 @@
 import type { AttributeValue, BatchStatementRequest, BatchStatementResponse } from '@aws-sdk/client-dynamodb'
-import { executeStatements, updateClauses } from '../aws/execute-statements.ts'
+import { executeStatements } from '../aws/execute-statements.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
+import { BUSY, THROTTLING } from '../aws/throttling.ts'
+import { asStatement, asUpdate } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { checkOptions, given, inRange, invalidSetting, type Range } from '../base/options.ts'
@@ -10,12 +12,13 @@ import { markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.
 import { type FormerMembers, withFormerMembers } from '../deprecated/ledger.ts'
 import { createCommitter } from '../outbox/create-outbox.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
-import type { ClientChoice, InternalWrite } from '../outbox/item-forms.ts'
+import type { ClientChoice, InternalItem, InternalWrite } from '../outbox/item-forms.ts'
 import { coalesce } from './coalesce.ts'
 import type { Claim } from './decide-claim.ts'
 import { createManifests } from './dynamo-manifests.ts'
 import { createPauses } from './dynamo-pauses.ts'
 import { readItems, readRows } from './dynamo-reads.ts'
+import { marshalChange } from './dynamo-transactions.ts'
 import { type Item, type LedgerTable, rowKey } from './items.ts'
 import { createClaims, type Ledger } from './ledger.ts'
 import {
@@ -112,30 +115,14 @@ export function completionAction(
 ): InternalWrite {
   const { id, name, token, status, row } = claim
   const all = new Map([...(row?.wrote ?? []), ...written].map((event) => [event.id, event]))
-  const wrote = written.length > 0 && { ':wrote': JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }
-  const fields = Object.keys(kept)
-  const sets = [...(wrote ? ['wrote = :wrote'] : []), ...fields.map((field) => `#${field} = :${field}`)]
-  const more = sets.map((set) => `, ${set}`).join('') + (row ? ` REMOVE ${OPEN_KEYS.join(', ')}` : '')
-  const names = Object.fromEntries(fields.map((field) => [`#${field}`, field]))
-  const values = Object.fromEntries(fields.map((field) => [`:${field}`, kept[field]]))
-  return {
-    Update: {
-      TableName: tableName,
-      Key: { pk: id, sk: name },
-      UpdateExpression: `SET #status = :done, #changed = :now${more}`,
-      ConditionExpression: '#token = :token AND #status = :status',
-      ExpressionAttributeNames: { '#status': 'status', '#token': 'token', '#changed': 'changed', ...names },
-      ExpressionAttributeValues: {
-        ':done': 'done',
-        ':token': token,
-        ':status': status,
-        ':now': now,
-        ...wrote,
-        ...values,
-      },
-      ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
-    },
+  const wrote = written.length > 0 && { wrote: JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }
+  const change = {
+    set: { status: 'done', changed: now, ...wrote, ...kept },
+    remove: row ? OPEN_KEYS : [],
+    expect: { token, status },
   }
+  const update = asUpdate<InternalItem[string]>(tableName, rowKey({ id, name }), change)
+  return { Update: { ...update, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } }
 }
 
 /** The most statements in one `BatchExecuteStatement`. Each must be for another item. */
@@ -144,13 +131,7 @@ const MAX_STATEMENTS = 25
 /** An INSERT says `DuplicateItem`. An UPDATE says `ConditionalCheckFailed`, also if there is no row. */
 const REFUSED: ReadonlySet<unknown> = new Set(['ConditionalCheckFailed', 'DuplicateItem'])
 /** Codes of temporary errors. With any other code, the same statement would fail again. */
-const PASSING: ReadonlySet<string> = new Set([
-  'InternalServerError',
-  'ProvisionedThroughputExceeded',
-  'RequestLimitExceeded',
-  'ThrottlingError',
-  'TransactionConflict',
-])
+const PASSING: ReadonlySet<string> = new Set([...BUSY, ...THROTTLING])
 
 /**
  * Stores the ledger in DynamoDB. Up to 25 writes share one request.
@@ -210,8 +191,7 @@ function keyText({ id, name }: LedgerKey): string {
 }
 
 /**
- * Builds the PartiQL statement of one write. Writes of the same kind have the same text, so that DynamoDB can reuse its
- * plan. `tableName` must have been checked, because it is part of the text.
+ * Builds the PartiQL statement of one write. `tableName` must have been checked, because it is part of the text.
  *
  * An INSERT fails with `DuplicateItem` if there is a row, even an expired one. An UPDATE fails with
  * `ConditionalCheckFailed` if the row has changed or is gone. It never creates a row.
@@ -225,15 +205,8 @@ function toStatement(tableName: string, { id, name, expect, set }: LedgerWrite):
     const Statement = `INSERT INTO "${tableName}" VALUE {${fields.join(', ')}}`
     return { Statement, Parameters: Object.values(item), ReturnValuesOnConditionCheckFailure }
   }
-  const changes = marshalItem(set)
-  const conditions = marshalItem({ ...key, token: expect.token, status: expect.status })
-  // DynamoDB is known to take NULL as a literal, but not as a parameter.
-  const equations = (item: Item): string[] =>
-    Object.keys(item).map((field) => `"${field}" = ${changes[field]?.NULL ? 'NULL' : '?'}`)
-  const removed = Object.keys(set).filter((field) => set[field] === undefined)
-  const Statement = `UPDATE "${tableName}" ${updateClauses(equations(changes), removed)} WHERE ${equations(conditions).join(' AND ')}`
-  const Parameters = [...Object.values(changes).filter(({ NULL }) => !NULL), ...Object.values(conditions)]
-  return { Statement, Parameters, ReturnValuesOnConditionCheckFailure }
+  const change = marshalChange({ set, expect: { token: expect.token, status: expect.status } })
+  return { ...asStatement(tableName, marshalItem(key), change), ReturnValuesOnConditionCheckFailure }
 }
 
 /** Reads a row from DynamoDB. Undefined if this package did not write it. */

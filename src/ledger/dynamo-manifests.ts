@@ -1,5 +1,6 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../aws/marshal.ts'
+import { asUpdate } from '../aws/update.ts'
 import { given, isText } from '../base/options.ts'
 import { PACKAGE_VERSION } from '../base/version.ts'
 import { type ConsumerOutline, parseOutline } from '../deployment/declaration.ts'
@@ -46,22 +47,13 @@ export function createManifests(
     if (now < (noted.get(name) ?? 0) + MANIFEST_EVERY_MS) return
     const expires = Math.floor(now / 1000) + Math.max(keepSeconds + MANIFEST_EVERY_MS / 1000, MIN_KEEP_SECONDS)
     const set = { outline: JSON.stringify(outline), version, queueUrl, keepSeconds, lastSeen: now, expires }
-    const fields = Object.keys(set)
-    await client.send(
-      new UpdateItemCommand({
-        TableName: tableName,
-        // A change of `keepDays` gets an item of its own, because rows with the former time are still there.
-        Key: marshalItem(manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))),
-        UpdateExpression: `SET ${fields.map((field) => `#${field} = :${field}`).join(', ')}, #package = :lastSeen, firstSeen = if_not_exists(firstSeen, :lastSeen)`,
-        ExpressionAttributeNames: {
-          ...Object.fromEntries(fields.map((field) => [`#${field}`, field])),
-          '#package': SEEN_WITH + packageVersion,
-        },
-        ExpressionAttributeValues: marshalItem(
-          Object.fromEntries(Object.entries(set).map(([field, value]) => [`:${field}`, value])),
-        ),
-      }),
-    )
+    // A change of `keepDays` gets an item of its own, because rows with the former time are still there.
+    const key = manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))
+    const change = {
+      set: marshalItem({ ...set, [SEEN_WITH + packageVersion]: now }),
+      defaults: marshalItem({ firstSeen: now }),
+    }
+    await client.send(new UpdateItemCommand(asUpdate(tableName, marshalItem(key), change)))
     noted.set(name, now)
   }
 }

@@ -1,5 +1,6 @@
 import { TransactWriteItemsCommand, type Update } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../aws/marshal.ts'
+import { asUpdate, type Change } from '../aws/update.ts'
 import { jitter } from '../base/backoff.ts'
 import { classifyError } from '../outbox/failures/classify-error.ts'
 import { type Hold, holdKey, type Item, type ItemKey, type LedgerTable, positionKey, tombstoneKey } from './items.ts'
@@ -71,25 +72,17 @@ export async function transact(
   }
 }
 
-export function toUpdate(tableName: string, { key, set, expect = {} }: ItemChange): Update {
-  const sets = Object.keys(set).filter((name) => set[name] !== undefined)
-  const removes = Object.keys(set).filter((name) => set[name] === undefined)
-  const clauses = [
-    ...(sets.length === 0 ? [] : [`SET ${sets.map((name) => `#${name} = :${name}`).join(', ')}`]),
-    ...(removes.length === 0 ? [] : [`REMOVE ${removes.map((name) => `#${name}`).join(', ')}`]),
-  ]
-  const conditions = Object.entries(expect).map(([name, value]) =>
-    value === undefined ? `attribute_not_exists(#${name})` : `#${name} = :old_${name}`,
-  )
-  const bound = (prefix: string, item: Item): Item =>
-    Object.fromEntries(Object.entries(item).map(([name, value]) => [prefix + name, value]))
-  const values = marshalItem({ ...bound(':', set), ...bound(':old_', expect) })
+export function toUpdate(tableName: string, { key, ...change }: ItemChange): Update {
+  return asUpdate(tableName, marshalItem(key), marshalChange(change))
+}
+
+/** Converts the values of a change to DynamoDB's own form. */
+export function marshalChange({ set, expect = {} }: Omit<ItemChange, 'key'>): Change {
+  const remove = Object.keys(set).filter((name) => set[name] === undefined)
+  const stored = marshalItem(expect)
   return {
-    TableName: tableName,
-    Key: marshalItem(key),
-    UpdateExpression: clauses.join(' '),
-    ExpressionAttributeNames: Object.fromEntries(Object.keys({ ...set, ...expect }).map((name) => [`#${name}`, name])),
-    ...(conditions.length > 0 && { ConditionExpression: conditions.join(' AND ') }),
-    ...(Object.keys(values).length > 0 && { ExpressionAttributeValues: values }),
+    set: marshalItem(set),
+    remove,
+    expect: Object.fromEntries(Object.keys(expect).map((name) => [name, stored[name]])),
   }
 }

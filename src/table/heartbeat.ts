@@ -1,4 +1,5 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import { asUpdate } from '../aws/update.ts'
 import { given } from '../base/options.ts'
 import { numberOf, type RowImage, textOf } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
@@ -38,20 +39,12 @@ export type Heartbeat = {
  */
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
   const { routesHash, packageVersion, ...numbers } = beat
-  const fields: (readonly [string, AttributeValue])[] = Object.entries(given(numbers)).map(([name, value]) => [
-    name,
-    { N: String(value) },
-  ])
+  const set: Record<string, AttributeValue> = {}
+  for (const [name, value] of Object.entries(given(numbers))) set[name] = { N: String(value) }
   // After a rollback, an older sweeper renews `at` and leaves these attributes. Then their time no longer fits.
   for (const [name, text] of Object.entries(given({ routes: routesHash, package: packageVersion })))
-    fields.push([name, { S: `${beat.at} ${text}` }])
-  return {
-    TableName: tableName,
-    Key: itemKey(heartbeatKey(region)),
-    UpdateExpression: `SET ${fields.map(([name]) => `#${name} = :${name}`).join(', ')}`,
-    ExpressionAttributeNames: Object.fromEntries(fields.map(([name]) => [`#${name}`, name])),
-    ExpressionAttributeValues: Object.fromEntries(fields.map(([name, value]) => [`:${name}`, value])),
-  }
+    set[name] = { S: `${beat.at} ${text}` }
+  return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })
 }
 
 export function heartbeatKey(region: string): RowKey {

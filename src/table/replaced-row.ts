@@ -1,4 +1,5 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import { asUpdate } from '../aws/update.ts'
 import { sha256 } from '../event/event.ts'
 import { type Attribute, identify, keyOf, type RowImage, textOf } from './read-row.ts'
 import { isOrderedKey, itemKey, type RowKey, rowKey, rowState, rowVersion } from './row.ts'
@@ -38,14 +39,8 @@ export function restoreUpdate(tableName: string, { id, key, image }: ReplacedRow
     ...(kept['v'] === undefined ? {} : { v: { N: String(rowVersion(key)) } }),
     ...(rowState(textOf(kept['shard'])) === 'pending' ? pendingFrom(key, at) : {}),
   })
-  return {
-    TableName: tableName,
-    Key: itemKey(key),
-    UpdateExpression: `SET ${attributes.map((_, n) => `#a${n} = :a${n}`).join(', ')}`,
-    ConditionExpression: 'attribute_not_exists(pk)',
-    ExpressionAttributeNames: Object.fromEntries(attributes.map(([name], n) => [`#a${n}`, name])),
-    ExpressionAttributeValues: Object.fromEntries(attributes.map(([, value], n) => [`:a${n}`, forSdk(value)])),
-  }
+  const set = Object.fromEntries(attributes.map(([name, value]) => [name, forSdk(value)]))
+  return asUpdate(tableName, itemKey(key), { set, expect: { pk: undefined } })
 }
 
 function forSdk(attribute: Attribute): AttributeValue {

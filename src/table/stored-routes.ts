@@ -1,5 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
+import { asUpdate } from '../aws/update.ts'
 import { isText } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import type { RowImage } from './read-row.ts'
@@ -27,13 +28,8 @@ export function routesKey(hash: string): RowKey {
 }
 
 export function routesUpdate(tableName: string, routes: readonly RouteOutline[]): UpdateItemCommandInput {
-  return {
-    TableName: tableName,
-    Key: itemKey(routesKey(routesHash(routes))),
-    UpdateExpression: 'SET #routes = :routes',
-    ExpressionAttributeNames: { '#routes': 'routes' },
-    ExpressionAttributeValues: { ':routes': { B: gzipSync(JSON.stringify(routes)) } },
-  }
+  const set = { routes: { B: gzipSync(JSON.stringify(routes)) } }
+  return asUpdate(tableName, itemKey(routesKey(routesHash(routes))), { set })
 }
 
 /** Undefined if the item is missing, or is not from this package. */

@@ -1,5 +1,6 @@
 import type { AttributeValue, BatchExecuteStatementCommandInput } from '@aws-sdk/client-dynamodb'
-import { type Change, type ExpectedRow, guardedStatement } from './guard.ts'
+import type { Change } from '../aws/update.ts'
+import { type ExpectedRow, guardedStatement } from './guard.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, pendingShard, type RowKey, rowState } from './row.ts'
 import { encodeSent, type Sent } from './sent.ts'
 

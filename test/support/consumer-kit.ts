@@ -240,8 +240,8 @@ function createFakeCommitter(store: LedgerRows): FakeCommitter {
       const write = {
         id: String(Key.pk),
         name: String(Key.sk),
-        expect: { token: String(values[':token']), status: String(values[':status']) as LedgerRow['status'] },
-        set: { status: String(values[':done']) as LedgerRow['status'] },
+        expect: { token: String(values[':old_token']), status: String(values[':old_status']) as LedgerRow['status'] },
+        set: { status: String(values[':status']) as LedgerRow['status'] },
       }
       const answer = await store.write(write)
       if (answer.status === 'failed') {

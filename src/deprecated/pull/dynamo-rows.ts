@@ -6,10 +6,11 @@ import {
   TransactGetItemsCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb'
+import type { Change } from '../../aws/update.ts'
 import type { Clock } from '../../base/clock.ts'
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { formatSequence } from '../../event/event.ts'
-import { type Change, guardedUpdate } from '../../table/guard.ts'
+import { guardedUpdate } from '../../table/guard.ts'
 import { groupQuery, pairRead, shardQuery } from '../../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowState, workerShards } from '../../table/row.ts'
@@ -95,19 +96,10 @@ async function firstPending(table: PullTable, { pk, sk }: RowKey, limit = 2): Pr
 
 /** Changes a row if it still has this token and lease. Also true if an earlier try of the SDK has made the change. */
 export async function changeRow({ client, tableName }: PullTable, row: SeenRow, change: Change): Promise<boolean> {
-  const input = guardedUpdate(tableName, { ...row.key, shard: row.shard }, change)
   const token = row.token === undefined ? undefined : { S: row.token }
-  const update = new UpdateItemCommand({
-    ...input,
-    ConditionExpression: `${input.ConditionExpression} AND #due = :lease AND ${token ? '#token = :held' : 'attribute_not_exists(#token)'}`,
-    ExpressionAttributeNames: { ...input.ExpressionAttributeNames, '#due': 'due', '#token': 'token' },
-    ExpressionAttributeValues: {
-      ...input.ExpressionAttributeValues,
-      ':lease': { N: String(row.lease) },
-      ...(token && { ':held': token }),
-    },
-    ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
-  })
+  const expect = { due: { N: String(row.lease) }, token }
+  const input = guardedUpdate(tableName, { ...row.key, shard: row.shard }, { ...change, expect })
+  const update = new UpdateItemCommand({ ...input, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' })
   try {
     await client.send(update)
     return true

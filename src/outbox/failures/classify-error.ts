@@ -1,3 +1,4 @@
+import { THROTTLING } from '../../aws/throttling.ts'
 import { errorName, memberOf } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
 
@@ -38,11 +39,7 @@ const KINDS: ReadonlyMap<string, SendFailure['kind']> = new Map(
     IdempotentParameterMismatchException: 'mismatch',
     IdempotentParameterMismatch: 'mismatch',
     TransactionConflictException: 'busy',
-    ThrottlingException: 'busy',
-    ThrottledException: 'busy',
-    ProvisionedThroughputExceededException: 'busy',
-    RequestLimitExceeded: 'busy',
-    TooManyRequestsException: 'busy',
+    ...Object.fromEntries(THROTTLING.map((name) => [name, 'busy' as const])),
     ValidationException: 'invalid',
     SerializationException: 'invalid',
     CredentialsProviderError: 'unavailable',

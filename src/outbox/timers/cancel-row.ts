@@ -1,3 +1,4 @@
+import { asUpdate } from '../../aws/update.ts'
 import { KEEP_CANCELED_SECONDS, type RowKey, rowState, rowVersion, WAITING } from '../../table/row.ts'
 import type { Call } from '../call.ts'
 import type { InternalItem, InternalWrite } from '../item-forms.ts'
@@ -20,7 +21,7 @@ export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined
  * as waiting. Neither condition holds after this call has written the row, so only one of its attempts is applied.
  */
 export function cancelByKey(call: Call, key: RowKey, expected: CancelState): InternalWrite {
-  const byAnother = 'attribute_exists(#canceled) AND #canceled <> :call'
+  const byAnother = 'attribute_exists(#canceled) AND #canceled <> :canceled'
   if (expected === 'unknown')
     return cancelIf(call, key, `attribute_not_exists(pk) OR (attribute_not_exists(#id) AND ${byAnother})`)
   const condition = `begins_with(#shard, :waiting) OR (attribute_exists(#id) AND ${byAnother})`
@@ -44,25 +45,14 @@ function cancelIf(
   { id, created, tableName }: Call,
   key: RowKey,
   condition: string,
-  values?: InternalItem,
+  values: InternalItem = {},
 ): InternalWrite {
-  const names = ['id', 'canceled', 'expires', 'v', 'created', 'shard', 'due', 'body']
-  return {
-    Update: {
-      TableName: tableName,
-      Key: key,
-      UpdateExpression:
-        'SET #canceled = :call, #expires = :expires, #v = if_not_exists(#v, :v), #created = if_not_exists(#created, :now) REMOVE #shard, #due, #body',
-      ConditionExpression: condition,
-      ExpressionAttributeNames: Object.fromEntries(names.map((name) => [`#${name}`, name])),
-      ExpressionAttributeValues: {
-        ':call': id,
-        ':expires': Math.ceil(created / 1000) + KEEP_CANCELED_SECONDS,
-        ':v': rowVersion(key),
-        ':now': created,
-        ...values,
-      },
-      ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
-    },
-  }
+  const update = asUpdate<InternalItem[string]>(tableName, key, {
+    set: { canceled: id, expires: Math.ceil(created / 1000) + KEEP_CANCELED_SECONDS },
+    defaults: { v: rowVersion(key), created },
+    remove: ['shard', 'due', 'body'],
+    condition,
+    values,
+  })
+  return { Update: { ...update, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } }
 }

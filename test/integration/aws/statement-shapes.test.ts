@@ -135,8 +135,8 @@ describe('the first part of the deployment test', { timeout: 30_000 }, () => {
     )
     expect(places.toSorted(), `${HOW_TO_ADD} Let this test use the new place too, and list it here.`).toEqual([
       ...Array(2).fill('src/aws/execute-statements.ts'),
-      'src/ledger/dynamo-ledger.ts',
       'src/engine/dynamo-row-store.ts',
+      'src/ledger/dynamo-ledger.ts',
       'src/table/guard.ts',
       ...Array(2).fill('src/table/transitions.ts'),
     ])

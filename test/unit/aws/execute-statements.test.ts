@@ -1,6 +1,7 @@
 import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
-import { executeStatements, localForm, updateClauses } from '../../../src/aws/execute-statements.ts'
+import { executeStatements, localForm } from '../../../src/aws/execute-statements.ts'
+import { asStatement } from '../../../src/aws/update.ts'
 import { guardedStatement } from '../../../src/table/guard.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 
@@ -29,10 +30,12 @@ function engine(codeFor: (text: string) => string | undefined = () => undefined)
 }
 
 it('statements have the forms that DynamoDB is known to accept, and each has a local form', () => {
-  const clauses = updateClauses(['"a" = ?', '"b" = NULL', '"c" = ?'], ['d'])
-  expect(clauses).toBe('SET "a" = ? SET "b" = NULL SET "c" = ? REMOVE "d"')
-  expect(localForm(clauses)).toBe('SET "a" = ?, "b" = NULL, "c" = ? REMOVE "d"')
-  expect(updateClauses(['"a" = ?', '"b" = ?'], [])).toBe('SET "a" = ?, "b" = ?')
+  const set = { a: { N: '1' }, b: { NULL: true }, c: { S: 'x' } }
+  const { Statement = '', Parameters } = asStatement('t', { pk: { S: 'k' } }, { set, remove: ['d'] })
+  expect(Statement).toBe('UPDATE "t" SET "a" = ? SET "b" = NULL SET "c" = ? REMOVE "d" WHERE "pk" = ?')
+  expect(Parameters).toEqual([{ N: '1' }, { S: 'x' }, { S: 'k' }])
+  expect(localForm(Statement)).toContain(' SET "a" = ?, "b" = NULL, "c" = ? REMOVE "d" ')
+  expect(asStatement('t', { pk: { S: 'k' } }, { set }).Statement).toContain(' SET "a" = ?, "b" = NULL, "c" = ? WHERE ')
   expect(mark('a').Statement).toMatch(/ AND attribute_not_exists\("redrives"\)$/)
 })
 

@@ -1,0 +1,46 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { expect, it } from 'vitest'
+import { marshalItem, plainItem } from '../../../src/aws/marshal.ts'
+import { asUpdate, type Change } from '../../../src/aws/update.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+
+const key = marshalItem({ pk: 'a', sk: '-' })
+
+/** The item after the change, or the name of the error. */
+async function applied(before: object, change: Change) {
+  const fake = createFakeDynamo()
+  fake.table('outbox').put({ ...key, ...marshalItem(before) })
+  const command = new UpdateItemCommand({ ...asUpdate('outbox', key, change), ReturnValues: 'ALL_NEW' })
+  return fake.client.send(command).then(
+    ({ Attributes: { pk: _pk, sk: _sk, ...item } = {} }) => plainItem(item),
+    ({ name }) => name,
+  )
+}
+
+it('an update sets, adds and removes attributes of any name', async () => {
+  const set = { status: 1, 'v:0.2.0': 2, a1: 3, old_status: 4, ['long'.repeat(70)]: 5 }
+  const change = {
+    set: marshalItem(set),
+    defaults: marshalItem({ first: 2, created: 2 }),
+    add: marshalItem({ count: 1 }),
+    remove: ['no more'],
+    expect: marshalItem({ status: 0, a1: 0 }),
+  }
+  const before = { status: 0, a1: 0, first: 1, count: 1, 'no more': true }
+  expect(await applied(before, change)).toEqual({ ...set, first: 1, created: 2, count: 2 })
+})
+
+it.each<[Change, boolean]>([
+  [{ expect: { round: { N: '1' } } }, true],
+  [{ expect: { round: { N: '2' } } }, false],
+  [{ expect: { round: undefined } }, false],
+  [{ expect: { other: undefined } }, true],
+  [{ expect: { other: { N: '0' } } }, false],
+  [{ expect: { other: { N: '0' } }, mayLack: ['other'] }, true],
+  [{ expect: { round: { N: '0' }, other: { N: '0' } }, mayLack: ['round', 'other'] }, false],
+  [{ condition: '#round < :limit', values: { ':limit': { N: '2' } } }, true],
+  [{ condition: '#round < :limit', values: { ':limit': { N: '2' } }, expect: { round: undefined } }, false],
+])('the condition %j holds for an item of round 1: %s', async (condition, holds) => {
+  const result = await applied({ round: 1 }, { remove: ['round'], ...condition })
+  expect(result).toEqual(holds ? {} : 'ConditionalCheckFailedException')
+})
