@@ -31,7 +31,7 @@ export default defineConfig({
           name: 'integration',
           globalSetup: './test/support/tooling/test-files.ts',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/e2e/**', 'test/unit/**'],
+          exclude: ['test/e2e/**', 'test/project/**', 'test/unit/**'],
         },
       },
     ],

@@ -1,4 +1,4 @@
-import { type DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import type { OutboxSystem } from '../../src/ops/system.ts'
 import { heartbeatUpdate } from '../../src/table/heartbeat.ts'
 import { itemKey, type RowNames, rowKey } from '../../src/table/row.ts'
@@ -16,14 +16,4 @@ export async function storeRoutes(system: OutboxSystem, routes: readonly RouteOu
 export async function change(system: OutboxSystem, names: RowNames, UpdateExpression: string): Promise<void> {
   const Key = itemKey(rowKey(names))
   await system.dynamo.send(new UpdateItemCommand({ TableName: system.outboxTable, Key, UpdateExpression }))
-}
-
-/** A client whose role may not send some requests. `isDenied` gets their input as JSON. */
-export function deny(client: DynamoDBClient, isDenied: (input: string) => boolean): DynamoDBClient {
-  const send = async (command: { readonly input: object }): Promise<unknown> => {
-    if (isDenied(JSON.stringify(command.input)))
-      throw Object.assign(new Error('not authorized'), { name: 'AccessDeniedException' })
-    return client.send(command as never)
-  }
-  return { send } as unknown as DynamoDBClient
 }

@@ -1,9 +1,11 @@
 import { DeleteItemCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { onTestFinished } from 'vitest'
 import { type Handler, type HandlerOptions, on, permanentError } from '../../src/consumer/index.ts'
-import { type OutboxSystem, type VerifyOptions, verify } from '../../src/ops/index.ts'
+import { type OutboxSystem, readStatus, type VerifyOptions, verify } from '../../src/ops/index.ts'
+import { runVerifier } from '../../src/ops/verify/verifier.ts'
 import { startDynamo } from './dynamo.ts'
 import { openOnCall, type Service } from './on-call.ts'
+import { through } from './through.ts'
 
 export const HOUR = 3_600_000
 /** Just over the default of `afterSeconds`. */
@@ -56,16 +58,33 @@ export async function openVerified(services: Record<string, Service>, options?: 
         if (own?.S === id && pk && sk) await engine.client.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
     },
     /** A client that calls `before` with the name of each request. */
-    dynamoWith: (before: (name: string) => unknown): DynamoDBClient => {
-      const send = async (command: object): Promise<unknown> => {
-        await before(command.constructor.name.replace('Command', ''))
-        return engine.client.send(command as never)
-      }
-      return { send } as DynamoDBClient
-    },
+    dynamoWith: (before: (name: string) => unknown): DynamoDBClient =>
+      through(engine.client, async ({ name }, send) => {
+        await before(name)
+        return send()
+      }),
     release: (version: Partial<Service>): void => {
       world.deployRoutes(version)
       world.deploy(version)
+    },
+  }
+}
+
+/** The consumer `shop` with the handler `pay`, which has run once, and the verifier. */
+export async function openWatched() {
+  const recorder = createRecorder()
+  const world = await openVerified({ shop: { handlers: [recorder.handler('pay')] } })
+  await world.deliver({ key: 'first' })
+  const queueUrls = [world.queue.url]
+  return {
+    ...world,
+    ...recorder,
+    /** One invocation, which has `ms` for its work. */
+    invoke: (change: Partial<OutboxSystem> = {}, ms = 540_000) =>
+      runVerifier({ ...world.system, ...change }, { until: world.clock.now() + ms, queueUrls }),
+    status: async () => {
+      const { concerns, ...status } = await readStatus(world.system)
+      return { ...status, concerns: concerns.filter(({ kind }) => kind !== 'no-sweeper') }
     },
   }
 }

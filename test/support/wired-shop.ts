@@ -27,8 +27,8 @@ export const DAY = 86_400_000
 export const ANN = { by: 'ann' }
 export const WHY = { ...ANN, reason: 'a test' }
 
-type Deployment = Partial<Omit<ConsumerOptions, 'handlers'>> & {
-  /** The names of the handlers. Default: `pay`. */
+type Deployment = Partial<ConsumerOptions> & {
+  /** The names of the handlers, unless `handlers` replaces them. Default: `pay`. */
   readonly names?: readonly string[]
   /** Default: one attempt. */
   readonly handler?: Parameters<typeof on>[3]
@@ -58,8 +58,8 @@ export const entriesRefused: Trouble = async (_, { input }) => ({
 export type WiredShop = ReturnType<typeof openWiredShop>
 
 /**
- * An outbox with the real relay and the consumer `c`, all in memory and in virtual time. The requests of the consumer and
- * of the operator go through wires, where a test adds its troubles. Handlers fail until `fix` is called.
+ * An outbox with the real relay and the consumer `c`, all in memory and in virtual time. The requests of relay, consumer
+ * and operator go through wires, where a test adds its troubles. Handlers fail until `fix` is called.
  */
 export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstDeployment }: Options = {}) {
   const time = skippingClock(createManualClock())
@@ -70,7 +70,7 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
   const fake = createFakeDynamo({ clock })
   const service = createSqsService({ clock: skipping, endpoint: 'http://sqs.invalid', refuseRequest: () => undefined })
   const [dynamo, sqs] = [fastClient(fake), fastSqs(service)]
-  const [consumer, operator] = [createWire(), createWire()]
+  const [consumer, operator, relay] = [createWire(), createWire(), createWire()]
   const { outboxTable } = fake
   const logs: Record<string, unknown>[] = []
   const log = (message: string, fields = {}): void => void logs.push({ message, ...fields })
@@ -91,11 +91,11 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
     return { name, queue, deadLetters, rows, urls, ledgerTable }
   })
   const first = parts[0] as (typeof parts)[number]
-  const relay = createRelay({
+  const invokeRelay = createRelay({
     ...common,
-    client: dynamo,
+    client: relay.tap(dynamo),
     tableName: outboxTable,
-    routes: parts.map(({ queue }) => ({ to: createSqsPublisher({ client: sqs, queueUrl: queue.url }) })),
+    routes: parts.map(({ queue }) => ({ to: createSqsPublisher({ client: relay.tap(sqs), queueUrl: queue.url }) })),
   })
 
   const start = (deployment: Deployment) => {
@@ -153,7 +153,7 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
   const relayPending = async (): Promise<void> => {
     const pending = shop.outboxRows.items().filter(({ shard }) => shard?.S?.startsWith('p#'))
     const Records = pending.map((image) => streamRecord({ newImage: image as never, region: REGION }))
-    if (Records.length > 0) await relay({ Records }, context)
+    if (Records.length > 0) await invokeRelay({ Records }, context)
   }
   /** Delivers all that is due now or within `ms`. */
   const run = async (ms = 0): Promise<void> => {
@@ -187,11 +187,16 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
     fix: (): void => {
       shop.handle = () => {}
     },
+    /** Only these runs fail from now on. Each is given as `handler key`. */
+    failOnly: (...runs: readonly string[]): void => {
+      shop.handle = (run) => runs.includes(`${run.handler} ${run.event.key}`) && fail(run)
+    },
     /** The runs that have begun, and those that have returned, as `handler key`. */
     runs: [] as string[],
     done: [] as string[],
     consumer,
     operator,
+    relay,
     system: { ...direct, dynamo: operator.tap(dynamo), sqs: operator.tap(sqs) },
     /** The same system, without the operator's wire. */
     direct,
@@ -202,6 +207,7 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
     outboxRows: fake.table(outboxTable),
     /** The first consumer's. */
     rows: first.rows,
+    ledgerTable: first.ledgerTable,
     queue: first.queue,
     deadLetters: first.deadLetters,
     skip,

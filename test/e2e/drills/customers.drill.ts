@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { showEvent } from '../../../src/ops/index.ts'
-import { upTo } from '../../support/failing-shop.ts'
 import { addFaults } from '../../support/faults.ts'
 import { MINUTE } from '../../support/on-call.ts'
+import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 import { createProvider } from './provider.ts'
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { listDeadLetters } from '../../../src/ops/index.ts'
-import { upTo } from '../../support/failing-shop.ts'
 import { addFaults } from '../../support/faults.ts'
 import { bodyFor } from '../../support/identity.ts'
+import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 import { createProvider } from './provider.ts'
 

@@ -4,8 +4,8 @@ import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { awsError } from '../../support/faults.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
 import { consumerAlarm, goesOff, type Periods } from '../../support/queue-alarms.ts'
+import { through } from '../../support/through.ts'
 import { createRecorder, LATER } from '../../support/verified.ts'
-import { through } from '../../support/verifier.ts'
 import { openDrill } from './drill.ts'
 
 it('on a standard queue, the consumer may not use its ledger', async () => {

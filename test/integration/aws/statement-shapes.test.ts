@@ -12,10 +12,10 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo, type FakeDynamo, type FakeDynamoOptions } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { type CaseResult, checkStatements } from '../../e2e/deploy/assumptions.ts'
 import { shapeOf } from '../../e2e/deploy/statement-shape.ts'
-import { openFailingShop } from '../../support/failing-shop.ts'
 import { fastClient } from '../../support/fast-client.ts'
 import { orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
+import { openWiredShop } from '../../support/wired-shop.ts'
 
 const HOW_TO_ADD =
   'The product sends PartiQL that the first part of the deployment test does not try on AWS. For each statement below, add a line to ' +
@@ -108,11 +108,11 @@ async function relayAllRows(): Promise<void> {
 
 /** A whole consumer, with a dead letter and a held group. */
 async function handleEvents(): Promise<void> {
-  const shop = await openFailingShop({ handler: { maxAttempts: 2, onDeadLetter: 'hold' } })
+  const shop = openWiredShop({ handler: { maxAttempts: 2, onDeadLetter: 'hold' } })
   await shop.order([1, 2], 'ann')
   shop.fix()
   await shop.order([3])
-  for (const { input } of shop.fake.requests) record(input)
+  for (const { input } of [...shop.relay.requests, ...shop.consumer.requests]) record(input)
 }
 
 describe('the first part of the deployment test', { timeout: 30_000 }, () => {

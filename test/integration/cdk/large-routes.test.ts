@@ -13,8 +13,8 @@ import { processFunction } from '../../../src/testing/lambda/process-function.ts
 import { startLocalAws } from '../../../src/testing/local-aws.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { createApp, someFunction } from '../../support/cdk.ts'
-import { upTo } from '../../support/failing-shop.ts'
 import { deployedRoutes, type Resources, resourceNamed, variablesOf } from '../../support/routed-functions.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const HINTS = ['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL']
 const SENDERS = ['OutboxRelay', 'OutboxSweeper']

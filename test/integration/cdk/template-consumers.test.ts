@@ -7,7 +7,6 @@ import { unzipSync } from 'fflate'
 import { afterEach, beforeAll, expect, inject, it, vi } from 'vitest'
 import { ensureBundles, statementsIn } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { upTo } from '../../support/failing-shop.ts'
 import {
   deployedRoutes,
   deployedText,
@@ -16,6 +15,7 @@ import {
   resourceNamed,
   variablesOf,
 } from '../../support/routed-functions.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const SERVICES = ['payment', 'shipping', 'mail'].map((name) => `examples/three-services/${name}.ts`)
 

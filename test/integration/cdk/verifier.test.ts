@@ -22,8 +22,8 @@ import {
 import { awsError } from '../../support/faults.ts'
 import { DAY } from '../../support/on-call.ts'
 import { neededFor, resourceName } from '../../support/policies.ts'
-import { LATER } from '../../support/verified.ts'
-import { openWatched, through } from '../../support/verifier.ts'
+import { through } from '../../support/through.ts'
+import { LATER, openWatched } from '../../support/verified.ts'
 
 const withVerify = (verify: boolean): Template =>
   synthesise((stack) => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findGroups, readGroup } from '../../../src/console/views/groups.ts'
-import { deny } from '../../support/shown.ts'
+import { deny } from '../../support/through.ts'
 import { createRecorder, openVerified } from '../../support/verified.ts'
 
 const GROUP = { source: 'Web Shop', group: 'São Paulo/9' }

@@ -3,8 +3,7 @@ import type { Answers } from '../../../src/console/api.ts'
 import { type ConsoleOptions, createConsoleApp } from '../../../src/console/app.ts'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { LATER } from '../../support/verified.ts'
-import { openWatched } from '../../support/verifier.ts'
+import { LATER, openWatched } from '../../support/verified.ts'
 
 const host = '127.0.0.1:4870'
 const SHOWN = {

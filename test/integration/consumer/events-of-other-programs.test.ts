@@ -7,7 +7,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { bodyOf } from '../../../src/table/read-row.ts'
 import { createFakeDynamo, sqsRecord } from '../../../src/testing/index.ts'
 import { createConsumerKit, START } from '../../support/consumer-kit.ts'
-import { createWorkerKit } from '../../support/worker-kit.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 const cloudEvent = (more: object = {}, data = '{}') =>
   `${JSON.stringify({ specversion: '1.0', id: 'e-1', source: 'scale', type: 'weighed', ...more }).slice(0, -1)},"data":${data}}`
@@ -59,7 +59,7 @@ describe('a number with more digits than JavaScript keeps', () => {
   })
 
   it('gets the warning in a worker too, and a row without a time gets that of its writing', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'a' }, { key: 'b' })
     const written = new Date(kit.clock.now()).toISOString()
     for (const row of kit.rows.items()) kit.rows.put({ ...row, body: { S: cloudEvent({ id: row['id']?.S }, DATA) } })

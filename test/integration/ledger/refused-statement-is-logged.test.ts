@@ -4,7 +4,7 @@ import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createClaimer, runWorker } from '../../../src/worker/index.ts'
 import { asks, createWire } from '../../support/wire.ts'
 import { openWiredShop } from '../../support/wired-shop.ts'
-import { createWorkerKit } from '../../support/worker-kit.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 const Message = "not authorized to perform: dynamodb:PartiQLInsert for 'ann@example.com'"
 const refusal = async () => ({ Responses: [{ Error: { Code: 'AccessDenied', Message } }] })
@@ -23,7 +23,7 @@ it('a consumer logs why DynamoDB has refused a statement of the ledger, without 
 })
 
 it.for(['runWorker', 'createClaimer'])('%s logs it too', async (how) => {
-  const { shared, write, until, clock } = createWorkerKit()
+  const { shared, write, until, clock } = openWiredWorkers()
   const wire = createWire()
   wire.once(asks('BatchExecuteStatement'), refusal)
   const logs: object[] = []

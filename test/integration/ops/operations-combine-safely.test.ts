@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
+import { on } from '../../../src/handler/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, listDeadLetters, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
-import { openFailingShop } from '../../support/failing-shop.ts'
-import { addFaults } from '../../support/faults.ts'
-import { DAY, MINUTE } from '../../support/on-call.ts'
+import { asks, atEachRequest, precededBy, refused, unanswered } from '../../support/wire.ts'
+import { DAY, fail, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 
 const ANN = { by: 'ann', reason: 'a test' }
 const ALL = { ...ANN, select: { all: true } } as const
@@ -13,10 +13,8 @@ const of = (handler: string) => ({ ...ANN, select: { handler } })
 const HOLD = { handler: { onDeadLetter: 'hold' } } as const
 const foreign = (source: string, id: string) => JSON.stringify({ specversion: '1.0', source, id, type: 'order.placed' })
 
-type Shop = Awaited<ReturnType<typeof openFailingShop>>
-
 describe('the warning of a redrive', () => {
-  const warnings = async (shop: Shop, more = {}) => {
+  const warnings = async (shop: WiredShop, more = {}) => {
     const found: unknown[] = []
     await redrive(shop.system, { ...of('c/pay'), ...more, dryRun: true, onOutcome: (one) => found.push(one.overtaken) })
     return found
@@ -26,7 +24,7 @@ describe('the warning of a redrive', () => {
     ['counts', {}, 'yes'],
     ['in a held group ignores', HOLD, undefined],
   ])('%s later events that wait in the queue', async (_, options, warning) => {
-    const shop = await openFailingShop(options)
+    const shop = openWiredShop(options)
     await shop.order([1], 'g')
     await shop.write({ type: 'other', group: 'g' })
     expect(await warnings(shop)).toEqual([undefined])
@@ -35,16 +33,16 @@ describe('the warning of a redrive', () => {
   })
 
   it('counts what a holding handler has done under its new name', async () => {
-    const shop = await openFailingShop(HOLD)
+    const shop = openWiredShop(HOLD)
     await shop.order([1], 'g')
     shop.fix()
-    shop.deploy({ handlers: [shop.named('charge')] })
+    shop.deploy({ names: ['charge'] })
     await shop.order([2], 'g')
     expect(await warnings(shop, { as: 'c/charge' })).toEqual(['yes'])
   })
 
   it('says that it cannot check a group that only SQS knows', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     await shop.order([1])
     shop.send(foreign('/billing', '17'), 'g')
     await shop.run()
@@ -53,11 +51,10 @@ describe('the warning of a redrive', () => {
 })
 
 it('replays a held group only after its redrive', async () => {
-  const shop = await openFailingShop(HOLD)
-  shop.fails = (run) => run === 'pay 2'
+  const shop = openWiredShop(HOLD)
+  shop.failOnly('pay 2')
   await shop.order([1, 2], 'g')
-  const again = (more: object) =>
-    replay({ ...shop.system, clock: shop.clock }, { ...ANN, source: 'shop', handlers: ['c/pay'], ...more })
+  const again = (more: object) => replay(shop.system, { ...ANN, source: 'shop', handlers: ['c/pay'], ...more })
   await expect(again({ group: 'g' })).rejects.toThrow('c/pay holds group g')
   await expect(again({ onEstimate: () => true })).rejects.toThrow('c/pay holds group g')
   expect(await again({ group: 'other' })).toMatchObject({ whole: true })
@@ -70,12 +67,12 @@ it('replays a held group only after its redrive', async () => {
 })
 
 it('ends with the newest event if a group becomes held during a replay', async () => {
-  const shop = await openFailingShop(HOLD)
-  shop.fails = (run) => run === 'pay 2'
+  const shop = openWiredShop(HOLD)
+  shop.failOnly('pay 2')
   await shop.order([1], 'g')
   for (const key of ['2', '3']) await shop.write({ key, group: 'g' })
   await shop.relayPending()
-  await replay({ ...shop.system, clock: shop.clock }, { ...ANN, source: 'shop', handlers: ['c/pay'], group: 'g' })
+  await replay(shop.system, { ...ANN, source: 'shop', handlers: ['c/pay'], group: 'g' })
   await shop.run()
   shop.fix()
   await redrive(shop.system, ALL)
@@ -85,8 +82,8 @@ it('ends with the newest event if a group becomes held during a replay', async (
 })
 
 it('discards by id the dead letter of one handler, and not the parked event of another', async () => {
-  const shop = await openFailingShop({ ...HOLD, names: ['pay', 'mail'] })
-  shop.fails = (run) => ['pay 1', 'mail 2'].includes(run)
+  const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
+  shop.failOnly('pay 1', 'mail 2')
   const [, id] = await shop.order([1, 2], 'g')
   expect(await discard(shop.system, { ...ANN, select: { ids: [id] } })).toMatchObject({ done: 1 })
   shop.fix()
@@ -97,8 +94,8 @@ it('discards by id the dead letter of one handler, and not the parked event of a
 
 describe('the dead row of a worker', () => {
   const openWithDeadRow = async (...names: string[]) => {
-    const shop = await openFailingShop()
-    const table = { client: shop.fake.client, tableName: shop.system.outboxTable }
+    const shop = openWiredShop()
+    const table = { client: shop.direct.dynamo, tableName: shop.system.outboxTable, clock: shop.clock }
     await createOutbox({ ...table, delivery: 'worker' }).transact({
       events: [{ source: 'shop', type: 'order.placed', key: '1', data: {} }],
     })
@@ -108,8 +105,10 @@ describe('the dead row of a worker', () => {
       ...table,
       source: 'shop',
       name: 'w',
-      handlers: names.map(shop.named),
-      ledger: createLedger(shop.ledger),
+      handlers: names.map((name) =>
+        on('order.placed', name, (event, ctx) => fail({ handler: name, event, ctx }), { maxAttempts: 1 }),
+      ),
+      ledger: createLedger({ ...table, tableName: shop.ledgerTable }),
       signal: stop.signal,
       logger,
     })
@@ -129,37 +128,39 @@ describe('the dead row of a worker', () => {
     expect(await discard((await openWithDeadRow('pay')).system, of('w/pay'))).toMatchObject({ done: 1 })
   })
 
-  const statesIn = async ({ scan, ledger }: Shop) =>
-    (await scan(ledger.tableName)).flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])
+  const statesIn = ({ rows }: WiredShop) => rows.items().flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])
 
-  it.each(['before', 'after'])('leaves no handler dead if discard fails %s any one request', async (moment) => {
-    const counted = await openWithDeadRow('pay', 'mail')
-    const requests = addFaults(counted.fake.client)
-    await discard(counted.system, ALL)
-    const { calls } = requests
-    expect(calls).toContain('TransactWriteItemsCommand')
-    for (const [at, name] of calls.entries()) {
-      const shop = await openWithDeadRow('pay', 'mail')
-      const { fake, system } = shop
-      expect(await statesIn(shop)).toEqual(['dead', 'dead'])
-      const earlier = calls.slice(0, at).flatMap((one) => (one === name ? ['none' as const] : []))
-      const faults = addFaults(fake.client)
-      const error = new Error('down')
-      faults.next(name, ...earlier, moment === 'before' ? { before: error } : { after: error })
-      await discard(system, ALL).catch(() => {})
-      faults.reset()
-      await discard(system, ALL)
-      expect(await statesIn(shop), `${at} ${name}`).toEqual(['discarded', 'discarded'])
-      expect((await listDeadLetters(system)).items).toEqual([])
-    }
+  it.each([
+    ['before', refused('Error')],
+    ['after', unanswered],
+  ])('leaves no handler dead if discard fails %s any one request', async (_, trouble) => {
+    await atEachRequest(
+      () => openWithDeadRow('pay', 'mail'),
+      ({ operator }) => operator,
+      async ({ system, operator }) => {
+        await discard(system, ALL)
+        expect(operator.requests.map(({ action }) => action)).toContain('TransactWriteItems')
+      },
+      async (shop, match, where) => {
+        expect(statesIn(shop)).toEqual(['dead', 'dead'])
+        shop.operator.once(match, trouble)
+        await discard(shop.system, ALL).catch(() => {})
+        await discard(shop.direct, ALL)
+        expect(statesIn(shop), where).toEqual(['discarded', 'discarded'])
+        expect((await listDeadLetters(shop.direct)).items).toEqual([])
+      },
+    )
   })
 
   it('keeps its handlers dead if a redrive is faster than the discard', async () => {
     const shop = await openWithDeadRow('pay')
-    const { fake, system } = shop
-    addFaults(fake.client).next('TransactWriteItemsCommand', { meanwhile: () => redrive(system, ALL) })
+    const { operator, system } = shop
+    operator.once(
+      asks('TransactWriteItems'),
+      precededBy(() => redrive(shop.direct, ALL)),
+    )
     expect(await discard(system, ALL)).toMatchObject({ done: 0, kept: 1 })
-    expect(await statesIn(shop)).toEqual(['dead'])
+    expect(statesIn(shop)).toEqual(['dead'])
   })
 
   it('asks for its ledger', async () => {
@@ -173,7 +174,7 @@ describe('the dead row of a worker', () => {
 
 describe('forget', () => {
   it('ends an event that has waited in the queue, and was never received', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: '1', data: 'secret' })
     await shop.relayPending()
@@ -181,21 +182,20 @@ describe('forget', () => {
     await forget(shop.system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true })
     await shop.run()
     expect(shop.done).toEqual([])
-    expect(await shop.search('secret')).toEqual([])
+    expect(shop.search('secret')).toEqual([])
   })
 
   it('costs a batch that has waited one read request, beside that for pauses', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     shop.fix()
     for (const id of ['1', '2', '3']) shop.send(foreign('/a', id))
     shop.skip(MINUTE)
-    const { inputs } = addFaults(shop.fake.client)
     await shop.run()
-    expect(inputs('BatchGetItemCommand')).toHaveLength(2)
+    expect(shop.consumer.requests.filter(asks('BatchGetItem'))).toHaveLength(2)
   })
 
   it('does not end an event of another source with the same id', async () => {
-    const shop = await openFailingShop({ handler: { maxAttempts: 2 } })
+    const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const id = shop.clock.id()
     for (const source of ['/a', '/b']) {
       shop.send(foreign(source, id))
@@ -208,16 +208,16 @@ describe('forget', () => {
     expect((await listDeadLetters(shop.system)).items).toEqual([])
   })
 
-  const staysInQueueUntilHandled = async (shop: Shop, id: string) => {
+  const staysInQueueUntilHandled = async (shop: WiredShop, id: string) => {
     expect((await forget(shop.system, { id }, ANN)).remains).toMatchObject([{ where: 'queue' }])
     await shop.run(MINUTE)
     shop.send('another message')
     expect((await forget(shop.system, { id }, ANN)).remains).toBeUndefined()
-    expect(await shop.search('secret')).toEqual([])
+    expect(shop.search('secret')).toEqual([])
   }
 
   it('reports a message that still waits for one handler after its pause', async () => {
-    const shop = await openFailingShop({ names: ['pay', 'mail'] })
+    const shop = openWiredShop({ names: ['pay', 'mail'] })
     shop.fix()
     await pause(shop.system, { ...ANN, name: 'c/mail' })
     const [id] = await shop.order([1])
@@ -226,19 +226,19 @@ describe('forget', () => {
   })
 
   it('reports a message on its way to a renamed handler', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.skip(20 * DAY)
-    shop.deploy({ handlers: [shop.named('charge')] })
+    shop.deploy({ names: ['charge'] })
     await redrive(shop.system, { ...of('c/pay'), as: 'c/charge' })
     expect((await forget(shop.system, { id }, ANN)).remains).toMatchObject([{ where: 'queue' }])
     await shop.run(60 * MINUTE)
     expect((await forget(shop.system, { id }, ANN)).remains).toBeUndefined()
-    expect(await shop.search('secret')).toEqual([])
+    expect(shop.search('secret')).toEqual([])
   })
 
   it('deletes all of a redriven message by its new id, and says so for the old one', async () => {
-    const shop = await openFailingShop({ decode: (body) => JSON.parse(body) })
+    const shop = openWiredShop({ decode: (body) => JSON.parse(body) })
     const idOfDead = async () => {
       await shop.run()
       return { id: (await listDeadLetters(shop.system)).items[0]?.id ?? '' }
@@ -247,7 +247,7 @@ describe('forget', () => {
     const old = await idOfDead()
     await redrive(shop.system, ALL)
     await forget(shop.system, await idOfDead(), ANN)
-    expect(await shop.search('secret')).toEqual([])
+    expect(shop.search('secret')).toEqual([])
     expect(String((await forget(shop.system, old, ANN)).unchecked)).toContain('it has a new id')
   })
 })

@@ -4,7 +4,7 @@ import { MAX_TRIES } from '../../../src/outbox/commit-transaction.ts'
 import { proves } from '../../support/cases.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 import { awsError, type Fault, networkError, transactionCanceled } from '../../support/faults.ts'
-import { openShop, type Shop } from '../../support/shop.ts'
+import { openShop, type Shop } from './orders-table.ts'
 
 let dynamo: TestDynamo
 let shop: Shop

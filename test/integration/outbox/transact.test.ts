@@ -6,7 +6,7 @@ import { pendingShard } from '../../../src/table/row.ts'
 import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { openShop, type Shop } from '../../support/shop.ts'
+import { openShop, type Shop } from './orders-table.ts'
 
 let dynamo: TestDynamo
 beforeAll(async () => {

@@ -12,7 +12,7 @@ import type { LocalQueueInfo } from '../../../src/testing/sqs/local-queue.ts'
 import { relayFilter } from '../../../src/testing/start-parts.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { bundleFunctions } from '../../support/bundle-functions.ts'
-import { openSampleShop, type SampleShop } from '../../support/sample-shop.ts'
+import { openSampleShop, type SampleShop } from './sample-shop.ts'
 
 /** The functions as they are deployed: relay and sweeper bundled, each in a process of its own, told all by its environment. */
 

@@ -2,8 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
 import { asks, refused, unanswered } from '../../support/wire.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
-import { LEASE_MS } from '../../support/worker-kit.ts'
+import { LEASE_MS, openWiredWorkers } from '../../support/wired-workers.ts'
 
 const inGroup = (data: string, group = 'g') => ({ group, key: data, data })
 const ENDS = {

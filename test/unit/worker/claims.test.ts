@@ -1,97 +1,90 @@
 import { describe, expect, it } from 'vitest'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 import { type ClaimerOptions, createClaimer } from '../../../src/worker/claims.ts'
-import { createWorkerKit, LEASE_MS, type WorkerKit } from '../../support/worker-kit.ts'
+import { LEASE_MS, openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
 
-const claimerOf = (kit: WorkerKit, more: Partial<ClaimerOptions> = {}) =>
+const claimerOf = (kit: WiredWorkers, more: Partial<ClaimerOptions> = {}) =>
   createClaimer({ ...kit.shared, consumer: 'export', handler: 'write', ...more } as ClaimerOptions)
 const step = (sequence: number, group = 'g') => ({ group, sequence, data: sequence })
-const states = ({ rows }: WorkerKit) => rows.items().map(({ shard }) => shard?.S?.slice(0, 1))
-/** An answer that waits for marks, which go out with others of the same moment. */
-const answered = async <T>(kit: WorkerKit, answer: Promise<T>): Promise<T> => {
-  let isOver = false
-  void answer.finally(() => (isOver = true)).catch(() => {})
-  await kit.until(() => isOver)
-  return answer
-}
+const states = ({ rows }: WiredWorkers) => rows.items().map(({ shard }) => shard?.S?.slice(0, 1))
 
 describe('a loop of your own', () => {
   it('claims one event of a group at a time, and the next one after that is acknowledged', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write(step(1), step(2), step(1, 'h'), { key: 'k', data: 'k' })
     const claimer = claimerOf(kit)
-    const claimed = await answered(kit, claimer.claim())
+    const claimed = await kit.answered(claimer.claim())
     expect(claimed.map(({ event }) => event.data).sort()).toEqual([1, 1, 'k'])
-    expect(await answered(kit, claimerOf(kit).claim())).toEqual([])
+    expect(await kit.answered(claimerOf(kit).claim())).toEqual([])
     const inG = claimed.find(({ event }) => event.group === 'g')
-    expect(await answered(kit, inG?.acknowledge() ?? Promise.resolve(false))).toBe(true)
-    expect(await answered(kit, claimer.claim())).toMatchObject([{ event: { data: 2 }, attempt: 1 }])
+    expect(await kit.answered(inG?.acknowledge() ?? Promise.resolve(false))).toBe(true)
+    expect(await kit.answered(claimer.claim())).toMatchObject([{ event: { data: 2 }, attempt: 1 }])
     expect(states(kit).filter((state) => state === undefined)).toHaveLength(1)
   })
 
   it('gets a failed event again later, until it becomes a dead letter after the last attempt', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = claimerOf(kit, { maxAttempts: 2 })
-    const [first] = await answered(kit, claimer.claim())
-    expect(await answered(kit, first?.fail('no such file') ?? Promise.resolve(false))).toBe(true)
-    expect(await answered(kit, claimer.claim())).toEqual([])
+    const [first] = await kit.answered(claimer.claim())
+    expect(await kit.answered(first?.fail('no such file') ?? Promise.resolve(false))).toBe(true)
+    expect(await kit.answered(claimer.claim())).toEqual([])
     await kit.clock.advance(5000)
-    const [second] = await answered(kit, claimer.claim())
+    const [second] = await kit.answered(claimer.claim())
     expect(second?.attempt).toBe(2)
-    await answered(kit, second?.fail('no such file') ?? Promise.resolve(false))
-    expect(await answered(kit, claimer.claim())).toEqual([])
+    await kit.answered(second?.fail('no such file') ?? Promise.resolve(false))
+    expect(await kit.answered(claimer.claim())).toEqual([])
     expect(kit.rows.items()).toMatchObject([{ failure: { S: 'export/write: no such file' } }])
     expect(states(kit)).toEqual(['d'])
   })
 
   it('gives an event back without using up an attempt', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = claimerOf(kit)
-    const [first] = await answered(kit, claimer.claim())
-    expect(await answered(kit, first?.release() ?? Promise.resolve(false))).toBe(true)
-    expect(await answered(kit, claimer.claim())).toMatchObject([{ attempt: 1 }])
+    const [first] = await kit.answered(claimer.claim())
+    expect(await kit.answered(first?.release() ?? Promise.resolve(false))).toBe(true)
+    expect(await kit.answered(claimer.claim())).toMatchObject([{ attempt: 1 }])
   })
 
   it('keeps an event while it renews the lease, and cannot change it afterwards', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'a' }, { key: 'b' })
     const claimer = claimerOf(kit)
-    const [one, other] = await answered(kit, claimer.claim())
+    const [one, other] = await kit.answered(claimer.claim())
     await kit.clock.advance(LEASE_MS - 1000)
-    expect(await answered(kit, one?.renew() ?? Promise.resolve(false))).toBe(true)
+    expect(await kit.answered(one?.renew() ?? Promise.resolve(false))).toBe(true)
     await kit.clock.advance(2000)
-    expect(await answered(kit, other?.acknowledge() ?? Promise.resolve(true))).toBe(false)
-    expect(await answered(kit, one?.acknowledge() ?? Promise.resolve(false))).toBe(true)
+    expect(await kit.answered(other?.acknowledge() ?? Promise.resolve(true))).toBe(false)
+    expect(await kit.answered(one?.acknowledge() ?? Promise.resolve(false))).toBe(true)
     // Its process may have died of it: it comes with nothing beside it.
     await kit.write({ key: 'c' })
     const seen: (string | undefined)[] = []
     for (let n = 0; n < 2; n += 1) {
-      const claimed = await answered(kit, claimer.claim())
+      const claimed = await kit.answered(claimer.claim())
       expect(claimed).toHaveLength(1)
-      expect(await answered(kit, claimer.claim())).toEqual([])
+      expect(await kit.answered(claimer.claim())).toEqual([])
       seen.push(claimed[0]?.event.key)
-      await answered(kit, claimed[0]?.acknowledge() ?? Promise.resolve(false))
+      await kit.answered(claimed[0]?.acknowledge() ?? Promise.resolve(false))
     }
     expect(seen.sort()).toEqual([other?.event.key, 'c'])
   })
 
   it('handles an event whose process crashed, even if the loop is busy', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'suspect' })
-    await answered(kit, claimerOf(kit).claim())
+    await kit.answered(claimerOf(kit).claim())
     await kit.clock.advance(LEASE_MS - 5000)
     await kit.write({ key: 'first' })
     const claimer = claimerOf(kit)
-    let open = await answered(kit, claimer.claim())
+    let open = await kit.answered(claimer.claim())
     await kit.clock.advance(10_000)
     const seen: (string | undefined)[] = []
     for (let n = 0; n < 20; n += 1) {
       await kit.write({ key: `k${n}` }, { key: `l${n}` })
-      const next = await answered(kit, claimer.claim({ limit: 2 }))
+      const next = await kit.answered(claimer.claim({ limit: 2 }))
       // The last ones end only now: something is always under way.
-      for (const one of open) await answered(kit, one.acknowledge())
+      for (const one of open) await kit.answered(one.acknowledge())
       seen.push(...next.map(({ event }) => event.key))
       open = next
     }
@@ -99,7 +92,7 @@ describe('a loop of your own', () => {
   })
 
   it('uses up no attempt if the answer to a claim is lost', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const { ledger } = kit
     const claim: Ledger['claim'] = async (request) => {
@@ -110,24 +103,24 @@ describe('a loop of your own', () => {
     }
     const unlucky = claimerOf(kit, { ledger: { ...ledger, claim } })
     for (let n = 0; n < 3; n += 1) {
-      expect(await answered(kit, unlucky.claim())).toEqual([])
+      expect(await kit.answered(unlucky.claim())).toEqual([])
       await kit.clock.advance(2 * LEASE_MS)
     }
-    expect(await answered(kit, claimerOf(kit).claim())).toMatchObject([{ attempt: 1 }])
+    expect(await kit.answered(claimerOf(kit).claim())).toMatchObject([{ attempt: 1 }])
   })
 
   it('claims nothing while its handler is paused', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     await kit.ledger.pauses?.extend('export/write', kit.clock.now() + 60_000, 'an-event')
     const claimer = claimerOf(kit)
-    expect(await answered(kit, claimer.claim())).toEqual([])
+    expect(await kit.answered(claimer.claim())).toEqual([])
     await kit.clock.advance(60_000)
-    expect(await answered(kit, claimer.claim())).toHaveLength(1)
+    expect(await kit.answered(claimer.claim())).toHaveLength(1)
   })
 
   it('refuses options that cannot work', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     expect(() => claimerOf(kit, { consumer: 'a/b' })).toThrow('consumer')
     expect(() => claimerOf(kit, { leaseSeconds: 0 })).toThrow('leaseSeconds')
     await expect(claimerOf(kit).claim({ limit: 0 })).rejects.toThrow('limit')

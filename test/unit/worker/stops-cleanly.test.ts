@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { createWorkerKit } from '../../support/worker-kit.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 it.each([{}, { group: 'ann' }])(
   'a stopped worker starts no further handler of an event, and the next worker runs only those (%j)',
   async (names) => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     const started: string[] = []
     const handlers = ['a', 'b', 'c'].map((name) =>
       on('order.placed', name, () => {
@@ -30,7 +30,7 @@ it.each([{}, { group: 'ann' }])(
 )
 
 it('a worker that is stopped while it reads the row again does not start the next handler', async () => {
-  const kit = createWorkerKit()
+  const kit = openWiredWorkers()
   const stop = new AbortController()
   const started: string[] = []
   const handlers = ['a', 'b'].map((name) =>

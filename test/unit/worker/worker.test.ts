@@ -8,21 +8,21 @@ import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
 import { proves } from '../../support/cases.ts'
 import { withoutManifests } from '../../support/ledger-rows.ts'
-import { createWorkerKit, LEASE_MS, type WorkerKit } from '../../support/worker-kit.ts'
+import { LEASE_MS, openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
 
 const inGroup = (group: string, count: number) =>
   Array.from({ length: count }, (_, n) => ({ group, sequence: n + 1, data: `${group} ${n + 1}` }))
 const nameOf = ({ data }: Event) => String(data)
-const row = ({ rows }: WorkerKit, data: string) => rows.items().find(({ body }) => body?.S?.includes(`"${data}"`))
-const isRelayed = (kit: WorkerKit, data: string) => row(kit, data)?.shard === undefined
-const isDead = (kit: WorkerKit, data: string) => row(kit, data)?.shard?.S?.startsWith('d#') === true
-const waiting = ({ rows }: WorkerKit) => rows.items().filter(({ shard }) => shard !== undefined).length
-const redriveRow = ({ shared: { client: dynamo, tableName: outboxTable, clock } }: WorkerKit, id = '') =>
+const row = ({ rows }: WiredWorkers, data: string) => rows.items().find(({ body }) => body?.S?.includes(`"${data}"`))
+const isRelayed = (kit: WiredWorkers, data: string) => row(kit, data)?.shard === undefined
+const isDead = (kit: WiredWorkers, data: string) => row(kit, data)?.shard?.S?.startsWith('d#') === true
+const waiting = ({ rows }: WiredWorkers) => rows.items().filter(({ shard }) => shard !== undefined).length
+const redriveRow = ({ shared: { client: dynamo, tableName: outboxTable, clock } }: WiredWorkers, id = '') =>
   redrive({ dynamo, sqs: new SQSClient(), outboxTable, consumers: [], clock }, { select: { ids: [id] }, by: 'me' })
 
 describe('a worker', () => {
   it('handles groups at the same time, each in order, and relays their rows', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     for (const group of ['a', 'b', 'c']) await kit.write(...inGroup(group, 4))
     await kit.write(...Array.from({ length: 8 }, (_, n) => ({ key: `k${n}`, data: `k${n}` })))
     const handled: string[] = []
@@ -45,7 +45,7 @@ describe('a worker', () => {
   })
 
   it('uses its own client for the ledger if you give none', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     vi.stubEnv('LEDGER_TABLE', kit.ledger.tableName)
     onTestFinished(() => void vi.unstubAllEnvs())
     await kit.write({ key: 'k', data: 'k' })
@@ -56,7 +56,7 @@ describe('a worker', () => {
   })
 
   it('retries a failed handler after its backoff, and its group waits', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2))
     const began = kit.clock.now()
     const tries: [string, number, number][] = []
@@ -79,7 +79,7 @@ describe('a worker', () => {
   })
 
   it('does not delay an event for 3 hours if its clock is 3 hours ahead', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'a', data: 'a' }, { key: 'b', data: 'b' })
     const clock = { ...kit.clock, now: () => kit.clock.now() + 3 * 3_600_000 }
     const { client } = kit.shared
@@ -101,7 +101,7 @@ describe('a worker', () => {
     'makes an event dead after a handler has given up, and its group continues; after a redrive, only that handler runs again',
     proves('permanent-error', 'two-handlers-one-fails', 'dead-while-other-retries'),
     async () => {
-      const kit = createWorkerKit()
+      const kit = openWiredWorkers()
       const { events } = await kit.write(...inGroup('g', 2))
       const ran: string[] = []
       let fixed = false
@@ -131,7 +131,7 @@ describe('a worker', () => {
     'that crashes leaves its events to another one, which runs each alone, and only the event that caused the crash uses up an attempt',
     proves('crashing-neighbor'),
     async () => {
-      const kit = createWorkerKit()
+      const kit = openWiredWorkers()
       await kit.write(...['a', 'b', 'c'].map((key) => ({ key, data: key })))
       const attempts: number[] = []
       let beside = 0
@@ -159,7 +159,7 @@ describe('a worker', () => {
     'that crashes in the last attempt of an event leaves it as a dead letter',
     proves('worker-last-attempt'),
     async () => {
-      const kit = createWorkerKit()
+      const kit = openWiredWorkers()
       await kit.write({ key: 'a', data: 'a' })
       let runs = 0
       const deadly = on('order.placed', 'h', () => new Promise(() => runs++), { maxAttempts: 1 })
@@ -181,12 +181,12 @@ describe('a worker', () => {
     'runs nothing while the ledger does not answer, writes nothing, and uses up no attempt',
     proves('ledger-unreachable'),
     async () => {
-      const kit = createWorkerKit()
+      const kit = openWiredWorkers()
       await kit.write(...Array.from({ length: 50 }, (_, n) => ({ key: `k${n}`, data: `k${n}` })))
       const before = JSON.stringify(kit.rows.items())
       const attempts: number[] = []
       let down = true
-      const ledger: WorkerKit['ledger'] = {
+      const ledger: WiredWorkers['ledger'] = {
         ...kit.ledger,
         look: async (requests) => (down ? { status: 'unavailable', reason: 'Timeout' } : kit.ledger.look(requests)),
       }
@@ -203,7 +203,7 @@ describe('a worker', () => {
   )
 
   it('marks a row that the ledger knows as handled, and does not run its handlers again', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'a', data: 'a' })
     let handled = 0
     const worker = kit.start([on('order.placed', 'h', () => void handled++)])
@@ -217,7 +217,7 @@ describe('a worker', () => {
   })
 
   it('handles other groups of a shard even if one group has more rows than fit into a read', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     const shardOf = (group: string) => workerShard(rowKey({ source: 'shop', group, sequence: 1 }))
     const other = Array.from({ length: 100 }, (_, n) => `other${n}`).find((name) => shardOf(name) === shardOf('long'))
     for (let first = 1; first <= 520; first += 20) await kit.write(...inGroup('long', 519).slice(first - 1, first + 19))
@@ -233,7 +233,7 @@ describe('a worker', () => {
   })
 
   it('reads less and less often while nothing is due', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     let looks = 0
     const send: typeof kit.shared.client.send = (...given: readonly never[]) => {
       looks += 1
@@ -250,7 +250,7 @@ describe('a worker', () => {
   })
 
   it('takes no more events after it is stopped, and ends after its handlers', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2))
     const open = Promise.withResolvers<void>()
     let began = 0
@@ -275,7 +275,7 @@ describe('a worker', () => {
     'aborts the signal of a handler before its lease ends, and after that the handler can change nothing',
     proves('signal-ignored'),
     async () => {
-      const kit = createWorkerKit()
+      const kit = openWiredWorkers()
       await kit.write({ key: 'a', data: 'a' })
       const stuck = Promise.withResolvers<void>()
       const begun: number[] = []
@@ -300,7 +300,7 @@ describe('a worker', () => {
   )
 
   it('skips a forgotten event in its turn, and makes an event dead if no handler takes its type', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2), { key: 'odd', type: 'unknown', data: 'odd' })
     const first = row(kit, 'g 1')
     const { body: _, ...rest } = first ?? {}
@@ -314,7 +314,7 @@ describe('a worker', () => {
   })
 
   it('logs a handler that never returns, counts its attempt, and can still be stopped', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const error = vi.fn()
     const hang = vi.fn(() => new Promise(() => {}))
@@ -332,7 +332,7 @@ describe('a worker', () => {
   })
 
   it.each(['look', 'claim'] as const)('goes on if the ledger never answers a %s', async (call) => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const once = vi.fn(kit.ledger[call]).mockReturnValueOnce(new Promise<never>(() => {}))
     const worker = kit.start([on('order.placed', 'h', () => {})], {
@@ -345,7 +345,7 @@ describe('a worker', () => {
   })
 
   it('gives each handler of an event the whole lease', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     const runs: string[] = []
     const slow = (name: string) =>
@@ -362,7 +362,7 @@ describe('a worker', () => {
   })
 
   it('leaves an event of an unknown type to newer workers for 10 minutes', async () => {
-    const kit = createWorkerKit()
+    const kit = openWiredWorkers()
     await kit.write({ group: 'g', type: 'order.paid', data: 'paid' }, { group: 'g', data: 'placed' })
     const handled: string[] = []
     const handle = (event: Event) => void handled.push(nameOf(event))
@@ -386,7 +386,7 @@ describe('a worker', () => {
     [{ handlers: [on('t', 'h', () => {}, { onDeadLetter: 'hold' })] }, 'needs a FIFO queue'],
     [{ leaseSeconds: 0 }, 'leaseSeconds'],
   ])('refuses %o', async (options, message) => {
-    await expect(createWorkerKit().start([on('t', 'h', () => {})], options).ended).rejects.toMatchObject({
+    await expect(openWiredWorkers().start([on('t', 'h', () => {})], options).ended).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),
     })

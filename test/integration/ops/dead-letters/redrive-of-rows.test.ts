@@ -8,7 +8,7 @@ import { proves } from '../../../support/cases.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import type { FakeQueue } from '../../../support/fake-queue.ts'
 import { addFaults, networkError } from '../../../support/faults.ts'
-import { openSweptTable, type SweptTable } from '../../../support/swept-table.ts'
+import { openSweptTable, type SweptTable } from './swept-table.ts'
 
 let dynamo: TestDynamo
 beforeAll(async () => {

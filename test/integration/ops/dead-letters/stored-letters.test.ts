@@ -11,11 +11,12 @@ import {
   showEvent,
 } from '../../../../src/ops/index.ts'
 import { consoleRedrive } from '../../../support/dead-letters.ts'
-import { openFailingShop, upTo } from '../../../support/failing-shop.ts'
-import { addFaults, networkError } from '../../../support/faults.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { awsError } from '../../../support/faults.ts'
 import { deadAs } from '../../../support/operated.ts'
 import { unorderedRow } from '../../../support/outbox-rows.ts'
+import { upTo } from '../../../support/up-to.ts'
+import { asks, type Request, refused, unanswered } from '../../../support/wire.ts'
+import { DAY, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
 const ALL = { select: { all: true }, by: 'ann', reason: 'a test' } as const
 const only = (...ids: string[]) => ({ ...ALL, select: { ids } })
@@ -24,7 +25,7 @@ const paid = (keys: readonly number[]) => keys.map((key) => `pay ${key}`)
 
 describe('redrive', () => {
   it('takes its round from the row, after a second death in a consumer that stores no letters', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ withoutLetters: true })
     await redrive(shop.system, ALL)
@@ -42,7 +43,7 @@ describe('redrive', () => {
   })
 
   it('can be repeated if its message is lost, and handles the event once', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     await shop.order([1])
     await redrive(shop.system, ALL)
     shop.queue.purge()
@@ -56,12 +57,12 @@ describe('redrive', () => {
   })
 
   it('closes the old row of a renamed handler only when the queue has the message', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     const [id] = await shop.order([1])
-    shop.deploy({ handlers: [shop.named('charge')] })
+    shop.deploy({ names: ['charge'] })
     shop.fix()
     const renamed = { by: 'ann', select: { handler: 'c/pay' }, as: 'c/charge' }
-    addFaults(shop.system.sqs).next('SendMessageBatchCommand', { after: networkError() })
+    shop.operator.once(asks('SendMessageBatch'), unanswered)
     await expect(redrive(shop.system, renamed)).rejects.toThrow()
     await shop.run()
     expect((await listDeadLetters(shop.system)).items).toHaveLength(1)
@@ -75,7 +76,7 @@ describe('redrive', () => {
   })
 
   it('sends a letter that has lost its row only if its id is named', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.rows.delete(id, 'c/pay')
     shop.fix()
@@ -91,7 +92,7 @@ describe('redrive', () => {
     ['its content', true],
     ['its message id', false],
   ])('knows the copy of a message of 1 MiB, whose id comes from %s', async (_, fifo) => {
-    const shop = await openFailingShop({
+    const shop = openWiredShop({
       fifo,
       decode: (body, { messageId }) => ({
         id: fifo ? body.slice(0, 9) : messageId,
@@ -120,7 +121,7 @@ describe('redrive', () => {
   })
 
   it('keeps a damaged letter and the rest of its group, and sends the others', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     const [id] = await shop.order([1, 2], 'g')
     await shop.order([3])
     shop.rows.put({ ...shop.rows.get(id, '! letter c/pay 0'), data: { B: Buffer.from('damaged') } })
@@ -129,7 +130,7 @@ describe('redrive', () => {
   })
 
   it('takes one group at a pace, and leaves the copies of what an abort has not sent', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     await shop.order(upTo(8), 'São Paulo')
     await shop.order([9], 'Lima')
     const end = new AbortController()
@@ -142,8 +143,8 @@ describe('redrive', () => {
   })
 
   it('warns only of events that later ones have overtaken, or may have', async () => {
-    const shop = await openFailingShop()
-    shop.fails = (run) => run !== 'pay 2'
+    const shop = openWiredShop()
+    shop.failOnly('pay 1', 'pay 3')
     await shop.order([1, 2, 3], 'g')
     const warnings = async () => {
       const found: unknown[] = []
@@ -159,7 +160,7 @@ describe('redrive', () => {
 
 describe('discard', () => {
   it('stops a redriven event that is between two attempts', async () => {
-    const shop = await openFailingShop({ handler: { maxAttempts: 2 } })
+    const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const [id] = await shop.order([1])
     await shop.run(MINUTE)
     await redrive(shop.system, ALL)
@@ -173,7 +174,7 @@ describe('discard', () => {
   })
 
   it('ends a first retry only on request, and its group goes on', async () => {
-    const shop = await openFailingShop({ handler: { maxAttempts: 8 } })
+    const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     const [id] = await shop.order([1, 2], 'g')
     expect(await discard(shop.system, only(id))).toMatchObject({ done: 0, missing: [id] })
     expect(await discard(shop.system, { ...only(id), retrying: true })).toMatchObject({ done: 1 })
@@ -183,7 +184,7 @@ describe('discard', () => {
   })
 
   it('says that a hidden copy stays, which then runs nothing in a redrive of the AWS console', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     const ids = await shop.order(upTo(11), 'g')
     expect(await discard(shop.system, only(ids[10] ?? ''))).toMatchObject({ done: 1, leftover: 1 })
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 10 }, hidden: 0, leftover: 1 })
@@ -196,7 +197,7 @@ describe('discard', () => {
 
 describe('copies without a letter', () => {
   it('are stored by a command that changes things, and then outlive their queue', async () => {
-    const shop = await openFailingShop({ withoutLetters: true })
+    const shop = openWiredShop({ withoutLetters: true })
     const [first, second] = await shop.order([1, 2])
     await discard(shop.system, only(first))
     shop.deadLetters.purge()
@@ -209,7 +210,7 @@ describe('copies without a letter', () => {
   })
 
   it('are counted if SQS hides them, and keep their place among stored letters', async () => {
-    const shop = await openFailingShop()
+    const shop = openWiredShop()
     await shop.order([1], 'g')
     shop.deadLetters.purge()
     shop.skip(DAY)
@@ -232,7 +233,7 @@ describe('copies without a letter', () => {
   })
 
   it('are counted while somebody else reads them', async () => {
-    const shop = await openFailingShop({ withoutLetters: true, fifo: false })
+    const shop = openWiredShop({ withoutLetters: true, fifo: false })
     await shop.order([1])
     shop.deadLetters.receive(1)
     expect(await listDeadLetters(shop.system)).toEqual({ ...NONE, hidden: 1 })
@@ -241,7 +242,7 @@ describe('copies without a letter', () => {
 
 describe('a held group', () => {
   const openHeld = async () => {
-    const shop = await openFailingShop({ handler: { onDeadLetter: 'hold' } })
+    const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
     const ids = await shop.order([1, 2, 3], 'g')
     shop.fix()
     return { shop, ids }
@@ -263,7 +264,7 @@ describe('a held group', () => {
 
   it('stays listed if the command dies before its message, and a redrive lets it go on', async () => {
     const { shop, ids } = await openHeld()
-    addFaults(shop.system.sqs).next('SendMessageBatchCommand', { before: networkError() })
+    shop.operator.once(asks('SendMessageBatch'), refused('TimeoutError'))
     await expect(discard(shop.system, ALL)).rejects.toThrow()
     expect((await readStatus(shop.system)).concerns).toContainEqual(
       expect.objectContaining({ command: `redrive ${ids[1]}` }),
@@ -284,7 +285,7 @@ describe('a held group', () => {
 })
 
 it('pages list each dead row, letter and message once', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   await shop.order(upTo(5))
   shop.deploy({ withoutLetters: true })
   await shop.order(upTo(8, 6))
@@ -305,18 +306,14 @@ it.each([
   ['has no index', 'ValidationException'],
   ['may only be queried and updated', 'AccessDeniedException'],
 ])('all commands work if the ledger %s, and say what they could not check', async (_, refusal) => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   const [first, second, third] = await shop.order([1, 2, 3, 4])
-  shop.refuses = (action, input) => {
-    const isDenied =
-      JSON.stringify(input).includes(shop.ledger.tableName) && !/Query|UpdateItem|TransactWrite/.test(action)
-    return (
-      (input.IndexName === 'open' || (isDenied && refusal.includes('Denied'))) && [
-        refusal,
-        'The table does not have the specified index',
-      ]
-    )
-  }
+  const isDenied = ({ action, text }: Request) =>
+    refusal.includes('Denied') && text.includes(shop.ledgerTable) && !/Query|UpdateItem|TransactWrite/.test(action)
+  const allow = shop.operator.always(
+    (request) => request.text.includes('"IndexName":"open"') || isDenied(request),
+    () => Promise.reject(awsError(refusal, { message: 'The table does not have the specified index' })),
+  )
   const unchecked = [expect.stringContaining('index `open`')]
   expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 4 }, unchecked })
   expect(await readStatus(shop.system)).toMatchObject({ unchecked })
@@ -329,7 +326,7 @@ it.each([
     messages: 1,
   })
   expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, unchecked })
-  shop.refuses = () => false
+  allow()
   shop.fix()
   await shop.run()
   expect(shop.done.sort()).toEqual(paid([3, 4]))

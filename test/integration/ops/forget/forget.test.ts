@@ -3,9 +3,10 @@ import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/handler/handler.ts'
 import { discard, type ForgetReport, forget, listDeadLetters, pause, showEvent } from '../../../../src/ops/index.ts'
-import { openFailingShop, upTo } from '../../../support/failing-shop.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
 import { row } from '../../../support/outbox-rows.ts'
+import { upTo } from '../../../support/up-to.ts'
+import { asks, precededBy } from '../../../support/wire.ts'
+import { DAY, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
 const ANN = { by: 'ann' }
 const UNDELIVERED = { ...ANN, undelivered: true }
@@ -14,7 +15,7 @@ const cloudEvent = (source: string, id: string, more = {}) =>
   JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
 
 it('an event that dies after it was forgotten leaves nothing', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   await shop.relayPending()
   const ref = { source: 'shop', key: 'k' }
@@ -23,11 +24,11 @@ it('an event that dies after it was forgotten leaves nothing', async () => {
   ])
   await shop.run()
   expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
-  expect(await shop.search('secret')).toEqual([])
+  expect(shop.search('secret')).toEqual([])
 })
 
 it('a message that was just sent is reported until its consumer has received it', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   shop.fix()
   await shop.write({ key: 'k' })
   await shop.relayPending()
@@ -37,25 +38,23 @@ it('a message that was just sent is reported until its consumer has received it'
 })
 
 it('a pending event is reported, because the relay may have read it already', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   let report: ForgetReport | undefined
-  shop.system.sqs.middlewareStack.add(
-    (next, { commandName }) =>
-      async (request) => {
-        if (commandName === 'SendMessageBatchCommand') report ??= await forget(shop.system, K, UNDELIVERED)
-        return next(request)
-      },
-    { step: 'initialize' },
+  shop.relay.once(
+    asks('SendMessageBatch'),
+    precededBy(async () => {
+      report = await forget(shop.system, K, UNDELIVERED)
+    }),
   )
   await shop.relayPending()
-  expect(await shop.search('secret')).toEqual(['c.fifo'])
+  expect(shop.search('secret')).toEqual(['c.fifo'])
   expect(report?.remains).toMatchObject([{ where: 'outbox', text: expect.stringContaining('the relay') }])
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
 it('an event that stays pending is reported while a relay can send it, or a queue may have it', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   await shop.write({ key: 'k' })
   const placesAfter = async (ms: number) => {
     shop.skip(ms)
@@ -69,7 +68,7 @@ it('an event that stays pending is reported while a relay can send it, or a queu
 })
 
 it('consumers that share a ledger are told apart by their manifests, or else by their names, and a wrong name is reported', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   shop.fix()
   await shop.order(['k'])
   shop.send('another message')
@@ -86,7 +85,7 @@ it('consumers that share a ledger are told apart by their manifests, or else by 
   }
   expect(await remainsAs('Shop')).toBeUndefined()
   const { dynamo } = shop.system
-  const TableName = shop.ledger.tableName
+  const TableName = shop.ledgerTable
   for (const { pk, sk } of (await dynamo.send(new ScanCommand({ TableName }))).Items ?? [])
     if (pk?.S === 'manifests' && sk) await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
   expect(await remainsAs('Shop')).toMatchObject([{ text: expect.stringMatching(/whether c\/pay .* `consumerName`/) }])
@@ -96,7 +95,7 @@ it('consumers that share a ledger are told apart by their manifests, or else by 
 it.each([false, true])(
   'a hidden copy is reported each time, and never stored again (without letters: %s)',
   async (withoutLetters) => {
-    const shop = await openFailingShop({ withoutLetters })
+    const shop = openWiredShop({ withoutLetters })
     const ids = await shop.order(upTo(11), 'g')
     const ref = { source: 'shop', key: '11' }
     for (const _ of [1, 2])
@@ -105,12 +104,12 @@ it.each([false, true])(
     await discard(shop.system, { ...ANN, select: { ids: [ids[0]] }, reason: 'a test' })
     expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
     expect((await listDeadLetters(shop.system)).items).toHaveLength(9)
-    expect(await shop.search('secret-11!')).toEqual([])
+    expect(shop.search('secret-11!')).toEqual([])
   },
 )
 
 it('the message of a paused handler is reported, although another handler is done', async () => {
-  const shop = await openFailingShop({ names: ['mail', 'pay'] })
+  const shop = openWiredShop({ names: ['mail', 'pay'] })
   shop.fix()
   await pause(shop.system, { ...ANN, name: 'c/pay' })
   const [id] = await shop.order([1])
@@ -118,16 +117,16 @@ it('the message of a paused handler is reported, although another handler is don
 })
 
 it('the error text of an attempt is deleted, although a later one succeeded', async () => {
-  const shop = await openFailingShop({ handler: { maxAttempts: 8 } })
+  const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   const [id] = await shop.order([1])
   shop.fix()
   await shop.run(MINUTE)
   expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
-  expect(await shop.search('secret')).toEqual([])
+  expect(shop.search('secret')).toEqual([])
 })
 
 it('an event with the same key or the same id stays', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   const [id] = await shop.order(['k'])
   shop.send(cloudEvent('shop', 'other', { subject: 'k' }))
   shop.send(cloudEvent('crm', id))
@@ -139,11 +138,11 @@ it('an event with the same key or the same id stays', async () => {
   })
   expect((await showEvent(shop.system, { id }, { data: true }))?.body).toContain('secret')
   expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
-  expect(await shop.search('of-crm')).toEqual(['ledger of c', 'c-dead.fifo'])
+  expect(shop.search('of-crm')).toEqual(['ledger-c', 'c-dead.fifo'])
 })
 
 it('a stored letter is found by its key or group after its row and its copy are gone', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   await shop.order(['zoë 1'])
   await shop.order([2, 3], 'g')
   await shop.order([4], 'g2')
@@ -161,7 +160,7 @@ it('a stored letter is found by its key or group after its row and its copy are 
 })
 
 it('a row that only a scan would find is reported', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   const id = await shop.write({ key: 'k' })
   await shop.relayPending()
   shop.queue.purge()
@@ -175,7 +174,7 @@ it('a row that only a scan would find is reported', async () => {
 })
 
 it('a group is refused as a whole if one event is not finished, and a missing sequence names no group', async () => {
-  const shop = await openFailingShop()
+  const shop = openWiredShop()
   await shop.order([1], 'g')
   await shop.write({ group: 'g' })
   const group = { source: 'shop', group: 'g' }
@@ -183,11 +182,11 @@ it('a group is refused as a whole if one event is not finished, and a missing se
   await expect(forget(shop.system, { ...group, sequence: undefined } as never, ANN)).rejects.toMatchObject({
     code: 'INVALID_SETTING',
   })
-  expect(await shop.search('secret')).toEqual(['outbox', 'ledger of c', 'c-dead.fifo'])
+  expect(shop.search('secret')).toEqual(['outbox', 'ledger-c', 'c-dead.fifo'])
 })
 
 it('a foreign row that only `decode` can read is found by the id in the log', async () => {
-  const shop = await openFailingShop({
+  const shop = openWiredShop({
     decode: (data) => ({ id: data.slice(0, 1), source: 'csv', type: 'order.placed', data }),
   })
   for (const body of ['1;secret', '2;other'])
@@ -200,7 +199,7 @@ it('a foreign row that only `decode` can read is found by the id in the log', as
     entries: 1,
     messages: 1,
   })
-  expect([await shop.search('secret'), await shop.search('other')]).toEqual([[], ['outbox', 'ledger of c']])
+  expect([shop.search('secret'), shop.search('other')]).toEqual([[], ['outbox', 'ledger-c']])
 })
 
 it('an effect in another outbox is reported, and a cause is only listed', async () => {
@@ -209,7 +208,7 @@ it('an effect in another outbox is reported, and a cause is only listed', async 
       events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data: {} }] : [],
     }),
   )
-  const shop = await openFailingShop({ handlers: [next] })
+  const shop = openWiredShop({ handlers: [next] })
   const [id] = await shop.order(['k'])
   shop.fake.table(shop.system.outboxTable).delete('K#shop/kkk', '-')
   expect(await forget(shop.system, { source: 'shop', key: 'kk' }, { ...ANN, related: true })).toMatchObject({
@@ -217,5 +216,5 @@ it('an effect in another outbox is reported, and a cause is only listed', async 
     related: [{ id, relation: 'cause' }],
     remains: [{ where: 'outbox', name: 'of c/next' }],
   })
-  expect(await shop.search('secret')).toEqual(['outbox'])
+  expect(shop.search('secret')).toEqual(['outbox'])
 })

@@ -1,11 +1,10 @@
 import { expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { listRetries, pause, readStatus, resume, showEvent } from '../../../../src/ops/index.ts'
-import { openFailingShop } from '../../../support/failing-shop.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { DAY, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
 it('the pause of a consumer stops all its handlers until its time, and its deadline follows the oldest message', async () => {
-  const shop = await openFailingShop({ names: ['mail', 'pay'] })
+  const shop = openWiredShop({ names: ['mail', 'pay'] })
   shop.fix()
   const now = shop.clock.now()
   const system = { ...shop.system, readOldestMessage: async () => 4 * DAY }
@@ -21,7 +20,7 @@ it('the pause of a consumer stops all its handlers until its time, and its deadl
 
 it('a handler that has paused itself is shown as waiting, and can be resumed', async () => {
   const wait = () => Promise.reject(retryLater({ seconds: 3600, all: true, reason: 'maintenance' }))
-  const shop = await openFailingShop({ handlers: [on('order.placed', 'pay', wait)] })
+  const shop = openWiredShop({ handlers: [on('order.placed', 'pay', wait)] })
   await shop.order([1])
   expect(await readStatus(shop.system)).toMatchObject({
     handlers: [{ waiting: 1, retrying: 0 }],
@@ -34,7 +33,7 @@ it('a handler that has paused itself is shown as waiting, and can be resumed', a
 })
 
 it('a retry whose message is gone is reported as late', async () => {
-  const shop = await openFailingShop({ handler: { maxAttempts: 8 } })
+  const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   await shop.order([1])
   shop.queue.purge()
   shop.skip(DAY)
@@ -42,12 +41,12 @@ it('a retry whose message is gone is reported as late', async () => {
 })
 
 it('a pause needs a valid name, a time in the future and a ledger, which may be that of workers', async () => {
-  const { system, ledger } = await openFailingShop()
+  const { system, ledgerTable } = openWiredShop()
   const valid = { name: 'jobs/run', by: 'ann' }
   for (const wrong of [{ name: '' }, { name: 'a/b/c' }, { until: 1 }, { by: '' }, { force: true }])
     await expect(pause(system, { ...valid, ...wrong })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   await expect(pause({ ...system, consumers: [] }, valid)).rejects.toThrow('--ledger-table')
-  const workers = { ...system, consumers: [], ledgerTables: [ledger.tableName] }
+  const workers = { ...system, consumers: [], ledgerTables: [ledgerTable] }
   expect(await pause(workers, valid)).toMatchObject({ confirmed: false })
   expect((await readStatus(workers)).pauses).toMatchObject([{ name: 'jobs/run' }])
 })

@@ -4,8 +4,9 @@ import { expect, it } from 'vitest'
 import { hashedId } from '../../../../src/old-formats/hashed-id.ts'
 import { forget, type GroupView, type ShowGroupOptions, showGroup } from '../../../../src/ops/index.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
-import { upTo } from '../../../support/failing-shop.ts'
-import { deny, storeRoutes } from '../../../support/shown.ts'
+import { storeRoutes } from '../../../support/shown.ts'
+import { deny } from '../../../support/through.ts'
+import { upTo } from '../../../support/up-to.ts'
 import { ANN, createRecorder, openVerified } from '../../../support/verified.ts'
 
 const GROUP = { source: 'shop', group: 'customer-9' }

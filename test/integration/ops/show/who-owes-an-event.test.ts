@@ -7,7 +7,8 @@ import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '..
 import { createOutbox } from '../../../../src/outbox/create-outbox.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
 import { DAY } from '../../../support/on-call.ts'
-import { change, deny, storeRoutes } from '../../../support/shown.ts'
+import { change, storeRoutes } from '../../../support/shown.ts'
+import { deny } from '../../../support/through.ts'
 import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
 
 /** `shop` has the handlers `mail` and `pay`, and `stock` takes another type. Both have run. */

@@ -3,8 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { hashedId } from '../../../../src/old-formats/hashed-id.ts'
 import { forget } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, HOUR, LATER } from '../../../support/verified.ts'
-import { openWatched } from '../../../support/verifier.ts'
+import { ANN, HOUR, LATER, openWatched } from '../../../support/verified.ts'
 
 /* One id can stand for several events. What the ledger says about one of them must not hide the loss of another. */
 

@@ -3,8 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { NEVER } from '../../../../src/ledger/ledger-row.ts'
 import { discard, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
-import { openWatched } from '../../../support/verifier.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 
 type World = Awaited<ReturnType<typeof openVerified>>
 

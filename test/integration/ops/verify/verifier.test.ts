@@ -6,8 +6,8 @@ import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { VERIFIER_PK } from '../../../../src/table/definition.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, LATER } from '../../../support/verified.ts'
-import { openWatched, type Request, through } from '../../../support/verifier.ts'
+import { type Request, through } from '../../../support/through.ts'
+import { ANN, LATER, openWatched } from '../../../support/verified.ts'
 
 type World = Awaited<ReturnType<typeof openWatched>>
 

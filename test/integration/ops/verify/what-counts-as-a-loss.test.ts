@@ -9,8 +9,8 @@ import { discard, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import { createFailureKit } from '../../../support/failure-kit.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
-import { openWatched, through } from '../../../support/verifier.ts'
+import { through } from '../../../support/through.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const

@@ -6,7 +6,7 @@ import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '.
 import { startDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY, MINUTE, openOnCall, type Service } from '../../../support/on-call.ts'
-import { type Request, through } from '../../../support/verifier.ts'
+import { type Request, through } from '../../../support/through.ts'
 
 /* What the commands do where the record of the wiring is missing, denied, or has several versions. */
 

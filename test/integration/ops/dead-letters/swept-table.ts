@@ -1,13 +1,13 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { unmarshall } from '@aws-sdk/util-dynamodb'
-import { systemClock } from '../../src/base/clock.ts'
-import type { NewEvent } from '../../src/event/event.ts'
-import { createOutbox } from '../../src/outbox/create-outbox.ts'
-import { createSweeper } from '../../src/relay/sweep/sweeper.ts'
-import { createTables } from '../../src/table/dynamo-create-tables.ts'
-import { GRACE_MS, type RowNames, rowKey } from '../../src/table/row.ts'
-import type { TestDynamo } from './dynamo.ts'
-import { createFakeQueue } from './fake-queue.ts'
+import { systemClock } from '../../../../src/base/clock.ts'
+import type { NewEvent } from '../../../../src/event/event.ts'
+import { createOutbox } from '../../../../src/outbox/create-outbox.ts'
+import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
+import { createTables } from '../../../../src/table/dynamo-create-tables.ts'
+import { GRACE_MS, type RowNames, rowKey } from '../../../../src/table/row.ts'
+import type { TestDynamo } from '../../../support/dynamo.ts'
+import { createFakeQueue } from '../../../support/fake-queue.ts'
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
 

@@ -1,10 +1,10 @@
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { STATE_NAMES } from '../../../src/ops/state-names.ts'
-import { readPages } from '../../support/pages.ts'
+import { STATE_NAMES } from '../../src/ops/state-names.ts'
+import { readPages } from '../support/pages.ts'
 
-const ROOT = join(import.meta.dirname, '../../..')
+const ROOT = join(import.meta.dirname, '../..')
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 
 /** The lines that users may read: the pages without the targets of their links, and the source without its comments. */

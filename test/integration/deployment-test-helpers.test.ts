@@ -4,11 +4,11 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, inject, it, vi } from 'vitest'
-import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { renderReport } from '../../e2e/deploy/report.ts'
-import { AWS_PACE, eventually, run, type } from '../../e2e/deploy/shell.ts'
-import { createSteps } from '../../e2e/deploy/steps.ts'
-import { removeAll, type Thing, untilTableRests } from '../../e2e/deploy/things.ts'
+import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
+import { renderReport } from '../e2e/deploy/report.ts'
+import { AWS_PACE, eventually, run, type } from '../e2e/deploy/shell.ts'
+import { createSteps } from '../e2e/deploy/steps.ts'
+import { removeAll, type Thing, untilTableRests } from '../e2e/deploy/things.ts'
 
 const pass = async () => {}
 const fail = () => Promise.reject(new Error('no'))

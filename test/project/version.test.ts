@@ -3,9 +3,9 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { expect, it } from 'vitest'
-import { PACKAGE_VERSION } from '../../../src/base/version.ts'
+import { PACKAGE_VERSION } from '../../src/base/version.ts'
 
-const ROOT = join(import.meta.dirname, '../../..')
+const ROOT = join(import.meta.dirname, '../..')
 const readJson = async (path: string) => JSON.parse(await readFile(join(ROOT, path), 'utf8'))
 
 it('src/base/version.ts, package.json and the lock file have the same version', async () => {

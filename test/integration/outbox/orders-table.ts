@@ -1,12 +1,12 @@
 import { type AttributeValue, CreateTableCommand, GetItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocumentClient, type TranslateConfig } from '@aws-sdk/lib-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
-import { createOutbox, type Outbox } from '../../src/outbox/create-outbox.ts'
-import type { ClientKind, ClientWrite } from '../../src/outbox/item-forms.ts'
-import { createTables } from '../../src/table/dynamo-create-tables.ts'
-import { type TestClock, testClock } from './clock.ts'
-import type { TestDynamo } from './dynamo.ts'
-import { addFaults, type Faults } from './faults.ts'
+import { createOutbox, type Outbox } from '../../../src/outbox/create-outbox.ts'
+import type { ClientKind, ClientWrite } from '../../../src/outbox/item-forms.ts'
+import { createTables } from '../../../src/table/dynamo-create-tables.ts'
+import { type TestClock, testClock } from '../../support/clock.ts'
+import type { TestDynamo } from '../../support/dynamo.ts'
+import { addFaults, type Faults } from '../../support/faults.ts'
 
 type Item = Record<string, unknown>
 

@@ -4,12 +4,14 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 
-const root = join(import.meta.dirname, '../../..')
+const root = join(import.meta.dirname, '../..')
 
 const AWS = /values of the AWS SDK only/
 const CLOCK = /from the Clock/
 
-/** Files that the rules in `.ci/lint` must refuse: what the linter says, and the code. */
+const uses = (name: string, file: string) => `import { ${name} } from '${file}'\nexport const used = ${name}`
+
+/** Files that the rules in `.ci/lint` and `biome.json` must refuse: what the linter says, and the code. */
 const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
   'src/consumer/aws-value.ts': [
     AWS,
@@ -34,6 +36,14 @@ const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
     `import { OutboxError } from '../errors.ts'\nexport const own = (e: unknown) => e instanceof OutboxError`,
   ],
   'src/outbox/cast.ts': [/double assertion hides/, 'export const cast = (x: object) => x as unknown as string'],
+  'src/ops/ledger-write.ts': [/composes writes/, uses('transact', '../ledger/dynamo-transactions.ts')],
+  'src/ops/show/ledger-transition.ts': [/composes writes/, uses('toClosed', '../../ledger/transitions.ts')],
+  'src/ops/ledger-letter.ts': [/composes writes/, uses('storeLetter', '../ledger/letter-parts.ts')],
+  'src/ops/ledger-never.ts': [/stored format/, uses('NEVER', '../ledger/ledger-row.ts')],
+  'src/ops/ledger-key.ts': [/stored format/, uses('holdKey', '../ledger/items.ts')],
+  'src/ops/entry.ts': [/never an index file/, uses('on', '../consumer/index.ts')],
+  'examples/one/app.ts': [/only its own files/, uses('on', '../other/app.ts')],
+  'examples/one/functions/pay.ts': [/only its own files/, uses('on', '../../../src/handler/handler.ts')],
 }
 
 /** Similar files that it must accept. */
@@ -49,6 +59,9 @@ const GOOD: Readonly<Record<string, string>> = {
       if (waited.getTime() > 5) waited = new Date(5)
       return waited
     }`,
+  'src/ledger/letters.ts': uses('NEVER', './ledger-row.ts'),
+  'src/ops/ledger-type.ts': `import type { LedgerKey } from '../ledger/ledger-row.ts'\nexport type Key = LedgerKey`,
+  'examples/one/functions/ship.ts': uses('ship', '../src/ship.ts'),
   'src/relay/index.ts': `export { c } from './sqs-publisher.ts'`,
 }
 

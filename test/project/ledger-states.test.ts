@@ -1,9 +1,9 @@
 import { glob, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { drawnEdges } from '../../support/state-diagram.ts'
+import { drawnEdges } from '../support/state-diagram.ts'
 
-const ROOT = join(import.meta.dirname, '../../..')
+const ROOT = join(import.meta.dirname, '../..')
 
 const FIELDS = 'status|due|closed|waits|position|again|finished'
 /** Files that can get hold of a ledger row. */
@@ -12,9 +12,8 @@ const HAS_ROWS =
 /** What the source calls a ledger row. A row of the outbox has `due` too, but also `state`. */
 const ROW = String.raw`\b(?:row|own|entry|parked|ledgerRow)`
 
+/** An import rule in biome.json keeps keys and writes inside src/ledger. It cannot see which fields a file reads. */
 const STORAGE: readonly (readonly [RegExp, string])[] = [
-  [/\b(NEVER|FOREVER|parseLedgerRow|partKey|tombstoneKey|holdKey|positionKey|storeLetter)\b/, 'uses the stored format'],
-  [/ledger\/(dynamo-transactions|letter-parts|transitions)\.ts/, 'composes a write: add a function to src/ledger'],
   [new RegExp(String.raw`${ROW}\??\.(${FIELDS})\b`), 'reads a stored field: ask state.ts'],
   [
     new RegExp(
@@ -35,13 +34,11 @@ it.for([
   'const { id, due } = row ?? {}',
   'function f({ name, waits }: LedgerRow) {}',
   'last.closed !== undefined',
-  'at < NEVER',
-  "import { transact } from '../ledger/dynamo-transactions.ts'",
 ])('the check finds %s', (line) => {
   expect(faultsIn(line)).not.toEqual([])
 })
 
-it('only src/ledger reads and writes the stored fields of a ledger row', async () => {
+it('only src/ledger reads the stored fields of a ledger row', async () => {
   const faults: string[] = []
   let checked = 0
   for await (const file of glob('src/**/*.{ts,tsx}', { cwd: ROOT })) {

@@ -1,7 +1,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { commandsBeside } from '../../e2e/deploy/pages.ts'
-import { readCommands } from '../../support/pages.ts'
+import { commandsBeside } from '../e2e/deploy/pages.ts'
+import { readCommands } from '../support/pages.ts'
 
 // The deployment test checks at its end what it has really typed. This finds a forgotten page without deploying.
 const source = globSync('test/e2e/deploy/*.ts').map((file) => readFileSync(file, 'utf8'))

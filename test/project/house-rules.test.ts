@@ -1,12 +1,12 @@
 import { glob, readFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { expect, it } from 'vitest'
-import build from '../../../tsdown.config.ts'
-import { anchorsOf, FORWARDING, readPages } from '../../support/pages.ts'
+import build from '../../tsdown.config.ts'
+import { anchorsOf, FORWARDING, readPages } from '../support/pages.ts'
 
 /** House rules that the linter does not know. */
 
-const ROOT = join(import.meta.dirname, '../../..')
+const ROOT = join(import.meta.dirname, '../..')
 const read = (path: string) => readFile(join(ROOT, path), 'utf8')
 const manifest = JSON.parse(await read('package.json')) as {
   version: string
@@ -80,7 +80,12 @@ it('docs/architecture.md lists the folders that exist, and no others', async () 
   const files = '{cdk,docs,functions,src,test}/**/*.{ts,tsx,json,md,png}'
   for await (const file of glob(files, { cwd: ROOT, exclude: ['**/node_modules'] }))
     found.add(dirname(file)).add(dirname(file).split('/', 2).join('/'))
-  expect(listed.toSorted()).toEqual([...found].sort())
+  // A folder of tests that mirrors one of the source needs no entry.
+  const mirrors = (folder: string): boolean => {
+    const [, path] = /^test\/(?:unit|integration)\/(.+)/.exec(folder) ?? []
+    return path !== undefined && (found.has(`src/${path}`) || found.has(path))
+  }
+  expect(listed.toSorted()).toEqual([...found].filter((folder) => !mirrors(folder)).sort())
 })
 
 it('every entry of the package is built from a file of its own', async () => {
@@ -102,11 +107,6 @@ it('the lock file names no host to download from', async () => {
 it('no page, example or message installs the package by its name, which is not published', async () => {
   const byName = /\b(?:npm|pnpm) (?:install|i|add)(?: [@\w/.-]+)* dynamodb-outbox\b|"dynamodb-outbox": "(?!file:)/
   expect(await linesLike('{*.md,docs/**/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
-})
-
-it('the examples import only their own files and packages', async () => {
-  expect(await linesLike('examples/*/*.ts', /from '\.\.\//)).toEqual([])
-  expect(await linesLike('examples/*/*/*.ts', /from '\.\.\/\.\.\//)).toEqual([])
 })
 
 it('no test waits for a fixed time of the real clock', async () => {

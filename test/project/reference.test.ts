@@ -1,13 +1,13 @@
 import { glob, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
-import { buildReference } from '../../../.ci/docs/build-reference.ts'
-import { ENTRY_PAGES } from '../../../.ci/docs/entry-pages.ts'
-import { ACTIONS } from '../../../cdk/grants.ts'
-import { METRICS } from '../../../src/base/telemetry.ts'
-import { readPages } from '../../support/pages.ts'
+import { buildReference } from '../../.ci/docs/build-reference.ts'
+import { ENTRY_PAGES } from '../../.ci/docs/entry-pages.ts'
+import { ACTIONS } from '../../cdk/grants.ts'
+import { METRICS } from '../../src/base/telemetry.ts'
+import { readPages } from '../support/pages.ts'
 
-const ROOT = join(import.meta.dirname, '../../..')
+const ROOT = join(import.meta.dirname, '../..')
 const DEPRECATED = 'docs/reference/deprecated.md'
 
 let built: ReadonlyMap<string, string>
