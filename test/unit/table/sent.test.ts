@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import { destinationHash, encodeSent, isSameQueue, MARK_BYTES, queueHash, readSent } from '../../../src/table/sent.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
 import { fastClient } from '../../support/fast-client.ts'
@@ -77,16 +78,17 @@ describe('the mark of a relayed row', () => {
   })
 
   it('makes no row cost a unit more, if compression can prevent that', async () => {
-    const fake = createFakeDynamo()
-    const outbox = createOutbox({ client: fastClient(fake), tableName: fake.outboxTable, region: 'eu-west-1' })
-    for (let n = 450; n < 900; n += 10)
+    // The size of a row also depends on its time and its id. This clock gives the same ones in each run.
+    const clock = createManualClock()
+    const fake = createFakeDynamo({ clock })
+    const outbox = createOutbox({ client: fastClient(fake), tableName: fake.outboxTable, region: 'eu-west-1', clock })
+    for (let n = 450; n < 900; n += 1)
       await outbox.transact({ events: [{ source: 's', type: 't', data: 'x'.repeat(n) }] })
     const sizes = fake
       .table(fake.outboxTable)
       .items()
       .map((item) => itemSize(item))
-    expect(Math.max(...sizes)).toBeGreaterThan(1024 - MARK_BYTES - 10)
-    expect(Math.max(...sizes)).toBeLessThanOrEqual(1024 - MARK_BYTES)
+    expect(Math.max(...sizes)).toBe(1024 - MARK_BYTES)
   })
 
   it('fits into the room that a writer leaves', () => {
