@@ -1,14 +1,12 @@
-import type { Clock } from '../base/clock.ts'
+import { type Clock, nextTurn } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { TimeBudget } from '../base/time-budget.ts'
-import { type Forwarder, outgoingMessage, type Routing } from '../relay/destinations.ts'
 import { type ExpectedRow, expectedOf } from '../table/guard.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
 import type { Explain, MarkAnswer, RowStore } from '../table/row-store.ts'
-import { destinationHash } from '../table/sent.ts'
 import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
@@ -37,7 +35,7 @@ export type Marker = {
   readonly caughtUp: () => Promise<void>
 }
 
-type MarkerOptions = {
+export type MarkerOptions = {
   readonly store: RowStore
   readonly clock: Clock
   readonly budget: TimeBudget
@@ -49,38 +47,25 @@ type MarkerOptions = {
   readonly sentTo?: (row: PendingRow) => readonly string[]
   /** Called after each try that was throttled. */
   readonly onThrottled?: () => void
+  /** For a run that never ends: the marks of one turn of the event loop are sent without a `flush`. */
+  readonly flushesItself?: boolean
 }
 
-type Gathered = ExpectedRow & { readonly to: readonly string[] }
-
-/** A row is marked when all destinations of its routes have it. Others may have accepted it under earlier routes. */
-export function createSentTo({ publishers, destinationsOf }: Routing): (row: PendingRow) => readonly string[] {
-  const hashes = new Map<string | undefined, readonly string[]>()
-  return (row) => {
-    const names = row.forgotten ? [] : (destinationsOf(row) ?? [])
-    const all = hashes.get(row.region) ?? publishers.map((publisher) => destinationHash(publisher, row.region))
-    hashes.set(row.region, all)
-    return all.flatMap((hash, n) => {
-      const { name = '', forwardedTo }: Partial<Forwarder> = publishers[n] ?? {}
-      if (!names.includes(name) && !row.accepted.has(name)) return []
-      return forwardedTo?.(outgoingMessage(row)).map((next) => destinationHash(next, row.region)) ?? hash
-    })
-  }
-}
+type RowToMark = ExpectedRow & { readonly to: readonly string[] }
 
 export function createMarker(options: MarkerOptions): Marker {
   const { store, clock, budget, telemetry, logger, keepSeconds, sentTo = () => [] } = options
   const pool = createPool(CONCURRENT_REQUESTS)
   const requests = new Set<Promise<void>>()
   /** By key, because a request must not contain a row twice. */
-  let gathered = new Map<string, Gathered>()
+  let gathered = new Map<string, RowToMark>()
   const failed = new Set<string>()
   /** The requests that wait for throttling to end. */
   const throttled = new Set<Promise<void>>()
   let outlasts = false
 
   /** The sweeper reads from `expires` when a row was marked. So each try has its own time. */
-  const write = async (rows: readonly Gathered[], explain: Explain): Promise<readonly MarkAnswer[]> => {
+  const write = async (rows: readonly RowToMark[], explain: Explain): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
     const expires = Math.floor(at / 1000) + keepSeconds
     const marks = rows.map(({ to, ...row }) => ({ ...row, expires, sent: { at, to } }))
@@ -111,7 +96,7 @@ export function createMarker(options: MarkerOptions): Marker {
     for (const [n, reason] of reasons) if (answers[n] !== 'written' && answers[n] !== 'stale') explain(n, reason)
     return answers
   }
-  const send = async (marks: Map<string, Gathered>, outlast: () => boolean): Promise<void> => {
+  const send = async (marks: Map<string, RowToMark>, outlast: () => boolean): Promise<void> => {
     const answers = await writeBatch(
       clock,
       [...marks.values()],
@@ -152,6 +137,7 @@ export function createMarker(options: MarkerOptions): Marker {
   }
   return {
     mark: (row) => {
+      if (options.flushesItself) void nextTurn().then(flush)
       gathered.set(keyText(row), { ...expectedOf(row), to: sentTo(row) })
       if (gathered.size >= ROWS_PER_WRITE) void flush()
     },

@@ -1,16 +1,18 @@
 import { errorName, failureReason } from '../base/errors.ts'
-import type { Answer, Destination, RelayRun } from '../relay/run.ts'
 import { expectedOf } from '../table/guard.ts'
 import type { PendingRow, RowReading } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
-import type { Progress } from '../table/transitions.ts'
-import type { OrderedReading } from './groups/read-group.ts'
+import type { DestinationProgress } from '../table/transitions.ts'
+import type { Answer, Destination, Run } from './run.ts'
 
 /**
  * Rows that were read longer ago than this are not sent, in ms. They may have been sent meanwhile, and the queue might
  * no longer recognize the duplicate.
  */
 export const READ_AGE_MS = 60_000
+
+/** A row with a key. `ahead`: destinations that need neither this row nor an earlier one, although it is pending. */
+export type KeyedReading = Exclude<RowReading, { kind: 'unreadable' }> & { readonly ahead?: ReadonlySet<string> }
 
 /** Rows that are sent in order during one run: the rows of a group, or a single unordered row. */
 export type Lane = {
@@ -36,7 +38,7 @@ const ROUTE_WAIT_MS = 3_600_000
 
 /** A row that is not settled. Without `destinations` it cannot be sent yet. With a `flaw` it can never be sent. */
 type OpenRow = {
-  readonly reading: Exclude<RowReading, { kind: 'unreadable' }> & Pick<OrderedReading, 'ahead'>
+  readonly reading: KeyedReading
   readonly row?: PendingRow
   readonly destinations?: readonly string[]
   readonly flaw?: string
@@ -51,7 +53,7 @@ type OpenRow = {
  * way. Such a row has no route, has a newer format, belongs to another Region, or could not be marked as dead.
  */
 export async function relayRows(
-  run: RelayRun,
+  run: Run,
   lane: Lane,
   { readings, readAt }: { readonly readings: readonly RowReading[]; readonly readAt: number },
 ): Promise<boolean> {
@@ -73,7 +75,7 @@ export async function relayRows(
 }
 
 /** The destinations that can get the next row of a lane. */
-export function reachable(run: RelayRun, { heldBack }: Lane): readonly string[] {
+export function reachable(run: Run, { heldBack }: Lane): readonly string[] {
   return [...run.destinations.keys()].filter((name) => !heldBack.has(name))
 }
 
@@ -86,7 +88,7 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
  * Sends rows that must stay pending, because they or earlier ones wait for a destination. The other destinations do not
  * wait for it. They also pass rows that will become dead in their turn. Returns false if a row is in the way.
  */
-async function sendAhead(run: RelayRun, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
+async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
   const rows = upTo(open, ({ destinations, flaw }) => destinations === undefined && flaw === undefined)
   await sendToAll(run, lane, rows, notAfter)
   for (const { row, answers } of rows) {
@@ -102,12 +104,12 @@ async function sendAhead(run: RelayRun, lane: Lane, open: readonly OpenRow[], no
   return rows.length === open.length
 }
 
-async function sendToAll(run: RelayRun, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<void> {
+async function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<void> {
   await Promise.all([...run.destinations].map(([name, { send }]) => sendInTurn(lane, name, { send, rows, notAfter })))
 }
 
 /** Returns nothing for rows that are relayed, dead, or for a worker. */
-function openRow(run: RelayRun, lane: Lane, reading: RowReading): readonly OpenRow[] {
+function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] {
   const answers = new Map<string, Answer>()
   switch (reading.kind) {
     case 'unreadable':
@@ -160,7 +162,7 @@ async function sendInTurn(
  * dead, because the rows after it can now be sent. Returns how many rows are done. Undefined if a row could not
  * be marked as dead.
  */
-async function settleInTurn(run: RelayRun, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
+async function settleInTurn(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
     const { reading, row, answers } = openRow
     const fate = decideFate(openRow)
@@ -216,7 +218,7 @@ function namesWith(answers: ReadonlyMap<string, Answer>, wanted: Answer['status'
  * because somebody has to look at it.
  */
 async function deadLetterInTurn(
-  run: RelayRun,
+  run: Run,
   lane: Lane,
   { reading, answers }: OpenRow,
   { reason: cause, logged }: Refusal,
@@ -258,7 +260,7 @@ async function deadLetterInTurn(
  * Stores which destinations have accepted rows that stay pending. They do not get them again. In a group, the last row
  * also gets the destinations that are `ahead`, so that the next run can continue there.
  */
-async function recordAccepted(run: RelayRun, rows: readonly OpenRow[], ahead: readonly string[]): Promise<void> {
+async function recordAccepted(run: Run, rows: readonly OpenRow[], ahead: readonly string[]): Promise<void> {
   const last = rows.findLast(({ row }) => row?.group !== undefined)
   const write = async (open: OpenRow): Promise<void> => {
     const accepted = namesWith(open.answers, 'accepted')
@@ -268,7 +270,7 @@ async function recordAccepted(run: RelayRun, rows: readonly OpenRow[], ahead: re
   await Promise.all(rows.map(write))
 }
 
-async function record(run: RelayRun, row: PendingRow | undefined, progress: Progress): Promise<boolean> {
+async function record(run: Run, row: PendingRow | undefined, progress: DestinationProgress): Promise<boolean> {
   if (row === undefined) return false
   const guard = { ...expectedOf(row), hasData: progress.refused !== undefined }
   try {
@@ -279,7 +281,7 @@ async function record(run: RelayRun, row: PendingRow | undefined, progress: Prog
   }
 }
 
-function reportFailure(run: RelayRun, message: string, error: unknown): void {
+function reportFailure(run: Run, message: string, error: unknown): void {
   run.telemetry.count('markFailed')
   run.logger.warn(message, { reason: errorName(error) })
 }

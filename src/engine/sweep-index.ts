@@ -1,7 +1,7 @@
 import { errorName } from '../base/errors.ts'
-import type { RelayRun } from '../relay/run.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, keyText, rowNames } from '../table/row.ts'
+import type { Run } from './run.ts'
 
 /** How many entries of a shard one read returns. All 64 shards together have at most 32,000 entries, or about 10 MB. */
 const LOOK_ENTRIES = 500
@@ -13,7 +13,7 @@ export type ShardCursor = { readonly shard: string; readonly after?: IndexEntry 
 
 export const ALL_CURSORS: readonly ShardCursor[] = ALL_PENDING_SHARDS.map((shard) => ({ shard }))
 
-export type Look = {
+export type IndexPage = {
   /** All entries that were read, due or not. */
   readonly entries: readonly IndexEntry[]
   /** Shards that have more due entries. */
@@ -29,7 +29,7 @@ export type Look = {
  * If a shard has more entries than one read returns, a second read starts from the other end. It finds events whose
  * writer had a clock that was far ahead.
  */
-export async function lookAtShards(run: RelayRun, cursors: readonly ShardCursor[]): Promise<Look> {
+export async function lookAtShards(run: Run, cursors: readonly ShardCursor[]): Promise<IndexPage> {
   const reasons = new Set<string>()
   const looks = await Promise.all(cursors.map((cursor) => lookAtShard(run, cursor, reasons)))
   const unread = looks.reduce((sum, look) => sum + look.unread, 0)
@@ -41,7 +41,7 @@ export async function lookAtShards(run: RelayRun, cursors: readonly ShardCursor[
   }
 }
 
-async function lookAtShard(run: RelayRun, { shard, after }: ShardCursor, reasons: Set<string>): Promise<Look> {
+async function lookAtShard(run: Run, { shard, after }: ShardCursor, reasons: Set<string>): Promise<IndexPage> {
   try {
     const range = { shard, limit: LOOK_ENTRIES, ...(after === undefined ? {} : { after }) }
     const { entries, more } = await run.ask((store, signal) => store.readIndex(range, signal))
@@ -56,7 +56,7 @@ async function lookAtShard(run: RelayRun, { shard, after }: ShardCursor, reasons
   }
 }
 
-async function lookFarAhead(run: RelayRun, shard: string): Promise<readonly IndexEntry[]> {
+async function lookFarAhead(run: Run, shard: string): Promise<readonly IndexEntry[]> {
   const range = { shard, limit: FAR_ENTRIES, latestBeyond: run.clock.now() + DUE_HORIZON_MS }
   return (await run.ask((store, signal) => store.readIndex(range, signal))).entries
 }
@@ -76,7 +76,7 @@ export type SweepWork = {
 }
 
 /** Whether all destinations of an event are paused. Then its row need not be read. */
-export function isHeldUp(run: RelayRun, { type, ...key }: IndexEntry): boolean {
+export function isHeldUp(run: Run, { type, ...key }: IndexEntry): boolean {
   const source = rowNames(key)?.source
   const destinations = run.destinationsOf({ ...(source && { source }), ...(type && { type }) }) ?? []
   return destinations.length > 0 && destinations.every((name) => run.destinations.get(name)?.paused())

@@ -2,6 +2,7 @@ import { checkOptionsLeniently } from '../base/lenient-options.ts'
 import { checkOptions, given, invalidSetting, isText } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
+import { destinationHash } from '../table/sent.ts'
 import type { RouteOutline } from '../table/stored-routes.ts'
 
 /**
@@ -145,8 +146,8 @@ const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof Rout
 export type Routing = {
   /** All destinations, each once. */
   readonly publishers: readonly Publisher[]
-  /** The routes as plain data. A worker has none. */
-  readonly outline?: readonly RouteOutline[]
+  /** The routes as plain data. */
+  readonly outline: readonly RouteOutline[]
   /** The names of a row's destinations. Undefined if no route matches the row. */
   readonly destinationsOf: (row: Pick<OutgoingMessage, 'source' | 'type'>) => readonly string[] | undefined
 }
@@ -219,5 +220,23 @@ export function outgoingMessage(row: PendingRow): OutgoingMessage {
     source,
     type,
     ...(note === undefined ? {} : { rerun: note, note }),
+  }
+}
+
+/**
+ * Returns the hashes of the destinations that have a row. A row is marked when all destinations of its routes have it.
+ * Others may have accepted it under earlier routes.
+ */
+export function createSentTo({ publishers, destinationsOf }: Routing): (row: PendingRow) => readonly string[] {
+  const hashes = new Map<string | undefined, readonly string[]>()
+  return (row) => {
+    const names = row.forgotten ? [] : (destinationsOf(row) ?? [])
+    const all = hashes.get(row.region) ?? publishers.map((publisher) => destinationHash(publisher, row.region))
+    hashes.set(row.region, all)
+    return all.flatMap((hash, n) => {
+      const { name = '', forwardedTo }: Partial<Forwarder> = publishers[n] ?? {}
+      if (!names.includes(name) && !row.accepted.has(name)) return []
+      return forwardedTo?.(outgoingMessage(row)).map((next) => destinationHash(next, row.region)) ?? hash
+    })
   }
 }

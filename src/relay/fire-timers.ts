@@ -1,12 +1,12 @@
 import { errorName } from '../base/errors.ts'
 import { pagesOf } from '../base/pages.ts'
 import { openLane, relayRows } from '../engine/relay-rows.ts'
-import { createRowPages } from '../engine/row-pages.ts'
 import { ROWS_PER_WRITE, writeBatch } from '../engine/write-batch.ts'
 import type { ExpectedRow } from '../table/guard.ts'
 import { keyOf, numberOf, type RowImage, storedIdOf, textOf } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowState } from '../table/row.ts'
 import { pendingFrom } from '../table/transitions.ts'
+import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
 
 /** A wake-up may come this much too early, because clocks differ. Then the relay waits. ms */

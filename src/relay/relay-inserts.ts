@@ -1,15 +1,15 @@
 import { errorName } from '../base/errors.ts'
 import { pagesOf } from '../base/pages.ts'
 import { createPool } from '../base/pool.ts'
-import { findTurns, type KnownRows, type Turn } from '../engine/groups/find-turns.ts'
-import { CHUNK_ROWS, type OrderedReading, precedingSequence } from '../engine/groups/read-group.ts'
+import { CHUNK_ROWS, type OrderedReading, precedingSequence, sortKeyAfter } from '../engine/groups/read-group.ts'
 import { relayGroup } from '../engine/groups/relay-group.ts'
-import { readImages } from '../engine/read-images.ts'
 import { openLane, relayRows } from '../engine/relay-rows.ts'
 import { formatSequence } from '../event/event.ts'
 import type { RowReading } from '../table/read-row.ts'
 import { keyText } from '../table/row.ts'
+import { checkReadiness, type KnownRows, type Readiness } from './check-readiness.ts'
 import { handOver } from './hints/send-hints.ts'
+import { readImages } from './read-images.ts'
 import type { RelayRun } from './run.ts'
 import { type InsertedRow, readRecord, type StreamRecord } from './stream-record.ts'
 
@@ -93,10 +93,10 @@ async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<Le
 async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readAt: number): Promise<LeftRecord[]> {
   const groups = [...Map.groupBy(inserts, ({ key }) => key.pk)].map(([pk, records]) => planGroup(pk, records, readAt))
   const starts = groups.flatMap(({ start }) => start ?? [])
-  const turns = await findTurns(run, starts)
+  const readiness = await checkReadiness(run, starts)
   const pool = createPool(CONCURRENT_GROUPS)
   const relay = (plan: GroupPlan): Promise<LeftRecord[]> =>
-    relayOrHandOver(run, plan, plan.start && turns.get(plan.start)).catch((error: unknown) =>
+    relayOrHandOver(run, plan, plan.start && readiness.get(plan.start)).catch((error: unknown) =>
       unread(run, plan.records, error),
     )
   return (await Promise.all(groups.map((group) => pool.run(() => relay(group))))).flat()
@@ -104,18 +104,18 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
 
 /**
  * A group is sent one row after the other, and the next batch of the shard waits for it. So a busy group is handed over:
- * one with many rows in this batch, or with earlier rows that are still pending, unless `findTurns` spares it.
+ * one with many rows in this batch, or with earlier rows that are still pending, unless `checkReadiness` spares it.
  */
 async function relayOrHandOver(
   run: RelayRun,
   { pk, records, sequences, start: known }: GroupPlan,
-  turn: Turn | undefined,
+  readiness: Readiness | undefined,
 ): Promise<LeftRecord[]> {
-  const start = turn === 'next' ? known : undefined
+  const start = readiness === 'next' ? known : undefined
   const work = { pk, sequences, start, bounded: true }
   // If the hint were lost, the sweeper would not find a row that is in no index.
   const mayHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
-  const isBusy = mayHandOver && (sequences.length > CHUNK_ROWS || turn === 'behind')
+  const isBusy = mayHandOver && (sequences.length > CHUNK_ROWS || readiness === 'behind')
   let end = isBusy ? undefined : await relayGroup(run, { ...work, onlyIfNear: mayHandOver })
   if (end === undefined || end.behind) {
     // Otherwise the rows that were sent so far would look pending, and be sent again.
@@ -152,7 +152,7 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
   if (first === undefined) return { pk, records, sequences }
   const below = precedingSequence(first)
   const before = below === 0 ? undefined : { pk, sk: formatSequence(below) }
-  const next = `${readings.at(-1)?.key.sk} `
+  const next = sortKeyAfter((readings.at(-1) ?? first).key.sk)
   return { pk, records, sequences, start: { readings, next, readAt, below, first: first.key, before } }
 }
 

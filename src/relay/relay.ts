@@ -1,6 +1,6 @@
 import { checkRecords } from '../base/options.ts'
-import { receiveHints } from './hints/receive-hints.ts'
 import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
+import { receiveHints } from './receive-hints.ts'
 import { relayInserts } from './relay-inserts.ts'
 import { restoreReplaced } from './restore-replaced.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from './run.ts'

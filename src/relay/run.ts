@@ -1,18 +1,18 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../base/options.ts'
-import { createPool } from '../base/pool.ts'
 import { type Logger, type MetricKey, type Telemetry, unfailing } from '../base/telemetry.ts'
-import { createTimeBudget, type TimeBudget } from '../base/time-budget.ts'
+import { createTimeBudget } from '../base/time-budget.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { createDynamoRowStore } from '../engine/dynamo-row-store.ts'
-import { createMarker, createSentTo, type Marker } from '../engine/marker.ts'
-import { type PendingRow, type RowImage, type RowReading, readRow } from '../table/read-row.ts'
+import { type Destination, openRun } from '../engine/run.ts'
+import { readRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import type { RowStore } from '../table/row-store.ts'
-import { compileRoutes, outgoingMessage, type Route, type Routing } from './destinations.ts'
+import { compileRoutes, createSentTo, outgoingMessage, type Route, type Routing } from './destinations.ts'
 import { type HintQueues, type Hints, openHints } from './hints/hint.ts'
-import { createPause, createSender, type Pause, type Sender } from './sender.ts'
+import type { HintingRun } from './hints/send-hints.ts'
+import { createPause, createSender, type DestinationPause, type Sender } from './sender.ts'
 
 /** Options of the relay and the sweeper. Give both the same routes. */
 export type RelayOptions = {
@@ -96,13 +96,10 @@ export function wireRelay(
   }
 }
 
-/** How many reads of the table run at once. Each can return 1 MB. */
-const CONCURRENT_READS = 16
-
 /** What all runs of a relay or sweeper share. */
 export type RelayDeps = {
   /** By name of the destination. They are kept between invocations, until the process ends. */
-  readonly pauses: Map<string, Pause>
+  readonly pauses: Map<string, DestinationPause>
   readonly hints?: Hints
   readonly store: RowStore
   readonly routing: Routing
@@ -115,46 +112,12 @@ export type RelayDeps = {
   readonly keepSeconds: number
 }
 
-/** Where rows go: a queue, an event bus, or the handlers in this process. */
-export type Destination = {
-  /** Sends a row. Never throws. From `notAfter` on (ms), the row is not sent, because it was read too long ago. */
-  readonly send: (row: PendingRow, notAfter: number) => Promise<Answer>
-  /** True while nothing is sent, because the destination did not answer. */
-  readonly paused: () => boolean
-}
-
-/** What a destination did with a row. */
-export type Answer =
-  | { readonly status: 'accepted' }
-  /** `logged`: what the log gets instead of a `reason` that may contain data. */
-  | { readonly status: 'refused'; readonly reason: string; readonly logged?: string }
-  | { readonly status: 'failed' | 'unsent' }
-
-/** What one invocation works with: its time, its destinations and its marks. */
-export type RelayRun = {
-  readonly clock: Clock
-  readonly telemetry: Telemetry
-  readonly logger: Logger
+/** What one invocation works with, beyond what the engine needs. */
+export type RelayRun = HintingRun & {
   readonly regions: ReadonlySet<string>
-  /** Reads a row. A relay and a worker send different rows. */
-  readonly read: (image: RowImage) => RowReading
-  readonly destinations: ReadonlyMap<string, Destination>
-  /** What the relay's destinations have answered. A worker has none. */
   readonly senders: readonly Sender[]
-  /** The names of a row's destinations. Undefined if no route matches the row. */
-  readonly destinationsOf: (row: Pick<PendingRow, 'source' | 'type'>) => readonly string[] | undefined
-  /** For the heartbeat. A worker has none. */
-  readonly routes?: Routing['outline']
-  readonly marker: Marker
-  /** How long a relayed row is kept, in seconds. */
-  readonly keepSeconds: number
-  readonly hints: Hints
-  readonly call: TimeBudget['call']
-  /** Sends one request to the table. Throws if it does not answer in time. */
-  readonly ask: <T>(request: (store: RowStore, signal: AbortSignal) => Promise<T>) => Promise<T>
-  /** True when no new work may start: the time is up, or no destination answers. */
-  readonly over: () => boolean
-  readonly timeIsUp: () => boolean
+  /** For the heartbeat. */
+  readonly routes: Routing['outline']
   /** When the time is up, in ms. */
   readonly end: number
   /** What was counted so far. */
@@ -181,32 +144,31 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused())
   // A pause protects the other destinations. If all are paused, each invocation may check whether the outage is over.
   if (isSilent()) for (const pause of pauses.values()) pause.lift()
-  const reads = createPool(CONCURRENT_READS)
   const hints = deps.hints ?? openHints()
-  const onThrottled = (): void => {
-    hints.throttledAt = clock.now()
-  }
-  return {
-    clock,
-    telemetry,
-    logger,
-    regions,
-    read: (image) => readRow(image, regions),
-    senders,
-    destinations: new Map(
-      senders.map(({ name, send, paused }) => [
-        name,
-        { paused, send: (row, notAfter) => send(outgoingMessage(row), notAfter) },
-      ]),
-    ),
-    destinationsOf: routing.destinationsOf,
-    routes: routing.outline,
-    marker: createMarker({ ...shared, store, keepSeconds, sentTo: createSentTo(routing), onThrottled }),
+  const destinations = senders.map(({ name, send, paused }): [string, Destination] => [
+    name,
+    { paused, send: (row, notAfter) => send(outgoingMessage(row), notAfter) },
+  ])
+  const run = openRun({
+    ...shared,
+    store,
     keepSeconds,
+    read: (image) => readRow(image, regions),
+    destinations: new Map(destinations),
+    destinationsOf: routing.destinationsOf,
+    over: () => budget.over() || isSilent(),
+    sentTo: createSentTo(routing),
+    onThrottled: () => {
+      hints.throttledAt = clock.now()
+    },
+  })
+  return {
+    ...run,
+    regions,
+    senders,
+    routes: routing.outline,
     hints,
     call: budget.call,
-    ask: (request) => reads.run(() => budget.call((signal) => request(store, signal))),
-    over: () => budget.over() || isSilent(),
     timeIsUp: budget.over,
     end: budget.end,
     counted: (metric) => counts.get(metric) ?? 0,

@@ -31,7 +31,7 @@ export type Sender = {
 
 type SenderOptions = {
   readonly publisher: Publisher
-  readonly pause: Pause
+  readonly pause: DestinationPause
   readonly clock: Clock
   readonly budget: TimeBudget
   readonly telemetry: Telemetry
@@ -235,7 +235,7 @@ const PAUSE_MS = 30_000
  * Stops sending to a destination that does not answer. It is kept between invocations. Otherwise each batch of a shard
  * would wait until the requests to this destination time out.
  */
-export type Pause = {
+export type DestinationPause = {
   /** Records the outcomes of one request, which started at `begun` (ms). */
   readonly note: (request: {
     readonly ids: readonly string[]
@@ -251,7 +251,7 @@ export type Pause = {
 }
 
 /** One message that keeps failing does not pause its destination. */
-export function createPause({ now }: Pick<Clock, 'now'>): Pause {
+export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
   const silent = new Set<string>()
   let silentRequests = 0
   let lastAnswer = 0

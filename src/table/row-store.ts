@@ -5,7 +5,7 @@ import type { RowImage } from './read-row.ts'
 import type { ReplacedRow } from './replaced-row.ts'
 import type { RowKey } from './row.ts'
 import type { RouteOutline } from './stored-routes.ts'
-import type { DeadLetterChange, Mark, Progress } from './transitions.ts'
+import type { DeadLetterChange, DestinationProgress, Mark } from './transitions.ts'
 
 /**
  * All requests of relay, sweeper and workers to the outbox table. Each method makes one request, and more only to
@@ -39,7 +39,7 @@ export type RowStore = {
     explain?: Explain,
   ) => Promise<readonly MarkAnswer[]>
   /** Stores what destinations have done, while the row is pending. */
-  readonly addProgress: (guard: ExpectedRow, progress: Progress, signal: AbortSignal) => Promise<WriteResult>
+  readonly addProgress: (guard: ExpectedRow, progress: DestinationProgress, signal: AbortSignal) => Promise<WriteResult>
   /** Pending → dead. */
   readonly deadLetter: (guard: ExpectedRow, change: DeadLetterChange, signal: AbortSignal) => Promise<WriteResult>
   /** Sets when the sweeper, or a worker, may take a row. */

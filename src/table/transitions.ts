@@ -20,7 +20,7 @@ export type DeadLetterChange = {
 }
 
 /** What destinations have done with a row that stays pending. `OutboxRow` explains the attributes. */
-export type Progress = {
+export type DestinationProgress = {
   readonly accepted?: readonly string[]
   readonly ahead?: readonly string[]
   readonly refused?: { readonly name: string; readonly reason: string }
@@ -46,7 +46,7 @@ export function markStatements(tableName: string, marks: readonly Mark[]): Batch
   }
 }
 
-export function toProgress({ accepted = [], ahead = [], refused }: Progress): Change {
+export function toProgress({ accepted = [], ahead = [], refused }: DestinationProgress): Change {
   const sets = Object.entries({ accepted, ahead, refused: refused === undefined ? [] : [refused.name] })
   return {
     add: Object.fromEntries(

@@ -6,12 +6,12 @@ import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { VARIABLES } from '../deployment/settings.ts'
 import { openLane, relayRows } from '../engine/relay-rows.ts'
+import type { Answer, Run } from '../engine/run.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
 import { failureOf, type LedgerWriteOutcome } from '../ledger/ledger.ts'
 import { nameEvent } from '../ledger/ledger-row.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
-import type { Answer, RelayRun } from '../relay/run.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { isOrderedKey } from '../table/row.ts'
@@ -136,7 +136,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   }
 
   const takeTurn = createTurns(() => true)
-  const claimWork = async (run: RelayRun, work: Work): Promise<unknown> => {
+  const claimWork = async (run: Run, work: Work): Promise<unknown> => {
     const [key] = work
     if (isOrderedKey(key)) return takeTurn(run, key.pk, work)
     const readAt = clock.now()
@@ -144,7 +144,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     return relayRows(run, openLane(), { readings: images.map(run.read), readAt })
   }
 
-  const hand = (run: RelayRun, { row, event, claim }: Found): ClaimedEvent => {
+  const hand = (run: Run, { row, event, claim }: Found): ClaimedEvent => {
     let { lease } = claim
     const end = async (write: () => Promise<LedgerWriteOutcome>): Promise<boolean> => {
       open.delete(claim.token)

@@ -1,7 +1,7 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { relayGroup } from '../engine/groups/relay-group.ts'
+import type { Destination, Run } from '../engine/run.ts'
 import { formatSequence } from '../event/event.ts'
-import type { Destination, RelayRun } from '../relay/run.ts'
 import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 
@@ -12,7 +12,7 @@ const TURN_EVENTS = 25
 const MOST_GROUPS = 10_000
 
 /** Handles a group from its lowest pending row upward, for one turn. Throws if the table does not answer. */
-export type TakeTurn = (run: RelayRun, pk: string, entries: readonly RowKey[]) => Promise<void>
+export type TakeTurn = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
 
 /** `isWanted`: whether another event waits for a place. */
 export function createTurns(isWanted: () => boolean): TakeTurn {
@@ -61,7 +61,7 @@ const MOST_ROWS = 256
  *
  * The search ends at a settled row of the same redrive, because that one has searched the rest in its turn.
  */
-async function findEarlier(run: RelayRun, { pk, sk }: PendingRow): Promise<number | undefined> {
+async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | undefined> {
   await run.marker.flush()
   let redrive: string | undefined
   let lowest: number | undefined

@@ -1,11 +1,12 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { type Clock, nextTurn, systemClock } from '../base/clock.ts'
+import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { fromEnvironment, VARIABLES } from '../deployment/settings.ts'
 import { createDynamoRowStore } from '../engine/dynamo-row-store.ts'
+import { type Destination, openRun, type Run } from '../engine/run.ts'
 import { lookAtShards, type ShardCursor } from '../engine/sweep-index.ts'
 import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
 import { warnOfText, watchNumbers } from '../event/number-warning.ts'
@@ -16,7 +17,6 @@ import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
-import { beginRun, type Destination, type RelayRun } from '../relay/run.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import { numberOf, type PendingRow, readRow } from '../table/read-row.ts'
 import { isDueAt, isOrderedKey, KEEP_RELAYED_SECONDS, keyText, type RowKey, workerShards } from '../table/row.ts'
@@ -71,10 +71,10 @@ export type WorkerTable = RunDependencies & {
   readonly leaseMs: number
   /** The event of a row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
-  /** Starts the relay's engine with one destination. It starts no more rows when `isOver` returns true. */
-  readonly begin: (destination: Destination, isOver: () => boolean) => Promise<RelayRun>
+  /** Opens the engine with one destination. It starts no more rows when `isOver` returns true. */
+  readonly begin: (destination: Destination, isOver: () => boolean) => Promise<Run>
   /** Returns work that is due, in random order: several workers rarely take the same, and a backlog has no advantage. */
-  readonly look: (run: RelayRun) => Promise<readonly Work[]>
+  readonly look: (run: Run) => Promise<readonly Work[]>
   /** Whether a row still waits as it was read. Reads it again if that is more than a second ago. Never throws. */
   readonly isCurrent: (row: PendingRow) => Promise<boolean>
   /** Stores in the row that these handlers have finished it. Returns false if that has failed. */
@@ -138,26 +138,14 @@ export function openTable(options: TableOptions): WorkerTable {
     },
     begin: async (destination, isOver) => {
       const regions = new Set([region ?? (await client.config.region())])
-      const routing = { publishers: [], destinationsOf: () => [HERE] }
-      const keepSeconds = KEEP_RELAYED_SECONDS
-      const deps = { store, routing, regions, clock, logger, telemetry, keepSeconds, pauses: new Map() }
-      const run = beginRun(deps, Number.POSITIVE_INFINITY)
-      const mark: RelayRun['marker']['mark'] = (row) => {
-        // Marks rows soon, together with others, because this run never ends.
-        void nextTurn().then(() => run.marker.flush())
-        run.marker.mark(row)
+      const read: Run['read'] = (image) => {
+        const reading = readRow(image, regions, 'worker')
+        if (reading.kind === 'pending') readAt.set(reading.row, clock.now())
+        return reading
       }
-      return {
-        ...run,
-        read: (image) => {
-          const reading = readRow(image, regions, 'worker')
-          if (reading.kind === 'pending') readAt.set(reading.row, clock.now())
-          return reading
-        },
-        destinations: new Map([[HERE, destination]]),
-        marker: { ...run.marker, mark },
-        over: isOver,
-      }
+      const routing = { destinations: new Map([[HERE, destination]]), destinationsOf: () => [HERE] }
+      const marking = { keepSeconds: KEEP_RELAYED_SECONDS, flushesItself: true }
+      return openRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },
     look: async (run) => {
       const { entries, next } = await lookAtShards(run, cursors)

@@ -1,5 +1,5 @@
 import { formatSequence } from '../../event/event.ts'
-import type { RelayRun } from '../../relay/run.ts'
+import type { Run } from '../run.ts'
 import {
   type GroupLimit,
   type GroupRows,
@@ -43,11 +43,7 @@ export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefin
  * `behind`: more than a few earlier rows may be pending, and the search does not allow that. Undefined: the start is too far away, or the
  * time is up. Throws if the table does not answer.
  */
-export async function findStart(
-  run: RelayRun,
-  search: Search,
-  sequence: number,
-): Promise<Start | 'behind' | undefined> {
+export async function findStart(run: Run, search: Search, sequence: number): Promise<Start | 'behind' | undefined> {
   const rows = fromLastSettled(
     await readAround(run, search, sequence, search.onlyIfNear ? FEW_BEHIND + 1 : 1),
     sequence,
@@ -72,14 +68,14 @@ function fromLastSettled(rows: GroupRows, sequence: number): GroupRows {
   return last <= 0 ? rows : { ...rows, readings: rows.readings.slice(last) }
 }
 
-type Found = Pick<Start, 'ahead'> & { readonly lowest: OrderedReading; readonly settled?: OrderedReading }
+type LowestPending = Pick<Start, 'ahead'> & { readonly lowest: OrderedReading; readonly settled?: OrderedReading }
 
 async function searchBelow(
-  run: RelayRun,
+  run: Run,
   search: Search,
   first: OrderedReading,
   isEarlier: boolean,
-): Promise<Found | 'behind' | undefined> {
+): Promise<LowestPending | 'behind' | undefined> {
   let lowest = first
   let best = isEarlier && countAhead(first) > 0 ? first : undefined
   let seen = 0
@@ -100,7 +96,7 @@ function countAhead(reading: OrderedReading | undefined): number {
 
 /** `best`: of the rows `seen`, the one after which most destinations can continue. */
 function isFarEnough(
-  run: RelayRun,
+  run: Run,
   { bounded, sequences }: Search,
   seen: number,
   best: OrderedReading | undefined,
@@ -117,7 +113,7 @@ function isFarEnough(
  * sweep does not read the backlog of a destination that is down again and again.
  */
 export async function findAhead(
-  run: RelayRun,
+  run: Run,
   { pk, from }: { readonly pk: string; readonly from: string },
   names: readonly string[],
 ): Promise<OrderedReading | undefined> {

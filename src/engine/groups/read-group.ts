@@ -1,9 +1,10 @@
 import { jitter } from '../../base/backoff.ts'
 import { formatSequence } from '../../event/event.ts'
-import type { RelayRun } from '../../relay/run.ts'
 import type { GroupRange } from '../../table/queries.ts'
-import { keyOf, numberOf, type RowReading, textsOf } from '../../table/read-row.ts'
+import { keyOf, numberOf, textsOf } from '../../table/read-row.ts'
 import { isOrderedKey } from '../../table/row.ts'
+import type { KeyedReading } from '../relay-rows.ts'
+import type { Run } from '../run.ts'
 
 /** How many reads in a row may miss a row of the group. After that, the sweeper handles the group. */
 export const TORN_READS = 5
@@ -20,11 +21,9 @@ const CHUNK_LENGTH = 262_144
 /** How many rows the first reads downward return. They are few at first, because the search usually ends at once. */
 export const PAGES_DOWNWARD = [4, 24, 72] as const
 
-/** A row of a group. It was found by its key, so it is never `unreadable`. */
-export type OrderedReading = Exclude<RowReading, { kind: 'unreadable' }> & {
+/** A row of a group. */
+export type OrderedReading = KeyedReading & {
   readonly sequence: number
-  /** Destinations that need neither this row nor an earlier one, although it is pending. */
-  readonly ahead?: ReadonlySet<string>
   /** Of a relayed row, in seconds since 1970. */
   readonly expires?: number | undefined
 }
@@ -48,7 +47,7 @@ export type GroupLimit = { readonly pk: string; readonly last: number }
  * Reads a group upward, starting with the sort key `from`. It keeps only as many rows as `CHUNK_LENGTH` allows, but at
  * least one. The others are read again later.
  */
-export async function readUpward(run: RelayRun, { pk, last }: GroupLimit, from: string): Promise<GroupRows> {
+export async function readUpward(run: Run, { pk, last }: GroupLimit, from: string): Promise<GroupRows> {
   const wanted = last - Number.parseInt(from, 10) + 1
   const rows = await readRows(run, { pk, from, limit: wanted >= 1 ? Math.min(CHUNK_ROWS, wanted) : CHUNK_ROWS })
   let length = 0
@@ -66,7 +65,7 @@ export async function readUpward(run: RelayRun, { pk, last }: GroupLimit, from: 
  * Reads upward from `back` numbers before a row. A hint may arrive while the transaction of its row is still being
  * applied, so a missing row is read again a few times.
  */
-export async function readAround(run: RelayRun, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
+export async function readAround(run: Run, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
   for (let reads = 1; ; reads += 1) {
     const rows = await readUpward(run, group, formatSequence(Math.max(0, sequence - back)))
     const isThere = rows.next !== undefined || rows.readings.some((reading) => reading.sequence >= sequence)
@@ -77,7 +76,7 @@ export async function readAround(run: RelayRun, group: GroupLimit, sequence: num
 
 /** Reads the states of a range, the highest row first. The last row of one read comes again in the next. */
 export async function* readDownward(
-  run: RelayRun,
+  run: Run,
   range: Pick<GroupRange, 'pk' | 'from' | 'to'>,
 ): AsyncGenerator<OrderedReading> {
   let rest = range
@@ -97,7 +96,7 @@ export async function* readDownward(
  * before row 8 is not there, it is read on its own. If it does not exist, it has expired, or its number was never used.
  */
 export async function findGap(
-  run: RelayRun,
+  run: Run,
   pk: string,
   { readings, below }: { readonly readings: readonly OrderedReading[]; readonly below: number },
 ): Promise<{ readonly index: number; readonly missing: number } | undefined> {
@@ -119,7 +118,7 @@ export function precedingSequence(reading: OrderedReading): number {
 }
 
 /** Skips rows with a sort key in another form, because other programs wrote them. */
-async function readRows(run: RelayRun, range: GroupRange): Promise<GroupRows> {
+async function readRows(run: Run, range: GroupRange): Promise<GroupRows> {
   const readAt = run.clock.now()
   const { images, more } = await run.ask((store, signal) => store.readGroup(range, signal))
   const readings = images.flatMap((image) => {
@@ -129,9 +128,14 @@ async function readRows(run: RelayRun, range: GroupRange): Promise<GroupRows> {
     return [{ ...reading, sequence: Number(reading.key.sk), ahead: textsOf(ahead), expires: numberOf(expires) }]
   })
   const last = keyOf(images.at(-1))?.sk
-  // Upward, the space makes the next read start after this row. Downward, this row is read again. That does no harm,
-  // because nothing is sent then.
-  return { readings, next: more && last !== undefined ? `${last}${range.descending ? '' : ' '}` : undefined, readAt }
+  if (!more || last === undefined) return { readings, next: undefined, readAt }
+  // Downward, this row is read again. That does no harm, because nothing is sent then.
+  return { readings, next: range.descending ? last : sortKeyAfter(last), readAt }
+}
+
+/** A sort key between this one and that of the next row. */
+export function sortKeyAfter(sk: string): string {
+  return `${sk} `
 }
 
 /** Whether a row does not wait for this relay: it is relayed, dead, or for a worker. */

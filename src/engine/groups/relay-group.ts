@@ -1,8 +1,8 @@
 import { jitter } from '../../base/backoff.ts'
 import { formatSequence } from '../../event/event.ts'
-import type { RelayRun } from '../../relay/run.ts'
 import { keyText } from '../../table/row.ts'
 import { type Lane, openLane, reachable, relayRows } from '../relay-rows.ts'
+import type { Run } from '../run.ts'
 import { findAhead, findStart, type Search, type Start } from './find-start.ts'
 import { findGap, type GroupRows, isPassed, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
 
@@ -43,7 +43,7 @@ type GroupEnd = {
  *
  * Throws if the table does not answer. Rows that were accepted before that stay accepted.
  */
-export async function relayGroup(run: RelayRun, work: GroupWork): Promise<GroupEnd> {
+export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
   const { sequences, bounded } = work
   const group = { ...work, last: bounded ? (sequences.at(-1) ?? 0) : Number.POSITIVE_INFINITY }
   const settled = new Set<string>()
@@ -65,12 +65,12 @@ export async function relayGroup(run: RelayRun, work: GroupWork): Promise<GroupE
 }
 
 /** Waits for throttled marks. Returns whether there is still time. */
-export async function mayRead(run: RelayRun): Promise<boolean> {
+export async function mayRead(run: Run): Promise<boolean> {
   await run.marker.caughtUp()
   return !run.over()
 }
 
-function laneFrom(run: RelayRun, { ahead }: Start, settled: Set<string>): Lane {
+function laneFrom(run: Run, { ahead }: Start, settled: Set<string>): Lane {
   if (ahead === undefined) return openLane(settled)
   const behind = [...run.destinations.keys()].filter((name) => !ahead.has(name))
   return { ...openLane(settled), blocked: true, heldBack: new Set(behind) }
@@ -78,7 +78,7 @@ function laneFrom(run: RelayRun, { ahead }: Start, settled: Set<string>): Lane {
 
 /** Returns the highest sequence that is done. Undefined if this run can do nothing more for the group. */
 async function relayUpward(
-  run: RelayRun,
+  run: Run,
   lane: Lane,
   group: GroupWork & Search,
   start: GroupRows,
@@ -112,7 +112,7 @@ async function relayUpward(
 
 /** Reads the next rows of a lane. When a destination has dropped out, it first skips what all others have. */
 function createReader(
-  run: RelayRun,
+  run: Run,
   lane: Lane,
   group: Search,
 ): (from: string, before: OrderedReading | undefined) => Promise<GroupRows> {
@@ -128,7 +128,7 @@ function createReader(
 }
 
 /** Whether another process has just marked the row before a pending one. `expires` tells when. */
-function isBeingSent({ clock, keepSeconds }: RelayRun, { settled }: Lane, { readings }: GroupRows): boolean {
+function isBeingSent({ clock, keepSeconds }: Run, { settled }: Lane, { readings }: GroupRows): boolean {
   return readings.some(({ kind, key, expires = 0 }, n) => {
     const isFresh = kind === 'settled' && Math.abs(clock.now() - (expires - keepSeconds) * 1000) < ACTIVE_MS
     return isFresh && !settled.has(keyText(key)) && isFirstRound(readings[n + 1])

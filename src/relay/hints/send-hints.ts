@@ -1,10 +1,14 @@
 import { errorName } from '../../base/errors.ts'
 import { pagesOf } from '../../base/pages.ts'
 import { eachAtOnce } from '../../base/pool.ts'
+import type { TimeBudget } from '../../base/time-budget.ts'
+import type { Run } from '../../engine/run.ts'
 import { sha256 } from '../../event/event.ts'
 import type { IndexEntry } from '../../table/queries.ts'
-import type { RelayRun } from '../run.ts'
-import type { Hint } from './hint.ts'
+import type { Hint, Hints } from './hint.ts'
+
+/** `timeIsUp`: unlike `over`, it does not become true because no destination answers. */
+export type HintingRun = Run & Pick<TimeBudget, 'call'> & { readonly hints: Hints; readonly timeIsUp: () => boolean }
 
 /** A timer gets its wake-up at most this long before its time, in ms: until the next sweep, even if that starts late. */
 export const NEAR_MS = 70_000
@@ -15,7 +19,7 @@ const WAKE_UP_KEYS = 100
 const CONCURRENT_REQUESTS = 10
 
 /** Asks another invocation to send these rows of a group. If it returns false, the caller has to send them. */
-export async function handOver(run: RelayRun, pk: string, sequences: readonly number[]): Promise<boolean> {
+export async function handOver(run: HintingRun, pk: string, sequences: readonly number[]): Promise<boolean> {
   const send = run.hints.handOver
   if (send === undefined) return false
   return sendHint(run, { kind: 'hand-over', pk, sequences }, (body, signal) =>
@@ -24,7 +28,7 @@ export async function handOver(run: RelayRun, pk: string, sequences: readonly nu
 }
 
 /** Sends a delayed message for each second in which timers are due. Returns the timers that got none. */
-export async function sendWakeUps(run: RelayRun, timers: readonly IndexEntry[]): Promise<readonly IndexEntry[]> {
+export async function sendWakeUps(run: HintingRun, timers: readonly IndexEntry[]): Promise<readonly IndexEntry[]> {
   const send = run.hints.wakeUp
   if (send === undefined) return timers
   const now = run.clock.now()
@@ -43,7 +47,7 @@ export async function sendWakeUps(run: RelayRun, timers: readonly IndexEntry[]):
 }
 
 async function sendHint(
-  run: RelayRun,
+  run: HintingRun,
   hint: Hint,
   send: (body: string, signal: AbortSignal) => Promise<unknown>,
 ): Promise<boolean> {

@@ -4,11 +4,10 @@ import { createPool } from '../../base/pool.ts'
 import { PACKAGE_VERSION } from '../../base/version.ts'
 import { ACTIVE_MS, mayRead, relayGroup } from '../../engine/groups/relay-group.ts'
 import { openLane, relayRows } from '../../engine/relay-rows.ts'
-import { createRowPages } from '../../engine/row-pages.ts'
 import {
   ALL_CURSORS,
+  type IndexPage,
   isHeldUp,
-  type Look,
   lookAtShards,
   oldestAge,
   planSweep,
@@ -19,6 +18,7 @@ import type { IndexEntry } from '../../table/queries.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
 import { routesHash } from '../../table/stored-routes.ts'
+import { createRowPages } from '../row-pages.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
 import type { InvocationContext } from '../stream-record.ts'
 import { sweepTimers } from './sweep-timers.ts'
@@ -132,7 +132,11 @@ function rotated(now: number): readonly ShardCursor[] {
  * Sends the entries, and looks for more at the same time. So a long group or a slow destination delays neither the
  * other events nor the search. Returns how many reads failed, and whether work was left at `sendingEnd` (ms).
  */
-async function drain(run: RelayRun, first: Look, sendingEnd: number): Promise<{ failed: number; stopped: boolean }> {
+async function drain(
+  run: RelayRun,
+  first: IndexPage,
+  sendingEnd: number,
+): Promise<{ failed: number; stopped: boolean }> {
   const result = { failed: 0, stopped: false }
   const pages = createRowPages(async (keys) => {
     if (!(await mayRead({ ...run, over }))) return []
@@ -217,7 +221,6 @@ async function beat(
 
 /** Writes the routes unless the last heartbeat names them. Returns their hash, or undefined if they are not stored. */
 async function storeRoutes({ routes, ask, logger }: RelayRun, stored: string | undefined): Promise<string | undefined> {
-  if (routes === undefined) return undefined
   const hash = routesHash(routes)
   try {
     if (hash !== stored) await ask((store, signal) => store.writeRoutes(routes, signal))

@@ -1,10 +1,10 @@
-import { errorName } from '../../base/errors.ts'
-import { relayGroup } from '../../engine/groups/relay-group.ts'
-import { formatSequence } from '../../event/event.ts'
-import { keyText } from '../../table/row.ts'
-import { fireTimers } from '../fire-timers.ts'
-import type { RelayRun } from '../run.ts'
-import { mergeHints, readHint } from './hint.ts'
+import { errorName } from '../base/errors.ts'
+import { relayGroup } from '../engine/groups/relay-group.ts'
+import { formatSequence } from '../event/event.ts'
+import { keyText } from '../table/row.ts'
+import { fireTimers } from './fire-timers.ts'
+import { mergeHints, readHint } from './hints/hint.ts'
+import type { RelayRun } from './run.ts'
 
 /**
  * Sends the rows that hand-overs and wake-ups name. Never rejects, so no message comes again: it would hold up the later

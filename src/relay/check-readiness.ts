@@ -1,11 +1,11 @@
-import { KEYS_PER_READ } from '../../aws/batch-read.ts'
-import { pagesOf } from '../../base/pages.ts'
-import { formatSequence } from '../../event/event.ts'
-import type { RelayRun } from '../../relay/run.ts'
-import { numberOf, textOf } from '../../table/read-row.ts'
-import { keyText, type RowKey, type RowState, rowState } from '../../table/row.ts'
-import { readImages } from '../read-images.ts'
-import type { GroupRows } from './read-group.ts'
+import { KEYS_PER_READ } from '../aws/batch-read.ts'
+import { pagesOf } from '../base/pages.ts'
+import type { GroupRows } from '../engine/groups/read-group.ts'
+import { formatSequence } from '../event/event.ts'
+import { numberOf, textOf } from '../table/read-row.ts'
+import { keyText, type RowKey, type RowState, rowState } from '../table/row.ts'
+import { readImages } from './read-images.ts'
+import type { RelayRun } from './run.ts'
 
 /** How many groups are checked in one request. It reads two rows of each. */
 const GROUPS_PER_LOOK = 50
@@ -27,14 +27,17 @@ export type KnownRows = GroupRows & {
 }
 
 /** `next`: the rows can be sent. `behind`: the row before them is pending, and the group is to be handed over. */
-export type Turn = 'next' | 'behind'
+export type Readiness = 'next' | 'behind'
 
 /**
  * Finds the rows that can be sent or handed over without reading their group. These checks cost one read unit for each
- * group, however long it is. Never rejects: a group without a turn is read on its own.
+ * group, however long it is. Never rejects: a group without an answer is read on its own.
  */
-export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Promise<ReadonlyMap<KnownRows, Turn>> {
-  const turns = new Map<KnownRows, Turn>()
+export async function checkReadiness(
+  run: RelayRun,
+  starts: readonly KnownRows[],
+): Promise<ReadonlyMap<KnownRows, Readiness>> {
+  const readiness = new Map<KnownRows, Readiness>()
   let isDestinationBehind = false
   const look = async (page: readonly KnownRows[]): Promise<void> => {
     const keys = page.flatMap(({ before, first }) => (before === undefined ? [first] : [before, first]))
@@ -46,17 +49,17 @@ export async function findTurns(run: RelayRun, starts: readonly KnownRows[]): Pr
     }
     for (const rows of page.filter(({ first }) => stateOf(first) === 'pending')) {
       const before = rows.before === undefined ? 'relayed' : stateOf(rows.before)
-      if (before === 'relayed' || before === 'dead') turns.set(rows, 'next')
-      if (before === 'pending' && run.hints.handOver !== undefined) turns.set(rows, 'behind')
+      if (before === 'relayed' || before === 'dead') readiness.set(rows, 'next')
+      if (before === 'pending' && run.hints.handOver !== undefined) readiness.set(rows, 'behind')
     }
   }
   await Promise.allSettled(pagesOf(starts, GROUPS_PER_LOOK).map(look))
-  const behind = starts.filter((rows) => turns.get(rows) === 'behind')
+  const behind = starts.filter((rows) => readiness.get(rows) === 'behind')
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
   // Only throttling makes the queue slow, and a few groups do not fill it. And a destination that hangs must delay receivers, not the shard.
-  if (!isThrottled || behind.length <= SPARED_GROUPS || isDestinationBehind) return turns
-  for (const rows of await findQuietest(run, behind)) turns.delete(rows)
-  return turns
+  if (!isThrottled || behind.length <= SPARED_GROUPS || isDestinationBehind) return readiness
+  for (const rows of await findQuietest(run, behind)) readiness.delete(rows)
+  return readiness
 }
 
 /** The quietest groups are those whose last rows began longest ago. Those without such a row come first, by their sequence. */

@@ -1,10 +1,10 @@
-import type { RelayRun } from '../relay/run.ts'
+import type { Run } from '../engine/run.ts'
 import { keyOf, type RowImage } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
 
 /** Reads up to 100 rows, and returns them by `keyText`. Throws if the table does not answer. */
 export async function readImages(
-  run: RelayRun,
+  run: Run,
   keys: readonly RowKey[],
   mode?: 'bare',
 ): Promise<ReadonlyMap<string, RowImage>> {
