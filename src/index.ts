@@ -3,8 +3,6 @@ export { type Clock, systemClock } from './base/clock.ts'
 export { type ErrorCode, type ErrorDetails, isOutboxError, OutboxError, permanentError } from './base/errors.ts'
 export { consoleLogger, type Logger, type MetricKey, type Telemetry } from './base/telemetry.ts'
 export { METRICS, type OwnAction, type OwnItem, type OwnValue } from './deprecated/names.ts'
-export type { FailOutcome, Hold, PulledEvent, Puller, PullOptions } from './deprecated/pull/puller.ts'
-export type { LifeNote } from './deprecated/pulled-row.ts'
 export type { Rerun } from './event/codec.ts'
 export { type DecodedBody, decodeBody } from './event/codec.ts'
 export {
@@ -16,6 +14,8 @@ export {
   validateData,
 } from './event/define-event.ts'
 export type { Cancel, Event, EventKey, NewEvent, TimerKey } from './event/event.ts'
+export type { LifeNote } from './old-formats/pull/pulled-row.ts'
+export type { FailOutcome, Hold, PulledEvent, Puller, PullOptions } from './old-formats/pull/puller.ts'
 export type { DeliveryKind } from './outbox/call.ts'
 export type { Collector } from './outbox/collect.ts'
 export type {

@@ -1,7 +1,7 @@
 export { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from '../base/backoff.ts'
 export { permanentError } from '../base/errors.ts'
 export type { HandledType } from '../deprecated/names.ts'
-export { type PullWorkerOptions, runPullWorker } from '../deprecated/pull/run-pull-worker.ts'
+export { type PullWorkerOptions, runPullWorker } from '../deprecated/run-pull-worker.ts'
 export type { LargeNumbers } from '../event/read-json.ts'
 export {
   type Around,

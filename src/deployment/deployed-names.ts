@@ -46,15 +46,15 @@ export type DeployedOutbox = {
 
 export type Parameter = { readonly name: string; readonly value: string }
 
-type Found<Content> = { readonly path: string; readonly content: Content }
+type ReadParameter<Content> = { readonly path: string; readonly content: Content }
 
 /**
  * Groups the parameters by outbox. An outbox gets all consumers of the account, in any stack, except those that belong
  * to another outbox. Never throws: a value that cannot be read is left out.
  */
 export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly DeployedOutbox[] {
-  const outboxes: Found<OutboxParameter>[] = []
-  const consumers: Found<ConsumerParameter>[] = []
+  const outboxes: ReadParameter<OutboxParameter>[] = []
+  const consumers: ReadParameter<ConsumerParameter>[] = []
   for (const { name, value } of parameters) {
     const path = name.slice(SYSTEMS_PATH.length)
     const content = parse(value)
@@ -81,9 +81,9 @@ export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly
  * be any outbox. `isTied` is false if the consumer may belong to only one of `owners`, and nothing says to which.
  */
 function ownersOf(
-  { path, content }: Found<ConsumerParameter>,
-  outboxes: readonly Found<OutboxParameter>[],
-): { readonly owners: readonly Found<OutboxParameter>[]; readonly isTied: boolean } {
+  { path, content }: ReadParameter<ConsumerParameter>,
+  outboxes: readonly ReadParameter<OutboxParameter>[],
+): { readonly owners: readonly ReadParameter<OutboxParameter>[]; readonly isTied: boolean } {
   const senders = outboxes.filter((outbox) => outbox.content.queues?.includes(content.queueUrl))
   if (senders.length > 0) return { owners: senders, isTied: true }
   const near = outboxes.filter((outbox) =>

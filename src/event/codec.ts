@@ -1,9 +1,9 @@
+import { withHidden } from '../base/hidden-members.ts'
 import { isText } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
-import { withHidden } from '../deprecated/hidden.ts'
-import { withLife } from '../old-formats/hashed-id.ts'
 import { readBase64Data } from './base64-data.ts'
 import { type Event, formatSequence, uniqueId } from './event.ts'
+import { withLife } from './life.ts'
 import { type NumberReading, type ReadJson, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
 

@@ -1,6 +1,6 @@
 import { given } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
-import { hashedId } from '../old-formats/hashed-id.ts'
+import { hashedId } from '../event/life.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
 import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './decide-claim.ts'
 import { type ItemChange, seconds } from './dynamo-transactions.ts'

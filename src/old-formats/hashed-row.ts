@@ -1,8 +1,7 @@
 import { given } from '../base/options.ts'
 import { decodeBody } from '../event/codec.ts'
+import type { Event, NewEvent } from '../event/event.ts'
 import { canonicalJson } from '../event/json.ts'
-import type { Draft } from '../outbox/call.ts'
-import type { StoredEvent } from '../outbox/plan-attempt.ts'
 
 /**
  * Returns the event in a row with a hashed id, if the draft repeats it. Such a row has no `id` and no `hash`, so its body
@@ -10,8 +9,11 @@ import type { StoredEvent } from '../outbox/plan-attempt.ts'
  */
 export function repeatedEvent(
   body: unknown,
-  { event, dataText }: Draft,
-): Pick<StoredEvent, 'id' | 'sequence'> | undefined {
+  {
+    event,
+    dataText,
+  }: { readonly event: Pick<NewEvent, 'type' | 'key' | 'group' | 'sequence'>; readonly dataText: string },
+): Pick<Event, 'id' | 'sequence'> | undefined {
   const decoded = typeof body === 'string' ? decodeBody(body) : undefined
   if (!decoded?.ok || decoded.event.life === undefined) return undefined
   const { id, type, key, group, sequence, data } = decoded.event

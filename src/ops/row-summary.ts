@@ -1,6 +1,6 @@
 import { failureReason } from '../base/errors.ts'
 import { given, invalidSetting } from '../base/options.ts'
-import { type PulledRow, readPulledRow } from '../deprecated/pulled-row.ts'
+import { type PulledRow, readPulledRow } from '../old-formats/pull/pulled-row.ts'
 import { type HistoryEntry, type OperatorAction, readHistory } from '../table/history.ts'
 import { identify, keyOf, numberOf, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey, type RowNames, type RowState, rowNames, rowState } from '../table/row.ts'

@@ -11,7 +11,7 @@ import { groupKey, rowKey } from '../table/row.ts'
 import { checkForm, plainWrite } from './check-transaction.ts'
 import type { CommitRequest, Session } from './commit.ts'
 import { snapshot } from './snapshot.ts'
-import { type TimerUse, timersOf } from './timers/timer-uses.ts'
+import { type TimerUse, timersOf } from './timer-uses.ts'
 import type { Turns } from './turns.ts'
 
 /** Who delivers the events: relay and sweeper, or workers. `pull` is the deprecated name of `worker`. */

@@ -13,7 +13,7 @@ import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalActio
 import { type Numbering, numberingAfter } from './number-events.ts'
 import { type Attempt, type Findings, NOTHING_FOUND, planAttempt } from './plan-attempt.ts'
 import { committed, duplicate } from './result.ts'
-import { readTimers } from './timers/timers.ts'
+import { readTimers } from './timers.ts'
 
 /**
  * Commits one transaction. After a conflict, throttling or no answer, it sends the same request again, with the same

@@ -22,13 +22,13 @@ import {
 } from '../table/row.ts'
 import { MARK_BYTES } from '../table/sent.ts'
 import type { Call, Draft } from './call.ts'
+import { type CancelState, cancelByKey } from './cancel-row.ts'
 import { itemSize } from './check-transaction.ts'
 import type { EnqueuedEvent, WrittenEvent } from './commit.ts'
 import type { InternalWrite } from './item-forms.ts'
 import { type Numbering, type Place, placeEvents } from './number-events.ts'
 import type { RowAction } from './row-action.ts'
-import { type CancelState, cancelByKey } from './timers/cancel-row.ts'
-import { isSuperseded, type StoredTimer, timerActions } from './timers/timers.ts'
+import { isSuperseded, type StoredTimer, timerActions } from './timers.ts'
 
 /** An event that an earlier call has stored under a key of this call. */
 export type StoredEvent = Pick<EnqueuedEvent, 'id' | 'sequence' | 'state' | 'deliverAt'>

@@ -2,10 +2,10 @@ import { given } from '../base/options.ts'
 import type { Cancel, EventKey } from '../event/event.ts'
 import { rowKey } from '../table/row.ts'
 import type { Call, Draft } from './call.ts'
+import type { CancelState } from './cancel-row.ts'
 import type { CancelResult, CommitResult, EnqueuedEvent } from './commit.ts'
 import { type Attempt, isCanceledBefore } from './plan-attempt.ts'
-import type { CancelState } from './timers/cancel-row.ts'
-import { isSuperseded } from './timers/timers.ts'
+import { isSuperseded } from './timers.ts'
 
 /** The result if the attempt was applied. */
 export function committed(call: Call, attempt: Attempt): { readonly status: 'committed' } & CommitResult {

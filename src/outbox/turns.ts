@@ -18,7 +18,7 @@ const TURN_MS = 1000
 /** If so many calls in a row hang, DynamoDB is the cause, and all that wait start at once. */
 const MAX_HUNG = 3
 
-type Turn = {
+type QueuedCall = {
   /** Resolves when the turn begins, with the number of calls that hung just before it. */
   readonly begun: Promise<number>
   readonly ended: Promise<void>
@@ -41,7 +41,7 @@ export function turnsOf(clock: Clock): Turns {
  * same number, and all but one would fail. Turns only save requests: conditions in the table keep the rows right.
  */
 export function createTurns(clock: Clock): Turns {
-  const last = new Map<string, Turn>()
+  const last = new Map<string, QueuedCall>()
 
   const isInTime = async (promise: Promise<unknown>, ms: number): Promise<boolean> => {
     const timer = new AbortController()
@@ -49,7 +49,7 @@ export function createTurns(clock: Clock): Turns {
     return Promise.race([promise.then(() => true), timeUp]).finally(() => timer.abort())
   }
 
-  const waitFor = async ({ begun, ended }: Turn): Promise<number> => {
+  const waitFor = async ({ begun, ended }: QueuedCall): Promise<number> => {
     const hung = await begun
     if (hung >= MAX_HUNG) return hung
     return (await isInTime(ended, TURN_MS)) ? 0 : hung + 1

@@ -2,8 +2,6 @@ import type { AttributeValue, BatchStatementRequest, Update } from '@aws-sdk/cli
 import { asStatement, asUpdate, type Change } from '../aws/update.ts'
 import { itemKey, type RowKey } from './row.ts'
 
-export type { Change }
-
 /**
  * A row as it was read. A change succeeds only if the row is still the same event, in the same state and round. The key
  * alone does not prove that: on a global table, the row of another Region can replace it.

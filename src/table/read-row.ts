@@ -1,6 +1,6 @@
 import { sha256 } from '../event/event.ts'
+import { hashedId } from '../event/life.ts'
 import { isName } from '../event/validate.ts'
-import { hashedId } from '../old-formats/hashed-id.ts'
 import type { ExpectedRow } from './guard.ts'
 import {
   ALL_PENDING_SHARDS,

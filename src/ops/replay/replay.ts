@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
+import { withHidden } from '../../base/hidden-members.ts'
 import { given } from '../../base/options.ts'
-import { withHidden } from '../../deprecated/hidden.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import { historyEntry } from '../row-summary.ts'

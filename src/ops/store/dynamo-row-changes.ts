@@ -1,6 +1,7 @@
 import type { Update } from '@aws-sdk/client-dynamodb'
+import type { Change } from '../../aws/update.ts'
 import type { Event } from '../../event/event.ts'
-import { type Change, guardedUpdate } from '../../table/guard.ts'
+import { guardedUpdate } from '../../table/guard.ts'
 import { withEntry } from '../../table/history.ts'
 import { identify, storedIdOf } from '../../table/read-row.ts'
 import { rowKey } from '../../table/row.ts'

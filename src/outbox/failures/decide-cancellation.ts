@@ -12,7 +12,7 @@ import type { RowAction } from '../row-action.ts'
  *
  * For a pointer and for an event to cancel, `absent` means that nothing is in the way: the row is as the call expects.
  */
-export type Found = 'absent' | 'own' | 'equal' | 'canceled' | 'other'
+export type RowAtKey = 'absent' | 'own' | 'equal' | 'canceled' | 'other'
 
 /** What is known about a canceled transaction. */
 export type Cancellation = {
@@ -22,7 +22,7 @@ export type Cancellation = {
   /** The actions on the outbox table: the code of each, and what is stored at its key if that is known. */
   readonly rows: readonly (Pick<RowAction, 'holds' | 'event' | 'path'> & {
     readonly code: string
-    readonly found?: Found
+    readonly found?: RowAtKey
   })[]
   readonly onExisting: OnExisting
   /** Whether an earlier request with these actions may have been applied. */

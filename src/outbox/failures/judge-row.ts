@@ -2,13 +2,13 @@ import { plainItem } from '../../aws/marshal.ts'
 import { repeatedEvent } from '../../old-formats/hashed-row.ts'
 import { rowState } from '../../table/row.ts'
 import type { Call } from '../call.ts'
+import { type CancelState, cancelStateOf } from '../cancel-row.ts'
 import type { StoredEvent } from '../plan-attempt.ts'
 import type { RowAction } from '../row-action.ts'
-import { type CancelState, cancelStateOf } from '../timers/cancel-row.ts'
-import type { Found } from './decide-cancellation.ts'
+import type { RowAtKey } from './decide-cancellation.ts'
 
 /** What is stored at the key of a row. `stored`: the event of an earlier call. `cancel`: what a key's cancel finds. */
-export type Seen = { readonly found: Found; readonly stored?: StoredEvent; readonly cancel?: CancelState }
+export type Seen = { readonly found: RowAtKey; readonly stored?: StoredEvent; readonly cancel?: CancelState }
 
 type Item = Readonly<Record<string, unknown>>
 
@@ -17,7 +17,7 @@ export function judgeRow(call: Call, action: RowAction, item: Item | undefined):
   const { holds, expected } = action
   const row = item && plainItem(item)
   if (row?.['canceled'] === call.id || row?.['call'] === call.id) return { found: 'own' }
-  const free = (isAsExpected: boolean): Found => (isAsExpected ? 'absent' : 'other')
+  const free = (isAsExpected: boolean): RowAtKey => (isAsExpected ? 'absent' : 'other')
   const cancel = cancelStateOf(row)
   switch (holds) {
     case 'pointer':

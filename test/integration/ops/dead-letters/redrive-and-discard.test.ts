@@ -1,10 +1,10 @@
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
+import { hashedId } from '../../../../src/event/life.ts'
 import { readRows } from '../../../../src/ledger/dynamo-reads.ts'
 import { stateOf } from '../../../../src/ledger/state.ts'
 import { toClosed } from '../../../../src/ledger/transitions.ts'
-import { hashedId } from '../../../../src/old-formats/hashed-id.ts'
 import { discard, forget, listDeadLetters, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
 import { asks, atEachRequest, precededBy, refused, unanswered } from '../../../support/wire.ts'
 import {

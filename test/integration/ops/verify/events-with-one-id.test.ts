@@ -1,6 +1,6 @@
 import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { hashedId } from '../../../../src/old-formats/hashed-id.ts'
+import { hashedId } from '../../../../src/event/life.ts'
 import { forget } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
 import { ANN, HOUR, LATER, openWatched } from '../../../support/verified.ts'

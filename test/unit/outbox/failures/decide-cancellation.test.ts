@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest'
 import {
   type Cancellation,
   decideCancellation,
-  type Found,
+  type RowAtKey,
 } from '../../../../src/outbox/failures/decide-cancellation.ts'
 
 const FAILED = 'ConditionalCheckFailed'
 
 type Row = Cancellation['rows'][number]
 
-function row(code: string, found?: Found, holds: Row['holds'] = 'key'): Row {
+function row(code: string, found?: RowAtKey, holds: Row['holds'] = 'key'): Row {
   return found === undefined ? { code, holds } : { code, holds, found }
 }
 

@@ -1,6 +1,5 @@
-import type { Handler } from '../handler/handler.ts'
-import type { Claim, ClaimRequest } from '../ledger/decide-claim.ts'
-import type { ClaimOutcome, Ledger, LedgerWriteOutcome } from '../ledger/ledger.ts'
+import type { Claim, ClaimRequest } from './decide-claim.ts'
+import type { ClaimOutcome, Ledger, LedgerWriteOutcome } from './ledger.ts'
 
 /* In commit cf28da9, a ledger has `bury`, no `look`, and other words. These adapters lead both ways. */
 
@@ -64,19 +63,5 @@ export function currentLedger(ledger: Ledger): Ledger {
     fail: (claim, failure) => former.fail(claim, failure).then(inCurrentWords),
     release: (claim, { due }) => former.release(claim, due).then(inCurrentWords),
     markDead: (exhausted) => former.bury(Object.assign({ life: exhausted.round }, exhausted)).then(inCurrentWords),
-  }
-}
-
-/** Adapts the ledger in the options of a consumer or worker, and handlers that have a `type` instead of `types`. */
-export function currentParts<Options extends { readonly ledger?: Ledger; readonly handlers: readonly Handler[] }>(
-  options: Options,
-): Options {
-  const { ledger, handlers } = options
-  const typed = (handler: Handler): Handler =>
-    handler?.type && !handler.types ? { ...handler, types: [handler.type] } : handler
-  return {
-    ...options,
-    ...(ledger && { ledger: currentLedger(ledger) }),
-    ...(Array.isArray(handlers) && { handlers: handlers.map(typed) }),
   }
 }

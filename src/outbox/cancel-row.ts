@@ -1,7 +1,7 @@
-import { asUpdate } from '../../aws/update.ts'
-import { KEEP_CANCELED_SECONDS, type RowKey, rowState, rowVersion, WAITING } from '../../table/row.ts'
-import type { Call } from '../call.ts'
-import type { InternalItem, InternalWrite } from '../item-forms.ts'
+import { asUpdate } from '../aws/update.ts'
+import { KEEP_CANCELED_SECONDS, type RowKey, rowState, rowVersion, WAITING } from '../table/row.ts'
+import type { Call } from './call.ts'
+import type { InternalItem, InternalWrite } from './item-forms.ts'
 
 /** What a cancel finds. `canceled`: another call was first. `unknown`: no event is stored there. */
 export type CancelState = 'waiting' | 'canceled' | 'too-late' | 'unknown'

@@ -1,4 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
+import type { Change } from '../../aws/update.ts'
 import { type Backoff, retryBackoff } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
 import { checkBackoff, checkOptions, checkShortName, given, inRange, RANGES } from '../../base/options.ts'
@@ -6,12 +7,11 @@ import { type Logger, type Telemetry, unfailing } from '../../base/telemetry.ts'
 import { decodeBody, withTime } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
-import type { Change } from '../../table/guard.ts'
 import { numberOf, type RowImage, readRow, textOf } from '../../table/read-row.ts'
 import { deadShard, KEEP_RELAYED_SECONDS, type RowKey } from '../../table/row.ts'
 import { toDeadLetter } from '../../table/transitions.ts'
-import { type LifeNote, readPulledRow } from '../pulled-row.ts'
 import { changeRow, dueRows, type PullTable, type SeenRow, unavailable } from './dynamo-rows.ts'
+import { type LifeNote, readPulledRow } from './pulled-row.ts'
 
 /** @deprecated Use `ClaimerOptions`. */
 export type PullOptions = {

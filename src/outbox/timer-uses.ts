@@ -1,7 +1,7 @@
-import { OutboxError } from '../../base/errors.ts'
-import type { Cancel, TimerKey } from '../../event/event.ts'
-import { invalidEvent, type ValidEvent } from '../../event/validate.ts'
-import { timerRowKey } from '../../table/timer-row.ts'
+import { OutboxError } from '../base/errors.ts'
+import type { Cancel, TimerKey } from '../event/event.ts'
+import { invalidEvent, type ValidEvent } from '../event/validate.ts'
+import { timerRowKey } from '../table/timer-row.ts'
 
 /** A timer that a call sets to the draft `event`, or clears. `path`: where the call names it. */
 export type TimerUse = TimerKey & { readonly path: string; readonly event?: number }

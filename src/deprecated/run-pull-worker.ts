@@ -1,7 +1,7 @@
-import { invalidSetting } from '../../base/options.ts'
-import { runWorker, type WorkerOptions } from '../../worker/worker.ts'
-import { currentParts } from '../ledger.ts'
-import type { Puller } from './puller.ts'
+import { invalidSetting } from '../base/options.ts'
+import { currentParts } from '../handler/former-options.ts'
+import type { Puller } from '../old-formats/pull/puller.ts'
+import { runWorker, type WorkerOptions } from '../worker/worker.ts'
 
 /** @deprecated Use `WorkerOptions`. */
 export type PullWorkerOptions = Omit<

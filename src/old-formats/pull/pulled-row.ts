@@ -1,7 +1,7 @@
-import { given } from '../base/options.ts'
-import { decodeRerun, type Rerun } from '../event/codec.ts'
-import { noteOf, numberOf, type RowImage } from '../table/read-row.ts'
-import { type RowKey, workerShard } from '../table/row.ts'
+import { given } from '../../base/options.ts'
+import { decodeRerun, type Rerun } from '../../event/codec.ts'
+import { noteOf, numberOf, type RowImage } from '../../table/read-row.ts'
+import { type RowKey, workerShard } from '../../table/row.ts'
 
 /** @deprecated Use `Rerun`, which calls the `life` a `round`. */
 export type LifeNote = Pick<Rerun, 'handlers' | 'attempts' | 'reason'> & { readonly life: number }

@@ -1,11 +1,11 @@
-import { plainItem } from '../../aws/marshal.ts'
-import { given } from '../../base/options.ts'
-import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../../table/row.ts'
-import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../../table/timer-row.ts'
-import type { Call } from '../call.ts'
-import type { Session } from '../commit.ts'
-import type { RowAction } from '../row-action.ts'
+import { plainItem } from '../aws/marshal.ts'
+import { given } from '../base/options.ts'
+import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../table/row.ts'
+import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../table/timer-row.ts'
+import type { Call } from './call.ts'
 import { type CancelState, cancelById, cancelStateOf } from './cancel-row.ts'
+import type { Session } from './commit.ts'
+import type { RowAction } from './row-action.ts'
 import type { TimerUse } from './timer-uses.ts'
 
 /** A timer as it is stored. `state`: that of the event to which it points. */

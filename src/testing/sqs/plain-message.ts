@@ -1,6 +1,6 @@
-import { given } from '../base/options.ts'
-import type { StoredMessage } from '../testing/sqs/queue-state.ts'
-import type { WireEntry } from '../testing/sqs/sqs-rules.ts'
+import { given } from '../../base/options.ts'
+import type { StoredMessage } from './queue-state.ts'
+import type { WireEntry } from './sqs-rules.ts'
 
 /** @deprecated Give `accept` the members of `SendMessage`, such as `MessageBody`. */
 export type PlainMessage = Omit<StoredMessage, 'sentAt' | 'visibleAt' | 'receiveCount'> & {

@@ -1,0 +1,19 @@
+import { type Event, sha256 } from './event.ts'
+
+/*
+ * Events with hashed ids, as commit cf28da9 writes them. A key that is used again has the same id. So such an event also
+ * has a `life`, the time when it was written, and its rounds begin there.
+ */
+
+/** `key`: for an event in a group, `group sequence`. */
+export function hashedId(source: string, key: string): string {
+  return sha256(`${source}/${key}`)
+}
+
+/** Gives an event with a hashed id its `life`. Returns any other event as it is. */
+export function withLife(event: Event): Event {
+  if (event.headers['life'] === undefined) return event
+  const { life = '', ...headers } = event.headers
+  const isHashed = /^\d{1,15}$/.test(life) && event.id === hashedId(event.source, event.key ?? '')
+  return isHashed ? { ...event, headers, life: Number(life) } : event
+}
