@@ -17,7 +17,6 @@ export type { Cancel, Event, EventKey, NewEvent, TimerKey } from './event/event.
 export type { LifeNote } from './old-formats/pull/pulled-row.ts'
 export type { FailOutcome, Hold, PulledEvent, Puller, PullOptions } from './old-formats/pull/puller.ts'
 export type { DeliveryKind } from './outbox/call.ts'
-export type { Collector } from './outbox/collect.ts'
 export type {
   CancelResult,
   CommitOutcome,
@@ -27,15 +26,6 @@ export type {
   EnqueuedEvent,
   OnExisting,
 } from './outbox/commit.ts'
-export {
-  createCommitter,
-  createOutbox,
-  type Outbox,
-  type OutboxOptions,
-  type Transaction,
-  type TransactOptions,
-  type TransactResult,
-} from './outbox/create-outbox.ts'
 export type {
   AttributeWrite,
   ClientChoice,
@@ -49,5 +39,15 @@ export type {
   SendTransaction,
   TransactionInput,
 } from './outbox/item-forms.ts'
+export type { Collector } from './outbox/transact/collect.ts'
+export {
+  createCommitter,
+  createOutbox,
+  type Outbox,
+  type OutboxOptions,
+  type Transaction,
+  type TransactOptions,
+  type TransactResult,
+} from './outbox/transact/create-outbox.ts'
 export { LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition } from './table/definition.ts'
 export { type CreateTablesOptions, createTables } from './table/dynamo-create-tables.ts'

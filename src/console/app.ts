@@ -12,14 +12,14 @@ import type { Deployment } from '../ops/doctor/deployment.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
-import type { About, Answers, DevTools } from './api.ts'
-import { createVerifyRuns, type VerifyAct } from './verify-runs.ts'
+import type { About, Answers, DevTools } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
 import { readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
 import { readMap } from './views/system-map.ts'
+import { createVerifyRuns, type VerifyAct } from './views/verify-runs.ts'
 
 export type ConsoleOptions = {
   readonly system: OutboxSystem

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts'
 import { scaledClock as createScaledClock, type TimeScale } from '../testing/clocks.ts'
+import { relayFilter } from '../testing/kit/start-parts.ts'
 import type { FilterPattern } from '../testing/lambda/event-filter.ts'
-import { relayFilter } from '../testing/start-parts.ts'
 
 /** @deprecated `aws.startRelay` sets this filter. */
 export const RELAY_FILTER: FilterPattern = relayFilter(false)

@@ -1,4 +1,4 @@
-import { LOCAL_REGION } from './lambda/lambda-events.ts'
+import { LOCAL_REGION } from './lambda-events.ts'
 
 /** An error that an AWS service returns. `code` is its name. `status` is the HTTP status, 400 by default. */
 export type ServiceFault = { readonly code: string; readonly message?: string; readonly status?: number }

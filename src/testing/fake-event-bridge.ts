@@ -1,6 +1,6 @@
 import { checkOptions } from '../base/options.ts'
 import { inMemory, type ServiceFault } from './fake-client.ts'
-import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda/lambda-events.ts'
+import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda-events.ts'
 
 /**
  * An entry of `PutEvents`. It is not the SDK's type, so that other tests do not need the package of that client.

@@ -14,6 +14,9 @@ export {
   type FakeEventBridge,
   type FakeEventBridgeOptions,
 } from './fake-event-bridge.ts'
+export { type LocalAws, type LocalAwsOptions, startLocalAws } from './kit/local-aws.ts'
+export type { TestEvent } from './kit/run-handler.ts'
+export type { ConsumerStart, RelayStart, Starters, SweeperStart } from './kit/start-parts.ts'
 export type {
   Connections,
   FunctionCode,
@@ -24,6 +27,11 @@ export type {
 export { connectLocalAws, type LocalAwsAddress, type LocalAwsConnection } from './lambda/connection.ts'
 export type { FilterPattern, FilterRule } from './lambda/event-filter.ts'
 export type { FunctionCounts, FunctionOptions, InvokeOutcome, LocalFunction } from './lambda/function.ts'
+export { type ProcessFunction, type ProcessFunctionOptions, processFunction } from './lambda/process-function.ts'
+export type { QueueSettings, QueueSource } from './lambda/queue-source.ts'
+export type { Schedule, ScheduledEvent } from './lambda/schedule.ts'
+export type { DiscardedRecords, StreamSettings } from './lambda/stream-batches.ts'
+export type { StreamSource } from './lambda/stream-source.ts'
 export {
   type BatchResponse,
   type LambdaContext,
@@ -39,17 +47,9 @@ export {
   type StreamRecordOptions,
   sqsRecord,
   streamRecord,
-} from './lambda/lambda-events.ts'
-export { type ProcessFunction, type ProcessFunctionOptions, processFunction } from './lambda/process-function.ts'
-export type { QueueSettings, QueueSource } from './lambda/queue-source.ts'
-export type { Schedule, ScheduledEvent } from './lambda/schedule.ts'
-export type { DiscardedRecords, StreamSettings } from './lambda/stream-batches.ts'
-export type { StreamSource } from './lambda/stream-source.ts'
-export { type LocalAws, type LocalAwsOptions, startLocalAws } from './local-aws.ts'
-export type { TestEvent } from './run-handler.ts'
+} from './lambda-events.ts'
 export { createFakeSqs, type FakeSqs, type FakeSqsOptions } from './sqs/fake-sqs.ts'
 export type { LocalQueue, LocalQueueInfo, LocalQueueOptions } from './sqs/local-queue.ts'
 export type { QueueDepth } from './sqs/queue-state.ts'
 export type { SqsFault, WireEntry } from './sqs/sqs-rules.ts'
-export type { ConsumerStart, RelayStart, Starters, SweeperStart } from './start-parts.ts'
 export { type Source, type WaitOptions, waitFor } from './wait.ts'

@@ -1,11 +1,11 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { unmarshall } from '@aws-sdk/util-dynamodb'
 import type { NewEvent } from '../../src/event/event.ts'
-import { createOutbox, type Outbox } from '../../src/outbox/create-outbox.ts'
+import { createOutbox, type Outbox } from '../../src/outbox/transact/create-outbox.ts'
 import type { Route } from '../../src/relay/destinations.ts'
 import { createSqsPublisher } from '../../src/relay/publishers/sqs-publisher.ts'
 import { type RowNames, rowKey } from '../../src/table/row.ts'
-import { type LocalAws, startLocalAws } from '../../src/testing/local-aws.ts'
+import { type LocalAws, startLocalAws } from '../../src/testing/kit/local-aws.ts'
 import type { LocalQueueInfo } from '../../src/testing/sqs/local-queue.ts'
 
 export const silent = { info: () => {}, warn: () => {}, error: () => {} }

@@ -1,7 +1,7 @@
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb'
 import { decodeBody } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
-import type { LocalAws } from '../../testing/local-aws.ts'
+import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { SHOP_TABLE, SPEED } from './shop.ts'
 
 type Item = Readonly<Record<string, unknown>>

@@ -4,7 +4,7 @@ import { shopOptions } from '../../../examples/shop/src/shop-consumer.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
-import { createOutbox } from '../../outbox/create-outbox.ts'
+import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { connectLocalAws } from '../../testing/lambda/connection.ts'
 
 export type DemoSettings = {

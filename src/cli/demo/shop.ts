@@ -4,10 +4,10 @@ import { StockRejected, StockReserved } from '../../../examples/shop/src/events.
 import { createPayOrder } from '../../../examples/shop/src/payment.ts'
 import { createPlaceOrder } from '../../../examples/shop/src/place-order.ts'
 import { on } from '../../handler/handler.ts'
-import { createOutbox } from '../../outbox/create-outbox.ts'
+import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
+import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { processFunction } from '../../testing/lambda/process-function.ts'
-import type { LocalAws } from '../../testing/local-aws.ts'
 import { spoil } from './chance.ts'
 import type { DemoSettings } from './demo-consumer.ts'
 

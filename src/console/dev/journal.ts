@@ -6,9 +6,9 @@ import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { stateOf } from '../../ledger/state.ts'
 import { readDeadLetter } from '../../ops/letters/read-copy.ts'
 import type { Run } from '../../testing/lambda/function.ts'
-import type { SqsEvent } from '../../testing/lambda/lambda-events.ts'
-import type { HandlerRun } from '../api.ts'
-import { describeState, stackOf } from '../describe-state.ts'
+import type { SqsEvent } from '../../testing/lambda-events.ts'
+import type { HandlerRun } from '../views/api.ts'
+import { describeState, stackOf } from '../views/describe-state.ts'
 import { withHint } from './hints.ts'
 
 const MAX_REQUESTS = 2000

@@ -4,7 +4,7 @@ import { useContext } from 'preact/hooks'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { Names } from '../../ops/letters/dead-item.ts'
 import { shellWord } from '../../ops/words.ts'
-import type { About } from '../api.ts'
+import type { About } from '../views/api.ts'
 
 export const AboutContext = createContext<About>({ mode: 'console', title: '', options: '' })
 

@@ -1,6 +1,6 @@
 import { type ReadonlySignal, useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import type { Answers } from '../api.ts'
+import type { Answers } from '../views/api.ts'
 
 const TOKEN = 'token'
 

@@ -1,5 +1,5 @@
 import { createContext } from 'preact'
-import type { Answers } from '../api.ts'
+import type { Answers } from '../views/api.ts'
 
 type Status = Answers['status']
 

@@ -1,5 +1,5 @@
 import { count } from '../../ops/words.ts'
-import type { EventStory, HandlerStory, Step } from '../api.ts'
+import type { EventStory, HandlerStory, Step } from '../views/api.ts'
 import { Act, EventLink, nameOf, State, Time, useAbout } from './parts.tsx'
 import { Resolve } from './resolve.tsx'
 import { act } from './server.ts'

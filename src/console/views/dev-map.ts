@@ -1,6 +1,6 @@
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import type { DevFile, MapHandler, SystemMap } from '../api.ts'
+import type { DevFile, MapHandler, SystemMap } from './api.ts'
 import { readLocalLedgers } from './local-ledgers.ts'
 import { distinct, handlersIn } from './system-map.ts'
 

@@ -13,8 +13,8 @@ import { pauseText } from '../../ops/status/concerns.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { MaybeUnchecked } from '../../ops/unchecked.ts'
 import { BEHIND_OTHERS, progressText, withoutRow } from '../../ops/wiring/owed.ts'
-import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from '../api.ts'
-import { describeState, stackOf, statesOf, worstState } from '../describe-state.ts'
+import type { DevFile, DevTools, EventDetails, EventStory, HandlerRun, HandlerStory, Step } from './api.ts'
+import { describeState, stackOf, statesOf, worstState } from './describe-state.ts'
 
 type Query = Readonly<Record<string, string | undefined>>
 

@@ -6,7 +6,7 @@ import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
 import { readRoutes } from '../../ops/store/dynamo-routes.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
-import type { Answers, DevTools } from '../api.ts'
+import type { Answers, DevTools } from './api.ts'
 import { uncheckedIn } from './event-details.ts'
 
 /** Reads one page of a group. The page never gets the events' data from here. */

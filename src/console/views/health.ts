@@ -2,7 +2,7 @@ import type { Concern } from '../../ops/concern.ts'
 import { readStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
-import type { Answers, DevTools } from '../api.ts'
+import type { Answers, DevTools } from './api.ts'
 import { type Cause, findCauses } from './causes.ts'
 
 /** The verdict of `status`, and its causes. In `dev`, with what only `dev` knows, and without advice about deployments. */

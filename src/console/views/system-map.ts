@@ -9,7 +9,7 @@ import { findUnrouted } from '../../ops/wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../../ops/wiring/wiring.ts'
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
-import type { MapConsumer, MapHandler, SystemMap } from '../api.ts'
+import type { MapConsumer, MapHandler, SystemMap } from './api.ts'
 
 type ReadDeployment = (() => Promise<Deployment>) | undefined
 type Destination = RouteOutline['to'][number]

@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Report } from '../../handler/local-report.ts'
+import type { SqsEvent } from '../lambda-events.ts'
 import type { Takes } from '../type-router.ts'
 import { createFunction, type Runner } from './function.ts'
-import type { SqsEvent } from './lambda-events.ts'
 
 /** Learns what a consumer takes, from an invocation without messages. Rejects if that invocation fails. */
 export async function askConsumer(runner: Runner<SqsEvent>, clock: Clock): Promise<Takes> {

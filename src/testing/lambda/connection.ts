@@ -5,8 +5,8 @@ import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { invalidSetting } from '../../base/options.ts'
 import { ADDRESS_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { scaledClock, type TimeScale } from '../clocks.ts'
+import { LOCAL_ACCOUNT, LOCAL_REGION } from '../lambda-events.ts'
 import { withoutProfiles } from '../profiles.ts'
-import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda-events.ts'
 
 /**
  * What another process needs to connect to a local AWS: `address` of `startLocalAws`. It can be sent as JSON.

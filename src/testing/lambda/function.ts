@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { REPORT, type Reporter } from '../../handler/local-report.ts'
-import type { LambdaContext, LambdaHandler } from './lambda-events.ts'
+import type { LambdaContext, LambdaHandler } from '../lambda-events.ts'
 
 /** One invocation of a function. */
 export type Invocation<Event> = {

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { given } from '../../base/options.ts'
 import { createWaker } from '../clocks.ts'
+import { LOCAL_REGION, type SqsEvent, type SqsMessageAttribute, type SqsRecord } from '../lambda-events.ts'
 import type { LocalQueue } from '../sqs/local-queue.ts'
 import type { StoredMessage } from '../sqs/queue-state.ts'
 import { md5, systemAttributes } from '../sqs/sqs-actions.ts'
@@ -8,7 +9,6 @@ import type { WireAttribute } from '../sqs/sqs-rules.ts'
 import type { Source } from '../wait.ts'
 import { type FilterPattern, matchesFilter } from './event-filter.ts'
 import type { InvokeOutcome, LocalFunction } from './function.ts'
-import { LOCAL_REGION, type SqsEvent, type SqsMessageAttribute, type SqsRecord } from './lambda-events.ts'
 import { failureItems } from './stream-batches.ts'
 
 /**

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts'
+import type { StreamEvent, StreamRecord } from '../lambda-events.ts'
 import type { FilterPattern } from './event-filter.ts'
 import type { InvokeOutcome, LocalFunction } from './function.ts'
-import type { StreamEvent, StreamRecord } from './lambda-events.ts'
 
 /**
  * The settings of an event source mapping for a stream, such as `batchSize`, `maxRetries` and `bisect`. The defaults

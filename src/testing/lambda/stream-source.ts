@@ -2,10 +2,10 @@ import { createHash } from 'node:crypto'
 import type { Clock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
+import { LOCAL_REGION, type StreamEvent, type StreamImage, type StreamRecord, streamRecord } from '../lambda-events.ts'
 import type { Source } from '../wait.ts'
 import { type FilterPattern, matchesFilter } from './event-filter.ts'
 import type { LocalFunction } from './function.ts'
-import { LOCAL_REGION, type StreamEvent, type StreamImage, type StreamRecord, streamRecord } from './lambda-events.ts'
 import { createStreamLane, type StreamLane, type StreamSettings } from './stream-batches.ts'
 
 /** A running relay, or another function on a stream. `stop()` ends it, and waits for its invocations. @opaque */

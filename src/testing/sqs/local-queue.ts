@@ -3,7 +3,7 @@ import { CreateQueueCommand, type SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../base/clock.ts'
 import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { sha256 } from '../../event/event.ts'
-import { LOCAL_ACCOUNT, queueArn } from '../lambda/lambda-events.ts'
+import { LOCAL_ACCOUNT, queueArn } from '../lambda-events.ts'
 import { createLateCounts } from './late-counts.ts'
 import { type PlainMessage, toEntry } from './plain-message.ts'
 import {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { Clock } from '../../base/clock.ts'
 import { given } from '../../base/options.ts'
-import { LOCAL_ACCOUNT } from '../lambda/lambda-events.ts'
+import { LOCAL_ACCOUNT } from '../lambda-events.ts'
 import type { LocalQueue, QueueRegistry } from './local-queue.ts'
 import type { HandleResult, StoredMessage } from './queue-state.ts'
 import {

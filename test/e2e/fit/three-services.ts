@@ -8,7 +8,7 @@ import {
 } from '@aws-sdk/client-cloudformation'
 import { CreateTableCommand, DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { InvokeCommand, LambdaClient } from '@aws-sdk/client-lambda'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { deployedRoutes } from '../../support/routed-functions.ts'
 import { eventually, type } from '../deploy/shell.ts'
 

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { runCli } from '../../../src/cli/run-cli.ts'
-import type { About } from '../../../src/console/api.ts'
+import type { About } from '../../../src/console/views/api.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { listDeadLetters } from '../../../src/ops/dead-letters/list-dead-letters.ts'
 import { pause } from '../../../src/ops/pause/pause.ts'

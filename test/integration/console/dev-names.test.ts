@@ -1,8 +1,8 @@
 import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, inject, it, onTestFinished } from 'vitest'
-import type { SystemMap } from '../../../src/console/api.ts'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
+import type { SystemMap } from '../../../src/console/views/api.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 
 const source = (path: string): string => new URL(`../../../src/${path}`, import.meta.url).pathname

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import type { Answers } from '../../../src/console/api.ts'
 import { type ConsoleOptions, createConsoleApp } from '../../../src/console/app.ts'
 import { serveConsole } from '../../../src/console/serve.ts'
+import type { Answers } from '../../../src/console/views/api.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { LATER, openWatched } from '../../support/verified.ts'
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Decode, readMessage } from '../../../src/consumer/message.ts'
 import { encodeRerun } from '../../../src/event/codec.ts'
-import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { proves } from '../../support/cases.ts'
 import { bodyOf, rowNames, START } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'

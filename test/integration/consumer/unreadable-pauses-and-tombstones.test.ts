@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import { forget, listRetries, pause } from '../../../src/ops/index.ts'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { asks, followedBy, refused } from '../../support/wire.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'

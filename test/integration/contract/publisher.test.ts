@@ -6,7 +6,7 @@ import type { OutgoingMessage, Publisher } from '../../../src/relay/destinations
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/fake-event-bridge.ts'
-import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { proves } from '../../support/cases.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'

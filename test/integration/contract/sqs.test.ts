@@ -9,7 +9,7 @@ import {
   type SQSClient,
 } from '@aws-sdk/client-sqs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { connectGivenSqs, SQS_ENDPOINT } from '../../support/given-sqs.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { asks, atEachRequest, refused, type Trouble, unanswered } from '../../support/wire.ts'
 import { HOUR, openWiredShop } from '../../support/wired-shop.ts'
 

@@ -1,7 +1,7 @@
 import { ScanCommand, TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { beforeEach, expect, it } from 'vitest'
-import { createOutbox, type Outbox } from '../../../src/outbox/create-outbox.ts'
 import type { TransactionInput } from '../../../src/outbox/item-forms.ts'
+import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { rowKey, rowState } from '../../../src/table/row.ts'
 import { timerRowKey } from '../../../src/table/timer-row.ts'
 import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'

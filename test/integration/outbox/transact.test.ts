@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { pendingShard } from '../../../src/table/row.ts'
 import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'

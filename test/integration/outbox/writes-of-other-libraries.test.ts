@@ -12,7 +12,7 @@ import { string } from 'dynamodb-toolbox/schema/string'
 import { Table as ToolboxTable } from 'dynamodb-toolbox/table'
 import { Entity as ElectroEntity } from 'electrodb'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
 import { inject, onTestFinished, vi } from 'vitest'
-import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { ENTRIES, readBlocks } from '../../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')

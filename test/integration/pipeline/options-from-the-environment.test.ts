@@ -10,7 +10,7 @@ import {
 } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
-import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { createClaimer, runWorker } from '../../../src/worker/index.ts'
 
 afterEach(() => vi.unstubAllEnvs())

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { on } from '../../../src/handler/handler.ts'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
-import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { silent } from '../../support/pipeline.ts'
 

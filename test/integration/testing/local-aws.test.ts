@@ -5,10 +5,10 @@ import { ReceiveMessageCommand, SendMessageCommand } from '@aws-sdk/client-sqs'
 import { DynamoDBDocumentClient, GetCommand } from '@aws-sdk/lib-dynamodb'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { on } from '../../../src/handler/handler.ts'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { startDynamoEngine } from '../../../src/testing/dynamodb/dynamo-engine.ts'
-import type { SqsEvent } from '../../../src/testing/lambda/lambda-events.ts'
-import { type LocalAws, startLocalAws } from '../../../src/testing/local-aws.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
+import type { SqsEvent } from '../../../src/testing/lambda-events.ts'
 import type { LocalQueueInfo } from '../../../src/testing/sqs/local-queue.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { proves } from '../../support/cases.ts'
@@ -204,7 +204,7 @@ describe('several local AWS at the same time', () => {
   })
 
   it('stop when their process is killed', async () => {
-    const module = new URL('../../../src/testing/local-aws.ts', import.meta.url).href
+    const module = new URL('../../../src/testing/kit/local-aws.ts', import.meta.url).href
     const script = `
       const { startLocalAws } = await import(${JSON.stringify(module)})
       const aws = await startLocalAws({ dynamoEndpoint: '' })

@@ -1,7 +1,7 @@
 import { createRelay } from '../../../src/relay/relay.ts'
 import type { StreamRecord } from '../../../src/relay/stream-record.ts'
 import { rowState } from '../../../src/table/row.ts'
-import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { type Item, keyOf } from '../stage/dynamo.ts'
 import type { Process } from '../stage/process.ts'
 import { REGION, silent } from '../stage/stage.ts'

@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { checkReading, type ReadingOptions, readMessage } from '../../../src/consumer/message.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/fake-event-bridge.ts'
-import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 
 const BOM = '\uFEFF'
 const cloudEvent = (data: string) => `{"specversion": "1.0", "id": "1", "source": "/s", "type": "t", "data": ${data}}`

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { proves } from '../../support/cases.ts'
 import { eventId } from '../../support/identity.ts'
 import { deadRow, keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'

@@ -4,7 +4,7 @@ import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
 import { giveBack, holdMessages, secondsUntil } from '../../../src/consumer/visibility.ts'
 import { beginInvocation } from '../../../src/handler/invocation.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
-import { sqsRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { testClock } from '../../support/clock.ts'
 
 const begin = (left: number, leaseSeconds?: number) => {

@@ -1,6 +1,6 @@
 import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createTurns } from '../../../src/outbox/turns.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { PublishOutcome } from '../../../src/relay/destinations.ts'
-import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { eventId } from '../../support/identity.ts'
 import { deadRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld, numbered, type RelayWorld } from '../../support/relay-world.ts'

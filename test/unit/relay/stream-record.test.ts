@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { readRecord } from '../../../src/relay/stream-record.ts'
-import { streamRecord } from '../../../src/testing/lambda/lambda-events.ts'
+import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { orderedRow, REGION, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
 
 const NOW = 1_700_000_000_000

@@ -1,6 +1,6 @@
 import { useRef } from 'preact/hooks'
 import { duration } from '../../../ops/words.ts'
-import type { Answers } from '../../api.ts'
+import type { Answers } from '../../views/api.ts'
 import { Time } from '../parts.tsx'
 import { totalsOf } from '../status.ts'
 

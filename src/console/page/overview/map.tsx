@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
-import type { Answers, MapConsumer, MapHandler, SystemMap } from '../../api.ts'
+import type { Answers, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'
 import { State, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'

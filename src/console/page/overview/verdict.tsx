@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
 import { count, duration } from '../../../ops/words.ts'
-import type { Answers } from '../../api.ts'
+import type { Answers } from '../../views/api.ts'
 import type { Cause, Screen } from '../../views/causes.ts'
 import { Command, eventAddress, Failure, Time } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'

@@ -4,7 +4,7 @@ import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import { deliveries, skippedTexts, unknownTexts, unrepairedTexts } from '../../../ops/verify/words.ts'
 import { duration } from '../../../ops/words.ts'
-import type { VerifyRun } from '../../verify-runs.ts'
+import type { VerifyRun } from '../../views/verify-runs.ts'
 import { eventAddress, Failure, Table, Time, Unchecked } from '../parts.tsx'
 import { Overtaken, Settle } from './settle.tsx'
 

@@ -4,7 +4,7 @@ import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publish
 import { createRelay } from '../../../../src/relay/relay.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { GRACE_MS } from '../../../../src/table/row.ts'
-import { streamRecord } from '../../../../src/testing/lambda/lambda-events.ts'
+import { streamRecord } from '../../../../src/testing/lambda-events.ts'
 import { deadAs } from '../../../support/operated.ts'
 import { REGION, unorderedRow } from '../../../support/outbox-rows.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'

@@ -9,7 +9,7 @@ import {
 import { createManualClock } from '../../../../src/testing/clocks.ts'
 import type { ServiceFault } from '../../../../src/testing/fake-client.ts'
 import { createFakeEventBridge, type FakeEventBridgeOptions } from '../../../../src/testing/fake-event-bridge.ts'
-import { sqsRecord } from '../../../../src/testing/lambda/lambda-events.ts'
+import { sqsRecord } from '../../../../src/testing/lambda-events.ts'
 import { proves } from '../../../support/cases.ts'
 
 const message = (n: number, more: Partial<OutgoingMessage> = {}): OutgoingMessage => ({

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { checkFilter, type FilterPattern, matchesFilter } from '../../../../src/testing/lambda/event-filter.ts'
-import { streamRecord } from '../../../../src/testing/lambda/lambda-events.ts'
+import { streamRecord } from '../../../../src/testing/lambda-events.ts'
 
 const record = streamRecord({
   newImage: { pk: { S: 'K#shop/order' }, sk: { S: '-' }, shard: { S: 'p#07' }, region: { S: 'eu-central-1' } },

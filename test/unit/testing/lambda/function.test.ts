@@ -7,7 +7,7 @@ import {
   type FunctionOptions,
   inProcess,
 } from '../../../../src/testing/lambda/function.ts'
-import type { LambdaContext, LambdaHandler, SqsEvent } from '../../../../src/testing/lambda/lambda-events.ts'
+import type { LambdaContext, LambdaHandler, SqsEvent } from '../../../../src/testing/lambda-events.ts'
 
 function setup(handler: LambdaHandler<object>, options: FunctionOptions = {}) {
   const clock = createManualClock()

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { createManualClock, scaledClock } from '../../../../src/testing/clocks.ts'
 import { createFunction, inProcess } from '../../../../src/testing/lambda/function.ts'
-import type { LambdaHandler, SqsEvent } from '../../../../src/testing/lambda/lambda-events.ts'
 import { createQueueSource, type QueueSettings } from '../../../../src/testing/lambda/queue-source.ts'
+import type { LambdaHandler, SqsEvent } from '../../../../src/testing/lambda-events.ts'
 import { createQueueRegistry } from '../../../../src/testing/sqs/local-queue.ts'
 import { waitFor } from '../../../../src/testing/wait.ts'
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { streamRecord } from '../../../../src/testing/lambda/lambda-events.ts'
 import { judgeQueueResponse } from '../../../../src/testing/lambda/queue-source.ts'
 import { judgeStreamResponse, nextStep } from '../../../../src/testing/lambda/stream-batches.ts'
+import { streamRecord } from '../../../../src/testing/lambda-events.ts'
 
 const batch = [8, 9, 10, 11].map((sequence) => streamRecord({ sequence }))
 const report = (...items: unknown[]) => ({ batchItemFailures: items.map((itemIdentifier) => ({ itemIdentifier })) })

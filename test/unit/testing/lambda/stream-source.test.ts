@@ -2,13 +2,13 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.ts'
 import { scaledClock } from '../../../../src/testing/clocks.ts'
 import { createFunction, inProcess } from '../../../../src/testing/lambda/function.ts'
-import type { LambdaHandler, StreamEvent, StreamRecord } from '../../../../src/testing/lambda/lambda-events.ts'
 import type { DiscardedRecords, StreamSettings } from '../../../../src/testing/lambda/stream-batches.ts'
 import {
   createStreamSource,
   type RawStreamRecord,
   type StreamSource,
 } from '../../../../src/testing/lambda/stream-source.ts'
+import type { LambdaHandler, StreamEvent, StreamRecord } from '../../../../src/testing/lambda-events.ts'
 import { waitFor, waitUntilIdle } from '../../../../src/testing/wait.ts'
 
 const SPEED = 200

@@ -1,11 +1,11 @@
 import { pathToFileURL } from 'node:url'
-import { given } from '../base/options.ts'
-import type { Thrown } from '../base/thrown.ts'
-import type { Committed } from '../handler/local-report.ts'
-import type { LedgerRow } from '../ledger/ledger-row.ts'
-import { stateOf } from '../ledger/state.ts'
-import { type NameInHandler, nameInHandler } from '../ops/state-names.ts'
-import { count } from '../ops/words.ts'
+import { given } from '../../base/options.ts'
+import type { Thrown } from '../../base/thrown.ts'
+import type { Committed } from '../../handler/local-report.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { stateOf } from '../../ledger/state.ts'
+import { type NameInHandler, nameInHandler } from '../../ops/state-names.ts'
+import { count } from '../../ops/words.ts'
 
 /** What happened to an event in a handler, and what follows. The terminal and the page use the same words. */
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {

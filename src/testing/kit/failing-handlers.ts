@@ -1,8 +1,8 @@
-import { readRows } from '../ledger/dynamo-reads.ts'
-import type { LedgerTable } from '../ledger/items.ts'
-import type { LedgerKey, LedgerRow } from '../ledger/ledger-row.ts'
-import { listOpen } from '../ledger/list-open.ts'
-import { stateOf } from '../ledger/state.ts'
+import { readRows } from '../../ledger/dynamo-reads.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
+import { listOpen } from '../../ledger/list-open.ts'
+import { stateOf } from '../../ledger/state.ts'
 
 /** Says which handlers keep events in their queues, with the last error of one event each. */
 export async function describeFailingHandlers(table: LedgerTable): Promise<readonly string[]> {

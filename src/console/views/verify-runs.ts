@@ -1,8 +1,8 @@
-import { checkOptions, given, inRange, invalidSetting } from '../base/options.ts'
-import type { ScanEstimate } from '../ops/store/scan.ts'
-import type { CheckedSystem } from '../ops/system.ts'
-import { AFTER_SECONDS } from '../ops/verify/check.ts'
-import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../ops/verify/verify.ts'
+import { checkOptions, given, inRange, invalidSetting } from '../../base/options.ts'
+import type { ScanEstimate } from '../../ops/store/scan.ts'
+import type { CheckedSystem } from '../../ops/system.ts'
+import { AFTER_SECONDS } from '../../ops/verify/check.ts'
+import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../../ops/verify/verify.ts'
 
 /** One call of `verify` that the page has asked for. Times are in ms since 1970. */
 export type VerifyRun = {

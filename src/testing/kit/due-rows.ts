@@ -1,9 +1,9 @@
 import { type DynamoDBClient, paginateScan } from '@aws-sdk/client-dynamodb'
-import type { Clock } from '../base/clock.ts'
-import { createRelay } from '../relay/relay.ts'
-import type { RelayOptions } from '../relay/run.ts'
-import { OUTBOX_TABLE } from '../table/definition.ts'
-import type { Source } from './wait.ts'
+import type { Clock } from '../../base/clock.ts'
+import { createRelay } from '../../relay/relay.ts'
+import type { RelayOptions } from '../../relay/run.ts'
+import { OUTBOX_TABLE } from '../../table/definition.ts'
+import type { Source } from '../wait.ts'
 
 /**
  * While a test waits in `idle`, this sends the rows that the sweeper would send within a minute. The stream does not give

@@ -1,8 +1,8 @@
-import { OutboxError } from '../base/errors.ts'
-import { invalidSetting } from '../base/options.ts'
-import type { Cancel, NewEvent } from '../event/event.ts'
-import { checkCancel } from '../event/validate.ts'
-import { snapshot, snapshotEvent } from './snapshot.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { invalidSetting } from '../../base/options.ts'
+import type { Cancel, NewEvent } from '../../event/event.ts'
+import { checkCancel } from '../../event/validate.ts'
+import { snapshot, snapshotEvent } from '../snapshot.ts'
 
 /** Collects the actions and events of one transaction. Nothing is written before the outermost `collect` ends. */
 export type Collector<Write> = {

@@ -1,11 +1,11 @@
-import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, RELAY } from '../deployment/deployed-settings.ts'
-import type { HintQueues } from '../relay/hints/hint.ts'
-import { createSqsHints } from '../relay/hints/sqs-hints.ts'
-import type { Connections, FunctionCode } from './lambda/connect-sources.ts'
-import type { LocalAwsConnection } from './lambda/connection.ts'
-import type { SqsEvent } from './lambda/lambda-events.ts'
-import { createQueue } from './sqs/local-queue.ts'
-import type { Source } from './wait.ts'
+import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, RELAY } from '../../deployment/deployed-settings.ts'
+import type { HintQueues } from '../../relay/hints/hint.ts'
+import { createSqsHints } from '../../relay/hints/sqs-hints.ts'
+import type { Connections, FunctionCode } from '../lambda/connect-sources.ts'
+import type { LocalAwsConnection } from '../lambda/connection.ts'
+import type { SqsEvent } from '../lambda-events.ts'
+import { createQueue } from '../sqs/local-queue.ts'
+import type { Source } from '../wait.ts'
 
 export type HintUrls = Readonly<Record<HintSetting, string>>
 

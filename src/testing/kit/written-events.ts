@@ -1,8 +1,8 @@
-import { readBody } from '../event/codec.ts'
-import type { Event } from '../event/event.ts'
-import { bodyOf } from '../table/read-row.ts'
-import { type LocalAwsConnection, streamArnOf } from './lambda/connection.ts'
-import { openStream } from './lambda/stream-source.ts'
+import { readBody } from '../../event/codec.ts'
+import type { Event } from '../../event/event.ts'
+import { bodyOf } from '../../table/read-row.ts'
+import { type LocalAwsConnection, streamArnOf } from '../lambda/connection.ts'
+import { openStream } from '../lambda/stream-source.ts'
 
 /** Reads the stream of the outbox table, because only the stream knows the order in which its rows were written. */
 export async function readWrittenEvents({

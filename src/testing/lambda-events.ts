@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { checkOptionsLeniently } from '../../base/lenient-options.ts'
-import { given } from '../../base/options.ts'
+import { checkOptionsLeniently } from '../base/lenient-options.ts'
+import { given } from '../base/options.ts'
 
 /**
  * The events that Lambda passes to functions. They are defined here, so that users do not need `@types/aws-lambda`.
