@@ -4,7 +4,8 @@ import { explainError } from './explain-error.ts'
 import { CONSUMER_SPEC, type FoundSystem, findSystem, type SystemOptions } from './find-system.ts'
 import { collect } from './flags.ts'
 import { EXIT, type ExitCode, type Io } from './io.ts'
-import { renderLeftAlone } from './target.ts'
+import { printReport, type Report, tell } from './report.ts'
+import { describeLeftAlone } from './target.ts'
 
 type About = { readonly name: string; readonly summary: string; readonly examples: readonly string[] }
 
@@ -12,7 +13,7 @@ type About = { readonly name: string; readonly summary: string; readonly example
 export function createCommand<Options extends object>(
   { name, summary, examples }: About,
   io: Io,
-  run: (options: Options, args: readonly string[]) => Promise<ExitCode>,
+  run: (options: Options, args: readonly string[]) => Promise<Report & { readonly systemFlags?: string }>,
 ): Command {
   const command = new Command(name)
     .summary(summary)
@@ -24,7 +25,13 @@ export function createCommand<Options extends object>(
       .slice(0, -2)
       .flat()
       .filter((arg): arg is string => typeof arg === 'string')
-    io.finish(await guarded(io, () => run(command.opts<Options>(), args)))
+    const options = command.opts<Options & { readonly json?: boolean }>()
+    const work = async (): Promise<ExitCode> => {
+      const { systemFlags = '', ...report } = await run(options, args)
+      printReport(io, report, { ...options, systemFlags })
+      return report.ok ? EXIT.ok : EXIT.incomplete
+    }
+    io.finish(await guarded(io, work))
   })
 }
 
@@ -41,7 +48,7 @@ type Run<Options> = (
     readonly args: readonly string[]
     readonly io: Io
   },
-) => Promise<ExitCode>
+) => Promise<Report>
 
 type AboutSystem<Options> = About & {
   /** Whether it changes data, or shows what it would change. Then it gets only consumers that are tied to the outbox. */
@@ -54,13 +61,14 @@ export function systemCommand<Options extends object>(
   io: Io,
   run: Run<Options>,
 ): Command {
-  const work = async (options: Options & CommonOptions, args: readonly string[]): Promise<ExitCode> => {
+  const work = async (options: Options & CommonOptions, args: readonly string[]) => {
     const found = await findSystem(options, io, changes === true || changes?.(options) ? 'change' : 'read')
-    return run({ ...found, options, args, io }).catch((error: unknown) => {
+    const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
       // A missing consumer may be the cause.
-      io.err(renderLeftAlone(found.target, io.columns))
+      tell(io, describeLeftAlone(found.target))
       throw error
     })
+    return { ...report, systemFlags: found.systemFlags }
   }
   return createCommand(about, io, work)
     .option('--json', JSON_HELP)

@@ -5,8 +5,8 @@ import { readSystemParameters } from '../../functions/runtime/system-parameters.
 import { given } from '../base/options.ts'
 import { type DeployedOutbox, readDeployedOutboxes } from '../deployment/deployed-names.ts'
 import { CONSUMERS_VARIABLE } from '../deployment/settings.ts'
+import { asFlags } from '../ops/command-line.ts'
 import { covers, type OutboxSystem } from '../ops/system.ts'
-import { shellWord } from '../ops/words.ts'
 import { withTimeout } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
 import { askCloudWatch } from './oldest-message.ts'
@@ -25,16 +25,20 @@ export type SystemOptions = {
   readonly workerSource?: readonly string[]
 }
 
-/** The end of a command that is printed to be copied, so that it goes to the same outbox. */
-export function sameSystem({ system, region, withConsumer }: SystemOptions): string {
-  return asFlags({ system, region, 'with-consumer': withConsumer })
-}
-
-/** Options as text that a shell reads back, each with a space in front. */
-export function asFlags(values: Readonly<Record<string, string | readonly string[] | undefined>>): string {
-  return Object.entries(values)
-    .flatMap(([name, value = []]) => [value].flat().map((one) => ` --${name} ${shellWord(one)}`))
-    .join('')
+/** Every flag that says which system is meant. */
+export function systemFlagsOf(options: SystemOptions): string {
+  const { system, region, outboxTable, consumer, relay, sweeper } = options
+  return asFlags({
+    system,
+    region,
+    'with-consumer': options.withConsumer,
+    'outbox-table': outboxTable,
+    consumer,
+    relay,
+    sweeper,
+    'worker-source': options.workerSource ?? options.pullSource,
+    'ledger-table': options.ledgerTable,
+  })
 }
 
 export type FoundSystem = {
@@ -44,6 +48,8 @@ export type FoundSystem = {
   readonly target: Target
   /** Whether it was found in SSM, so that `--system` can name it. */
   readonly isListed: boolean
+  /** What a printed command needs to go to the same system. */
+  readonly systemFlags: string
 }
 
 type DeployedConsumer = DeployedOutbox['consumers'][number]
@@ -98,7 +104,13 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     })),
   }
   const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
-  return { system: { dynamo, sqs, consumers, ...optional }, entry, target, isListed: byName === undefined }
+  return {
+    system: { dynamo, sqs, consumers, ...optional },
+    entry,
+    target,
+    isListed: byName === undefined,
+    systemFlags: systemFlagsOf(options),
+  }
 }
 
 /** The consumers that may belong to another outbox, and that `--with-consumer` does not name. */

@@ -32,12 +32,6 @@ export const EXIT = {
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT]
 
-/** Prints one line. Escapes all control characters, because a terminal would execute them. */
-export function printJson(io: Io, value: unknown): void {
-  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
-  io.out(`${JSON.stringify(value).replace(/\p{Cc}/gu, escaped)}\n`)
-}
-
 /** An error in the user's input. The command prints it as one line and ends with exit code 2. */
 export function usageError(message: string): Error {
   return Object.assign(new Error(message), { name: 'UsageError' })

@@ -11,9 +11,10 @@ import { pauseText } from '../ops/status/concerns.ts'
 import { type HandlerProgress, progressText, withoutRow } from '../ops/wiring/owed.ts'
 import { count, shellWord, time } from '../ops/words.ts'
 import { rowNames } from '../table/row.ts'
-import { type Field, renderFields, renderLines, renderUnchecked } from './render.ts'
+import type { Field } from './render.ts'
+import { type Block, exact, fields, notChecked } from './report.ts'
 
-export function renderEvent(view: EventView, width: number): string {
+export function describeEvent(view: EventView): Block {
   const { id, row, event, body, handlers, deadLetters, chain, owedBy, waitsBehind = [], pauses = [] } = view
   const { source, key, group, sequence, type }: Names = event ?? { ...(row && rowNames(row)) }
   const head: readonly Field[] = [
@@ -32,19 +33,19 @@ export function renderEvent(view: EventView, width: number): string {
   const unexplained = deadLetters.filter(
     ({ handler }) => !handlers.some(({ name, status }) => name === handler && status !== 'done'),
   )
-  const parts = [
+  const parts: readonly Block[] = [
     ...[
       head,
       ...handlers.map(handlerFields),
       ...withoutRow(view).map(missingFields),
       ...unexplained.map(letterFields),
-    ].map((fields) => renderFields(fields, width)),
-    isUnseen ? 'No known handler has started it.\n' : '',
-    chain === undefined ? '' : renderChain(chain, id, width),
-    renderUnchecked(view, width),
-    body === undefined ? '' : `${body}\n`,
+    ].map(fields),
+    isUnseen && 'No known handler has started it.',
+    chain && describeChain(chain, id),
+    view.unchecked?.length && notChecked(view),
+    body !== undefined && exact(body),
   ]
-  return parts.filter(Boolean).join('\n')
+  return parts.filter(Boolean).map((part, n) => [n > 0 && exact(''), part])
 }
 
 /** For example `order.placed shop order/17`. What follows the type names the event in a command. */
@@ -147,15 +148,15 @@ function actText({ at, by, reason }: HistoryEntry): string {
 /** Deeper events show their depth as a number. */
 const MAX_INDENT = 6
 
-function renderChain({ events, page, more, earlier }: Chain, own: string, width: number): string {
+function describeChain({ events, page, more, earlier }: Chain, own: string): Block {
   const base = Math.min(...events.map(({ depth }) => depth))
-  const renderOne = (event: ChainEvent): string => {
+  const describeOne = (event: ChainEvent): Block => {
     const { id, depth, handlers, state, forgotten } = event
     const indent = '  '.repeat(Math.min(depth - base, MAX_INDENT))
     const marks = [depth > MAX_INDENT && `depth ${depth}`, id === own && 'this event', forgotten && 'forgotten'].filter(
       Boolean,
     )
-    const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}\n`
+    const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}`
     const missing = withoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
     const isUnseen = handlers.length + missing.length === 0
     const where =
@@ -167,24 +168,19 @@ function renderChain({ events, page, more, earlier }: Chain, own: string, width:
       ],
     )
     const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''
-    return `${title}${indent}  ${shellWord(id)}${where}${unseen}\n${renderFields([...states, ...missing], width)}`
+    return [exact(title), exact(`${indent}  ${shellWord(id)}${where}${unseen}`), fields([...states, ...missing])]
   }
   const troubled = events.filter(
     ({ state, handlers }) =>
       state === 'dead' || handlers.some(({ status }) => status === 'failed' || status === 'dead'),
   )
   return [
-    `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:\n`,
-    earlier === undefined || page > 1 ? '' : `Caused by ${shellWord(earlier)}\n`,
-    ...events.map(renderOne),
-    renderLines(
-      [
-        events.length === 0 && 'The chain ends before this page.',
-        troubled.length > 0 &&
-          `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead.`,
-        more && `There are more events. Add --page ${page + 1}.`,
-      ],
-      width,
-    ),
-  ].join('')
+    `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,
+    earlier !== undefined && page === 1 && exact(`Caused by ${shellWord(earlier)}`),
+    events.map(describeOne),
+    events.length === 0 && 'The chain ends before this page.',
+    troubled.length > 0 &&
+      `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead.`,
+    more && `There are more events. Add --page ${page + 1}.`,
+  ]
 }

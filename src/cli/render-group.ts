@@ -1,7 +1,8 @@
 import type { GroupEvent, GroupView } from '../ops/show/show-group.ts'
 import { progressText } from '../ops/wiring/owed.ts'
 import { count, groupText, shellWord, time } from '../ops/words.ts'
-import { type Field, renderEntries, renderFields, renderLines, renderUnchecked } from './render.ts'
+import { type Field, renderEntries, renderFields } from './render.ts'
+import { type Block, exact, notChecked, toPaste } from './report.ts'
 
 const EXPIRY =
   'Relayed rows expire, by default after 7 days. Then only events that have failed are listed, unless you add --scan.'
@@ -14,13 +15,14 @@ type Page = {
   readonly next: string | undefined
 }
 
-export function renderGroup(view: GroupView, { isFirst, next }: Page, width: number): string {
+export function describeGroup(view: GroupView, { isFirst, next }: Page): Block {
   const { events } = view
-  const entries = events.map((event) => ({
-    cells: [String(event.sequence), shellWord(event.id), event.state],
-    text: aboutText(event),
-    exact: handlersText(event, width - FRAME),
-  }))
+  const listed = (width: number) =>
+    events.map((event) => ({
+      cells: [String(event.sequence), shellWord(event.id), event.state],
+      text: aboutText(event),
+      exact: handlersText(event, width - FRAME),
+    }))
   const owed = events.filter(({ owedBy }) => owedBy.length > 0).length
   const where = isFirst && next === undefined ? '' : ' on this page'
   const summary =
@@ -28,12 +30,13 @@ export function renderGroup(view: GroupView, { isFirst, next }: Page, width: num
       ? emptyText(view, isFirst)
       : `${count(events.length, 'event')} of ${groupText(view)}${where}.${owed === 0 ? '' : ` Handlers still owe ${owed.toLocaleString('en')}.`}`
   return [
-    renderEntries(['sequence', 'event', 'state'], entries, width),
-    ...events.map(({ sequence, body }) => (body === undefined ? '' : `${sequence} ${body}\n`)),
-    renderLines([summary, isFirst && EXPIRY], width),
-    renderUnchecked(view, width),
-    next === undefined ? '' : `There are more. Next page:\n  ${next}\n`,
-  ].join('')
+    ({ width }) => renderEntries(['sequence', 'event', 'state'], listed(width), width),
+    events.map(({ sequence, body }) => body !== undefined && exact(`${sequence} ${body}`)),
+    summary,
+    isFirst && EXPIRY,
+    notChecked(view),
+    next !== undefined && ['There are more. Next page:', toPaste(next)],
+  ]
 }
 
 function emptyText(view: GroupView, isFirst: boolean): string {

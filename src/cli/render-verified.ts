@@ -3,7 +3,7 @@ import { MOST_EVENTS, MOST_GROUPS, type OvertakenGroup, type UnaccountedEvent } 
 import type { VerifyResult } from '../ops/verify/verify.ts'
 import { deliveries, restoreCommand, skippedTexts, unknownTexts, unrepairedTexts } from '../ops/verify/words.ts'
 import { count, duration } from '../ops/words.ts'
-import { renderLines, renderTable, renderUnchecked } from './render.ts'
+import { type Block, exact, notChecked, table, toPaste } from './report.ts'
 
 type Asked = {
   readonly action: 'repair' | 'accept' | undefined
@@ -15,32 +15,29 @@ type Asked = {
 
 const MOST_LISTED = 50
 
-export function renderVerified(result: VerifyResult, asked: Asked, width: number): string {
+export function describeVerified(result: VerifyResult, asked: Asked): Block {
   const { unaccounted, events, noted, notes = [] } = result
   return [
-    renderEvents(noted?.events ?? events, noted?.count ?? unaccounted, width),
-    renderLines(countLines(result, asked), width),
-    renderLines(
-      notes.map((note) => `Note: ${note}`),
-      width,
-    ),
-    renderUnchecked(result, width),
-    renderLines(verdictLines(result, asked), width),
-    asked.action === 'repair' ? renderOvertaken(result.overtaken ?? [], asked, width) : '',
-  ].join('')
+    describeEvents(noted?.events ?? events, noted?.count ?? unaccounted),
+    countLines(result, asked),
+    notes.map((note) => `Note: ${note}`),
+    notChecked(result),
+    verdictLines(result, asked),
+    asked.action === 'repair' && describeOvertaken(result.overtaken ?? [], asked),
+  ]
 }
 
-function renderEvents(events: readonly UnaccountedEvent[], all: number, width: number): string {
+function describeEvents(events: readonly UnaccountedEvent[], all: number): Block {
   if (events.length === 0) return ''
   const columns = [{ head: 'event' }, { head: 'consumer' }, { head: 'owed by', wide: true as const }]
   const rows = events
     .slice(0, MOST_LISTED)
     .map(({ id, consumer, handlers }) => [id, consumer, handlers.join(', ') || '?'])
-  const more = `… and ${(all - rows.length).toLocaleString('en')} more (--json lists ${all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'})\n`
-  return renderTable(columns, rows, width) + (all > rows.length ? more : '')
+  const more = `… and ${(all - rows.length).toLocaleString('en')} more (--json lists ${all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'})`
+  return [table(columns, rows), all > rows.length && exact(more)]
 }
 
-function countLines(result: VerifyResult, { afterSeconds }: Asked): readonly (string | false)[] {
+function countLines(result: VerifyResult, { afterSeconds }: Asked): Block {
   const { checked, unaccounted, waiting, accepted = 0 } = result
   const young = afterSeconds === 0 ? '' : `sent in the last ${duration(afterSeconds * 1000)}, `
   return [
@@ -53,7 +50,7 @@ function countLines(result: VerifyResult, { afterSeconds }: Asked): readonly (st
   ]
 }
 
-function verdictLines(result: VerifyResult, { action, afterSeconds, command }: Asked): readonly (string | false)[] {
+function verdictLines(result: VerifyResult, { action, afterSeconds, command }: Asked): Block {
   const { ok, unaccounted, waiting, unknown, repaired, noted } = result
   const isCut = (noted?.count ?? unaccounted) > MOST_EVENTS && action !== undefined
   const cut = isCut && 'The numbers for each handler below cover only the first 1,000.'
@@ -81,10 +78,9 @@ function verdictLines(result: VerifyResult, { action, afterSeconds, command }: A
   return [doubt, next[action ?? 'none'], cut, young]
 }
 
-/** The commands are not wrapped, so that you can copy them. */
-function renderOvertaken(groups: readonly OvertakenGroup[], { yes }: Asked, width: number): string {
+function describeOvertaken(groups: readonly OvertakenGroup[], { yes }: Asked): Block {
   if (groups.length === 0) return ''
   const which = groups.length < MOST_GROUPS ? count(groups.length, 'group') : `${MOST_GROUPS} or more groups`
   const warning = `! In ${which}, later events ${yes ? 'run' : 'would run'} before the repaired ones. If a handler keeps only the latest state, restore it after the repair:`
-  return renderLines([warning], width) + groups.map((group) => `  dynamodb-outbox ${restoreCommand(group)}\n`).join('')
+  return [warning, groups.map((group) => toPaste(restoreCommand(group)))]
 }

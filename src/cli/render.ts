@@ -1,7 +1,6 @@
 import Table from 'cli-table3'
 import { pagesOf } from '../base/pages.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
-import type { MaybeUnchecked } from '../ops/unchecked.ts'
 import { scanText } from '../ops/words.ts'
 import type { Io } from './io.ts'
 
@@ -15,33 +14,6 @@ export function wrap(text: string, width: number): string {
     else lines.push(word)
   }
   return lines.join('\n')
-}
-
-/** Prints each text as a paragraph. */
-export function renderLines(lines: readonly (string | false | undefined)[], width: number): string {
-  return lines.map((line) => (line ? `${wrap(line, width)}\n` : '')).join('')
-}
-
-export function renderUnchecked({ unchecked = [] }: MaybeUnchecked, width: number): string {
-  return renderLines(
-    unchecked.map((what) => `Not checked: ${what}.`),
-    width,
-  )
-}
-
-export function renderNext(next: string | undefined): string {
-  return next === undefined ? '' : `There are more. For the next page, add:\n  --after ${next}\n`
-}
-
-/** Prints the beginning of a long list. */
-export function renderFirst<Item>(
-  items: readonly Item[],
-  render: (first: readonly Item[]) => string,
-  most = 50,
-): string {
-  return (
-    render(items.slice(0, most)) + (items.length > most ? `… and ${items.length - most} more (--json lists all)\n` : '')
-  )
 }
 
 /** A field without a value is left out. An `exact` value is not wrapped, so that you can copy it. */
@@ -61,7 +33,7 @@ export function createTable(head: readonly string[], options: Table.TableConstru
   return new Table({ head: [...head], style: { head: [], border: [] }, ...options })
 }
 
-type Column = {
+export type Column = {
   readonly head: string
   /** Wraps if the table is too wide. Only one column can do this. */
   readonly wide?: true
@@ -88,7 +60,7 @@ export function renderTable(columns: readonly Column[], rows: readonly Row[], wi
 }
 
 /** `exact` follows the text, and is not wrapped. */
-type TextEntry = { readonly cells: Row; readonly text: string; readonly exact?: string }
+export type TextEntry = { readonly cells: Row; readonly text: string; readonly exact?: string }
 
 /** The time that cli-table3 needs grows faster than a table. */
 const ENTRIES_PER_TABLE = 100

@@ -2,7 +2,6 @@ import type { Command } from 'commander'
 import { shellWord } from '../ops/words.ts'
 import { withoutLineEnd } from './flags.ts'
 import type { Io } from './io.ts'
-import { renderLines } from './render.ts'
 
 /* Flags that select events, if they are repeated or have a comma. `collect` reads one that takes several values. */
 
@@ -52,10 +51,4 @@ export function unmatchedIn<Item>(
   return values.filter(
     (value) => (values.length > 1 || value.includes(',')) && !items.some((item) => fits(item, value)),
   )
-}
-
-/** With `--json`, standard output has only the document. */
-export function printHints(io: Io, { json }: { readonly json?: boolean }, hints: readonly string[]): void {
-  const print = json ? io.err : io.out
-  if (hints.length > 0) print(renderLines(hints, io.columns))
 }

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import type { Command } from 'commander'
-import { EXIT, type ExitCode, type Io, printJson, usageError } from './io.ts'
+import { type Io, usageError } from './io.ts'
+import { exact, printReport, type Report } from './report.ts'
 
 /** The built page. The build puts it beside this command. */
 export const PAGE = new URL('./console/', import.meta.url)
@@ -27,14 +28,13 @@ export function refusePort(error: unknown): never {
 type Running = { readonly url: (path?: string) => string; readonly stop: () => Promise<void> }
 type Shown = { readonly io: Io; readonly options: ServeFlags; readonly path: string }
 
-export async function untilInterrupted({ url, stop }: Running, { io, options, path }: Shown): Promise<ExitCode> {
+export async function untilInterrupted({ url, stop }: Running, { io, options, path }: Shown): Promise<Report> {
   const address = url(path)
-  if (options.json) printJson(io, { url: address })
-  else io.out(`${address}\nPress Ctrl-C to stop.\n`)
+  printReport(io, { json: { url: address }, text: exact(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)
   if (options.open && io.isTerminal) openBrowser(address)
   if (!io.signal.aborted) await new Promise((resolve) => io.signal.addEventListener('abort', resolve, { once: true }))
   await stop()
-  return EXIT.ok
+  return { ok: true }
 }
 
 const OPENERS: Readonly<Record<string, readonly string[]>> = {

@@ -2,7 +2,7 @@ import { given } from '../base/options.ts'
 import { nameInCounts } from '../ops/state-names.ts'
 import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
-import { renderLines } from './render.ts'
+import { type Block, exact, indented, tell } from './report.ts'
 
 /** What a command that changes data acts on. */
 export type Target = {
@@ -35,10 +35,10 @@ export function createTally(): Tally {
 
 /** Names the system before a change that may take long, so that you can still press Ctrl-C. */
 export function announce(io: Io, { system, region }: Target): void {
-  io.err(renderLines([`Working on ${system} in ${region} …`], io.columns))
+  tell(io, `Working on ${system} in ${region} …`)
 }
 
-export function renderTarget(target: Target, tally: Tally, width: number): string {
+export function describeTarget(target: Target, tally: Tally): Block {
   const named = createTally()
   for (const [handler, states] of Object.entries(tally.counts()))
     for (const [state, events] of Object.entries(states)) named.add(handler, nameInCounts(handler, state), events)
@@ -46,18 +46,15 @@ export function renderTarget(target: Target, tally: Tally, width: number): strin
     const counts = Object.entries(states).map(([state, events]) => `${events.toLocaleString('en')} ${state}`)
     return `${handler}: ${counts.join(', ')}`
   })
-  return (
-    renderLines([`System: ${target.system}. Region: ${target.region}.`], width) +
-    renderLines(handlers, width - 2).replace(/^(?=.)/gm, '  ') +
-    renderLeftAlone(target, width)
-  )
+  return [`System: ${target.system}. Region: ${target.region}.`, indented(handlers), describeLeftAlone(target)]
 }
 
 /** The flag is not wrapped, so that you can copy it. */
-export function renderLeftAlone({ leftAlone }: Target, width: number): string {
-  const render = ({ name, flag }: Target['leftAlone'][number]): string =>
-    `${renderLines([`! Consumer ${name} is left alone: it may belong to another outbox. To include it, add:`], width)}  ${flag}\n`
-  return leftAlone.map(render).join('')
+export function describeLeftAlone({ leftAlone }: Target): Block {
+  return leftAlone.map(({ name, flag }) => [
+    `! Consumer ${name} is left alone: it may belong to another outbox. To include it, add:`,
+    exact(`  ${flag}`),
+  ])
 }
 
 /** A result for `--json`. Scripts look at `unchecked`, so that also names the consumers that were left alone. */

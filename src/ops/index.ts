@@ -25,7 +25,6 @@ export {
   type Watch,
 } from '../deprecated/ops.ts'
 export type { HandlerState } from '../ledger/handlings.ts'
-export type { Concern } from './concern.ts'
 export {
   type DeadGroup,
   type DeadLetters,
@@ -56,6 +55,7 @@ export { type ForgetOptions, type ForgetReport, forget, type GroupRef } from './
 export type { Remnant } from './forget/remains.ts'
 export type { DeadItem } from './letters/dead-item.ts'
 export type { HeldGroup } from './letters/stored-letters.ts'
+export type { Concern } from './notice.ts'
 export {
   type PauseOptions,
   type PauseReport,

@@ -3,7 +3,7 @@ import { systemCommand } from '../command.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { addEventName, type NameFlags, parseEventName } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
-import { asFlags } from '../find-system.ts'
+import { systemFlagsOf } from '../find-system.ts'
 import type { Io } from '../io.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
@@ -17,21 +17,12 @@ export function consoleCommand(io: Io): Command {
     io,
     async ({ system, entry, isListed, options, args }) => {
       const { serveConsole } = await import('../../console/serve.ts')
-      const { withConsumer, outboxTable, consumer, workerSource, ledgerTable, region } = options
       const shown = {
         system,
         about: {
           mode: 'console',
           title: entry.name,
-          options: asFlags({
-            system: isListed ? entry.name : undefined,
-            'with-consumer': withConsumer,
-            'outbox-table': outboxTable,
-            consumer,
-            'worker-source': workerSource,
-            'ledger-table': ledgerTable,
-            region,
-          }),
+          options: systemFlagsOf({ ...options, ...(isListed && { system: entry.name }) }),
         },
         page: PAGE,
         explain: explainError,

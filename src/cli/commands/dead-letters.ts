@@ -8,11 +8,10 @@ import { nameInListing } from '../../ops/state-names.ts'
 import { holdText } from '../../ops/status/concerns.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
-import { sameSystem } from '../find-system.ts'
 import { collect, wholeNumber } from '../flags.ts'
-import { EXIT, type Io, printJson, showProgress } from '../io.ts'
-import { renderEntries, renderFirst, renderLines, renderNext, renderUnchecked } from '../render.ts'
-import { type Lists, onlyOnce, printHints, unmatchedHints, unmatchedIn } from '../selections.ts'
+import { type Io, showProgress } from '../io.ts'
+import { type Block, entries, firstOf, nextPage, notChecked, toPaste } from '../report.ts'
+import { type Lists, onlyOnce, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 export type FilterFlags = Omit<Selection, 'ids' | 'all'>
 
@@ -39,15 +38,12 @@ export function deadLettersCommand(io: Io): Command {
       },
     }).finally(progress.end)
     const { items, ...rest } = found
-    if (options.json) printJson(io, each ? found : { ...rest, total: items.length })
-    else
-      io.out(
-        (each ? renderEach : renderGroups)(found, io.columns) +
-          renderSummary(found, { each, seen, flags: sameSystem(options) }, io.columns),
-      )
-    if ((found.next ?? after ?? found.aborted) === undefined)
-      printHints(io, options, filterHints(options, items, 'repeat'))
-    return items.length + found.hidden === 0 ? EXIT.ok : EXIT.incomplete
+    return {
+      json: each ? found : { ...rest, total: items.length },
+      text: [each ? describeEach(found) : describeGroups(found), describeSummary(found, { each, seen })],
+      hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
+      ok: items.length + found.hidden === 0,
+    }
   })
   return addFilter(command.option('--each', 'show each dead letter, not only each cause'))
     .option('--limit <number>', 'show a page of so many dead letters')
@@ -81,31 +77,29 @@ export function filterOf({ handler, failure, source, group }: FilterFlags): Filt
   return given({ handler, failure, source, group })
 }
 
-function renderGroups({ groups }: DeadLetters, width: number): string {
-  const entries = groups.map(({ handler, failure, count: amount, firstSince, example }) => ({
+function describeGroups({ groups }: DeadLetters): Block {
+  const lines = groups.map(({ handler, failure, count: amount, firstSince, example }) => ({
     cells: [String(amount), handler, time(firstSince)],
     text: failure,
     exact: `example: ${shellWord(example)}`,
   }))
-  return renderEntries(['count', 'handler', 'first seen'], entries, width)
+  return entries(['count', 'handler', 'first seen'], lines)
 }
 
-function renderEach({ items }: DeadLetters, width: number): string {
-  const entries = items
+function describeEach({ items }: DeadLetters): Block {
+  const lines = items
     .toSorted((a, b) => a.since - b.since)
     .map((item) => ({
       cells: [shellWord(item.id), time(item.since), nameInListing(item)],
       text: `${item.handler}: ${item.reason}`,
     }))
-  return renderEntries(['event', 'since', 'state'], entries, width)
+  return entries(['event', 'since', 'state'], lines)
 }
 
 export const SEE_ALL = '`dead-letters` without a selection shows the names and causes of all.'
 
 /** `seen` also counts dead letters that were not selected. */
-type Listed = { readonly each: boolean; readonly seen: number; readonly flags: string }
-
-function renderSummary(found: DeadLetters, { each, seen, flags }: Listed, width: number): string {
+function describeSummary(found: DeadLetters, { each, seen }: { readonly each: boolean; readonly seen: number }): Block {
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
   const parked = items.filter(({ state }) => state === 'parked').length
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
@@ -117,33 +111,20 @@ function renderSummary(found: DeadLetters, { each, seen, flags }: Listed, width:
   const none = hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : nothing
   const some = `${count(items.length - parked, 'dead letter')} with ${count(groups.length, 'cause')}${parked > 0 ? `, and ${count(parked, 'parked event')}` : ''}.`
   return [
-    renderLines(
-      [
-        items.length === 0 ? none : some,
-        retried > 0 && `${count(retried, 'is', 'are')} being tried again.`,
-        redriven > 0 && `${count(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
-      ],
-      width,
-    ),
-    renderFirst(holds, (first) =>
-      renderLines(
-        first.map((hold) => `! ${holdText(hold)}`),
-        width,
-      ),
-    ),
-    renderLines(queueNotes(found), width),
-    !each && seen === 0 && found.leftover ? `Next: dynamodb-outbox redrive --all --yes${flags}\n` : '',
-    renderUnchecked(found, width),
-    renderNext(next),
-    each || groups.length === 0 ? '' : `Next: dynamodb-outbox show <example>${flags}\n`,
-  ].join('')
+    items.length === 0 ? none : some,
+    retried > 0 && `${count(retried, 'is', 'are')} being tried again.`,
+    redriven > 0 && `${count(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
+    firstOf(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
+    queueNotes(found),
+    !each && seen === 0 && found.leftover && toPaste('redrive --all --yes', 'Next: '),
+    notChecked(found),
+    nextPage(next),
+    !each && groups.length > 0 && toPaste('show <example>', 'Next: '),
+  ]
 }
 
 /** What the dead-letter queues have besides the copies of listed dead letters. */
-export function queueNotes({
-  hidden,
-  leftover = 0,
-}: Pick<DeadLetters, 'hidden' | 'leftover'>): readonly (string | false)[] {
+export function queueNotes({ hidden, leftover = 0 }: Pick<DeadLetters, 'hidden' | 'leftover'>): Block {
   return [
     hidden > 0 &&
       `! ${count(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten of each group, and none that somebody else is reading. Resolve those in front, or try again in 2 minutes.`,

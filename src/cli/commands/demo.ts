@@ -2,8 +2,9 @@ import type { Command } from 'commander'
 import { count } from '../../ops/words.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import type { DemoFigures } from '../demo/run-demo.ts'
-import { EXIT, type Io, printJson, usageError } from '../io.ts'
+import { type Io, usageError } from '../io.ts'
 import { createTable } from '../render.ts'
+import { exact } from '../report.ts'
 
 type Options = { readonly orders: string; readonly seed: string; readonly json?: boolean }
 
@@ -22,14 +23,12 @@ export function demoCommand(io: Io): Command {
     // Other commands start faster without the shop.
     const { runDemo } = await import('../demo/run-demo.ts')
     const figures = await runDemo({ orders, seed, signal: io.signal, say: (text) => io.err(`${text}\n`) })
-    if (figures === undefined) return EXIT.interrupted
+    if (figures === undefined) return { ok: false }
     const passed = figures.orders === orders && isWhole(figures)
     const verdict = passed
       ? `All ${count(figures.events, 'event')} took effect exactly once, in the order of each customer.`
       : `FAILED: the figures above are not as they should be. To repeat this run: --seed ${seed} --orders ${orders}`
-    if (options.json) printJson(io, figures)
-    else io.out(`${renderFigures(figures)}\n${verdict}\n`)
-    return passed ? EXIT.ok : EXIT.incomplete
+    return { json: figures, text: [exact(renderFigures(figures)), exact(verdict)], ok: passed }
   })
     .option('--orders <number>', 'how many orders to place, 10–20000', '300')
     .option('--seed <number>', 'chooses the orders and the faults', '1')

@@ -11,10 +11,10 @@ import { count } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
-import { mixNotes, renderVersions } from '../doctor/render-versions.ts'
-import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { renderLines, wrap } from '../render.ts'
-import { createTally, renderTarget, withTarget } from '../target.ts'
+import { describeVersions, mixNotes } from '../doctor/render-versions.ts'
+import { type Io, usageError } from '../io.ts'
+import { type Block, exact, fields, tell } from '../report.ts'
+import { createTally, describeTarget, withTarget } from '../target.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean; readonly strict?: boolean }
 
@@ -33,32 +33,33 @@ export function doctorCommand(io: Io): Command {
       const check = async (): Promise<readonly Finding[]> => checkDeployment(await readDeployment(system, entry))
       const deployment = await readDeployment(system, entry)
       const advice = upgradeAdvice(deployment.outboxTable)
-      if (advice !== undefined) io.err(`${wrap(advice, io.columns)}\n`)
+      tell(io, advice)
       const findings = checkDeployment(deployment)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
       const notes = [...routes.notes, ...mixNotes(versions)]
-      io.err(renderLines([describeScope(entry), routes.skipped], io.columns))
+      tell(io, [describeScope(entry), routes.skipped])
       const result = {
         findings,
         fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })),
         versions,
         ...(notes.length > 0 && { notes }),
       }
-      if (options.json) printJson(io, options.fix ? withTarget(result, target, createTally()) : result)
-      else
-        io.out(
-          (options.fix ? renderTarget(target, createTally(), io.columns) : '') +
-            renderVersions(versions, checked.clock.now(), io.columns) +
-            renderFindings(findings, io.columns) +
-            renderFixes(fixes, io.columns) +
-            nextStep(findings, options, io.columns) +
-            renderLines(notes, io.columns),
-        )
       const fixed = fixes.filter(({ outcome }) => outcome === 'fixed').map(({ finding }) => finding)
       const open = findings.filter((finding) => !fixed.includes(finding))
-      return open.every((finding) => finding.advice && !options.strict) ? EXIT.ok : EXIT.incomplete
+      return {
+        json: options.fix ? withTarget(result, target, createTally()) : result,
+        text: [
+          options.fix && describeTarget(target, createTally()),
+          describeVersions(versions, checked.clock.now()),
+          findings.length === 0 ? 'No problems found.' : findings.map(describeFinding),
+          fixes.map(describeFix),
+          nextStep(findings, options),
+          notes,
+        ],
+        ok: open.every((finding) => finding.advice && !options.strict),
+      }
     },
   )
     .option('--strict', 'exit with 1 for advice too')
@@ -72,37 +73,25 @@ function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
   return `Looked at ${outbox} and ${count(consumers.length, 'consumer')}. \`doctor\` does not check IAM roles, key policies and event buses.`
 }
 
-function renderFindings(findings: readonly Finding[], width: number): string {
-  if (findings.length === 0) return 'No problems found.\n'
-  return findings.map((finding) => `${renderFinding(finding, width)}\n`).join('')
-}
-
-function renderFinding(finding: Finding, width: number): string {
-  const { severity, advice, resource, wrong, effect, property, command, fix } = finding
-  const lines: [string, string][] = [
-    ['effect', effect],
-    ['in CDK', property],
-    ['fix', fix === undefined ? command : `doctor --fix --yes, or: ${command}`],
+function describeFinding({ severity, advice, resource, wrong, effect, property, command, fix }: Finding): Block {
+  return [
+    `${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${advice ? ' (advice)' : ''}`,
+    fields([
+      ['  effect', effect],
+      ['  in CDK ', property],
+      ['  fix', fix === undefined ? command : `doctor --fix --yes, or: ${command}`],
+    ]),
+    exact(''),
   ]
-  const indent = (name: string, text: string): string =>
-    wrap(text, width - 11)
-      .split('\n')
-      .map((line, n) => `  ${(n === 0 ? name : '').padEnd(8)} ${line}\n`)
-      .join('')
-  const head = wrap(`${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${advice ? ' (advice)' : ''}`, width)
-  return `${head}\n${lines.map(([name, text]) => indent(name, text)).join('')}`
 }
 
-function renderFixes(fixes: readonly AppliedFix[], width: number): string {
-  const lines = fixes.map(({ finding: { resource, wrong }, outcome, reason }) => {
-    if (outcome === 'fixed') return `fixed: ${resource} ${wrong}`
-    if (outcome === 'refused') return `not fixed (${reason}): ${resource} ${wrong}. Use the command above.`
-    return `changed, but AWS does not show it yet: ${resource} ${wrong}. Run \`doctor\` again in a minute.`
-  })
-  return lines.map((line) => `${wrap(line, width)}\n`).join('')
+function describeFix({ finding: { resource, wrong }, outcome, reason }: AppliedFix): string {
+  if (outcome === 'fixed') return `fixed: ${resource} ${wrong}`
+  if (outcome === 'refused') return `not fixed (${reason}): ${resource} ${wrong}. Use the command above.`
+  return `changed, but AWS does not show it yet: ${resource} ${wrong}. Run \`doctor\` again in a minute.`
 }
 
-function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options, width: number): string {
+function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options): string {
   if (findings.length === 0 || (fix && yes)) return ''
   const fixable = findings.filter((finding) => finding.fix !== undefined).length
   const advice = findings.filter((finding) => finding.advice).length
@@ -113,5 +102,5 @@ function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options, w
     advice > 0 && `${count(advice, 'finding is', 'findings are')} advice.`,
     problems === 0 && !strict && 'To exit with 1 for advice, add --strict.',
   ]
-  return `${wrap(sentences.filter(Boolean).join(' '), width)}\n`
+  return sentences.filter(Boolean).join(' ')
 }

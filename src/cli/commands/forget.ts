@@ -7,10 +7,10 @@ import { showEvent } from '../../ops/show/show-event.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
-import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { renderFirst, renderLines, renderUnchecked } from '../render.ts'
-import { namesText, renderEvent } from '../render-event.ts'
-import { announce, createTally, renderTarget, type Tally, withTarget } from '../target.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { describeEvent, namesText } from '../render-event.ts'
+import { type Block, exact, firstOf, notChecked } from '../report.ts'
+import { announce, createTally, describeTarget, type Tally, withTarget } from '../target.ts'
 
 type Options = NameFlags & ActFlags & { readonly undelivered?: boolean; readonly related?: boolean }
 
@@ -36,40 +36,29 @@ export function forgetCommand(io: Io): Command {
     )
     const tally = tallyOf(report)
     if (yes) {
-      if (options.json) printJson(io, withTarget(report, target, tally))
-      else
-        io.out(
-          renderTarget(target, tally, io.columns) +
-            renderDone(
-              report,
-              { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) },
-              io.columns,
-            ),
-        )
       // A consumer that was left alone may still have the data, unless the operator has said which ones are theirs.
       const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
       const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
-      return isFound(report) && isWhole ? EXIT.ok : EXIT.incomplete
+      const asked = { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) }
+      return {
+        json: withTarget(report, target, tally),
+        text: [describeTarget(target, tally), describeDone(report, asked)],
+        ok: isFound(report) && isWhole,
+      }
     }
     if (report.events?.length === 0)
       throw usageError([notFound(args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
     const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
-    if (options.json)
-      printJson(
-        io,
-        withTarget(
-          given({ planned, events: report.events, related: report.related, unchecked: report.unchecked }),
-          target,
-          tally,
-        ),
-      )
-    else
-      io.out(
-        (planned === undefined ? '' : `${renderEvent(planned, io.columns)}\n`) +
-          renderTarget(target, tally, io.columns) +
-          renderPlan(report, options, io.columns),
-      )
-    return EXIT.ok
+    const plan = given({ planned, events: report.events, related: report.related, unchecked: report.unchecked })
+    return {
+      json: withTarget(plan, target, tally),
+      text: [
+        planned && [describeEvent(planned), exact('')],
+        describeTarget(target, tally),
+        describePlan(report, options),
+      ],
+      ok: true,
+    }
   })
   addEventName(command)
     .option('--related', 'also the events that it caused, and theirs')
@@ -88,39 +77,39 @@ function tallyOf({ events = [] }: ForgetReport): Tally {
   return tally
 }
 
-function renderPlan(report: ForgetReport, { undelivered }: Options, width: number): string {
+function describePlan(report: ForgetReport, { undelivered }: Options): Block {
   const { events = [] } = report
   const open = events.filter((event) => event.undelivered).length
   const warning = `! ${count(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
   const dead = events.filter((event) => event.deadLetter).length
   const deadWarning = `! ${count(dead, 'event is a dead letter', 'events are dead letters')}, and would never be handled. If that work must still be done, redrive first.`
-  return (
-    renderEvents(`The data of ${count(events.length, 'event')} would be deleted for good:`, events) +
-    renderRelated(report) +
-    renderUnchecked(report, width) +
-    renderLines([open > 0 && warning, dead > 0 && deadWarning, 'Add --yes to do it.'], width)
-  )
+  return [
+    describeEvents(`The data of ${count(events.length, 'event')} would be deleted for good:`, events),
+    describeRelated(report),
+    notChecked(report),
+    open > 0 && warning,
+    dead > 0 && deadWarning,
+    'Add --yes to do it.',
+  ]
 }
 
 /** `none`: what to say if no event was found. */
 type Asked = { readonly mayBeMany: boolean; readonly none: string }
 
-function renderDone(report: ForgetReport, { mayBeMany, none }: Asked, width: number): string {
+function describeDone(report: ForgetReport, { mayBeMany, none }: Asked): Block {
   const { events = [], entries, messages, remains = [] } = report
   const row = report.row === 'forgotten' ? 'Deleted the data in the row' : 'No row was found'
   const what = mayBeMany || events.length > 1 ? `Deleted the data of ${count(events.length, 'event')}` : row
   const others = `${count(entries, 'ledger row')} and ${count(messages, 'message')} in dead-letter queues`
   const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH] : [`Nothing was deleted. ${none}`]
-  return (
-    renderLines(lines, width) +
-    renderEvents(
-      'These were dead letters, and can no longer be redriven:',
-      events.filter((event) => event.deadLetter),
-    ) +
-    renderRelated(report) +
-    renderFirst(remains, (some) => renderLines(some.map(remnantText), width)) +
-    renderUnchecked(report, width)
-  )
+  const dead = events.filter((event) => event.deadLetter)
+  return [
+    lines,
+    describeEvents('These were dead letters, and can no longer be redriven:', dead),
+    describeRelated(report),
+    firstOf(remains, (some) => some.map(remnantText)),
+    notChecked(report),
+  ]
 }
 
 const OUT_OF_REACH =
@@ -131,19 +120,20 @@ function remnantText({ where, name, id, text, until }: Remnant): string {
   return `! Data${id === undefined ? '' : ` of ${shellWord(id)}`} may remain in ${where} ${name}${end}: ${text}.`
 }
 
-function renderRelated({ related = [] }: ForgetReport): string {
+function describeRelated({ related = [] }: ForgetReport): Block {
   const { cause = [], effect = [] } = Object.groupBy(related, ({ relation }) => relation)
-  return (
-    renderEvents('These effects may have the same data. Add --related to delete it too:', effect) +
-    renderEvents('These causes may have the same data. To delete it, forget each by its id:', cause)
-  )
+  return [
+    describeEvents('These effects may have the same data. Add --related to delete it too:', effect),
+    describeEvents('These causes may have the same data. To delete it, forget each by its id:', cause),
+  ]
 }
 
-function renderEvents(title: string, events: readonly NamedEvent[]): string {
+function describeEvents(title: string, events: readonly NamedEvent[]): Block {
   if (events.length === 0) return ''
   // A long list is cut, and must not hide the events whose work is lost.
   const marked = events.toSorted((a, b) => Number(markOf(a) === '') - Number(markOf(b) === ''))
-  return `${title}\n${renderFirst(marked, (some) => some.map((event) => `  ${shellWord(event.id)}  ${namesText(event)}${markOf(event)}\n`).join(''))}`
+  const line = (event: NamedEvent): Block => exact(`  ${shellWord(event.id)}  ${namesText(event)}${markOf(event)}`)
+  return [exact(title), firstOf(marked, (some) => some.map(line))]
 }
 
 function markOf({ undelivered, deadLetter }: NamedEvent): string {

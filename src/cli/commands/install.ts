@@ -7,7 +7,8 @@ import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import { withTimeout } from '../client-settings.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
-import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { exact } from '../report.ts'
 
 type Options = {
   readonly outboxTable: string | false
@@ -25,17 +26,17 @@ export function installCommand(io: Io): Command {
     examples: ['install --endpoint http://127.0.0.1:8000', 'install --outbox-table shop-outbox --yes'],
   }
   return createCommand<Options>(about, io, async (options) => {
-    const { ledgerTable, json } = options
+    const { ledgerTable } = options
     const outboxTable = options.outboxTable === false ? undefined : options.outboxTable
     const client = connect(options, io)
     await createTables({ client, ledgerTable, ...given({ outboxTable }) })
-    if (!(await waitForIndex(client, ledgerTable, io))) return EXIT.interrupted
+    if (!(await waitForIndex(client, ledgerTable, io))) return { ok: false }
     const region = await client.config.region()
     const where = options.yes ? ` in ${region}` : ''
-    if (json) printJson(io, { outboxTable, ledgerTable, ...(options.yes && { region }) })
-    else if (outboxTable === undefined) io.out(`The table ${ledgerTable} is ready${where}.\n`)
-    else io.out(`The tables ${outboxTable} and ${ledgerTable} are ready${where}.\n`)
-    return EXIT.ok
+    const tables =
+      outboxTable === undefined ? `table ${ledgerTable} is` : `tables ${outboxTable} and ${ledgerTable} are`
+    const json = { outboxTable, ledgerTable, ...(options.yes && { region }) }
+    return { json, text: exact(`The ${tables} ready${where}.`), ok: true }
   })
     .option('--outbox-table <name>', 'the name of the outbox table', 'outbox')
     .option('--no-outbox-table', 'only the ledger table')

@@ -9,10 +9,11 @@ import { count, shellWord, time } from '../../ops/words.ts'
 import { ROW_STATES } from '../../table/row.ts'
 import { systemCommand } from '../command.ts'
 import { collect, wholeNumber } from '../flags.ts'
-import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { consentToScan, renderEntries, renderNext, renderTable, renderUnchecked, widthOf, wrap } from '../render.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { consentToScan, renderEntries, renderTable, widthOf } from '../render.ts'
 import { namesText } from '../render-event.ts'
-import { printHints, unmatchedHints, unmatchedIn } from '../selections.ts'
+import { type Block, entries, nextPage, notChecked, tell, toPaste } from '../report.ts'
+import { unmatchedHints, unmatchedIn } from '../selections.ts'
 
 type Options = {
   readonly state: readonly string[]
@@ -50,14 +51,14 @@ export function listCommand(io: Io): Command {
     io,
     async ({ system, options }) => {
       const limit = wholeNumber('--limit', options.limit, 1)
-      const { handler, after, json } = options
+      const { handler, after } = options
       const wantsRetries = options.state.includes('retrying')
       if (!wantsRetries && (handler ?? after) !== undefined)
         throw usageError('--handler and --after need --state retrying.')
       const states = new Set(
         options.state.filter((name) => name !== 'retrying').map((name) => checkState(system, name, options)),
       )
-      if (options.state.includes('waiting')) io.err(`${wrap(ABOUT_WAITING, io.columns)}\n`)
+      if (options.state.includes('waiting')) tell(io, ABOUT_WAITING)
       const lists: [RowState, RowList][] = []
       // A cursor goes on with the retries. The rows were on the first page.
       for (const state of after === undefined ? states : []) {
@@ -67,13 +68,7 @@ export function listCommand(io: Io): Command {
         lists.push([state, await listRows(system, request).finally(progress.end)])
       }
       const retries = wantsRetries ? await listRetries(system, { limit, ...given({ handler, after }) }) : undefined
-      const title = (state: string): string => (options.state.length > 1 ? `State ${state}:\n` : '')
-      if (json) printJson(io, { ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))), ...retries })
-      else {
-        for (const [state, list] of lists) io.out(title(flagValue(state)) + renderRows(list, io.columns))
-        if (retries !== undefined) io.out(title('retrying') + renderRetries(retries, io.columns))
-        if (states.has('dead')) io.out('For events that a handler has given up: dynamodb-outbox dead-letters\n')
-      }
+      const title = (state: string): Block => options.state.length > 1 && `State ${state}:`
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const unmatched = {
         handler: isWhole ? unmatchedIn(retries.items, handler ?? [], (item, name) => covers(name, item.handler)) : [],
@@ -83,8 +78,16 @@ export function listCommand(io: Io): Command {
             : [],
         ),
       }
-      printHints(io, options, unmatchedHints(unmatched, 'repeat'))
-      return retries?.unchecked === undefined ? EXIT.ok : EXIT.incomplete
+      return {
+        json: { ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))), ...retries },
+        text: [
+          lists.map(([state, list]) => [title(flagValue(state)), describeRows(list)]),
+          retries && [title('retrying'), describeRetries(retries)],
+          states.has('dead') && toPaste('dead-letters', 'For events that a handler has given up: '),
+        ],
+        hints: unmatchedHints(unmatched, 'repeat'),
+        ok: retries?.unchecked === undefined,
+      }
     },
   )
     .requiredOption(
@@ -133,9 +136,8 @@ function joinLists(lists: readonly RowList[]): RowList {
   return { rows: lists.flatMap(({ rows }) => rows), more: lists.some(({ more }) => more), ...given({ unchecked }) }
 }
 
-export function renderRows({ rows, more }: RowList, width: number): string {
-  if (rows.length === 0)
-    return more ? 'Found no rows in this state, but there may be some.\n' : 'No rows in this state.\n'
+export function describeRows({ rows, more }: RowList): Block {
+  if (rows.length === 0) return more ? 'Found no rows in this state, but there may be some.' : 'No rows in this state.'
   const isScheduled = rows[0]?.state === 'waiting'
   // Discarded and forgotten rows are stored like others.
   const isMixed = rows.some((row) => nameInOutbox(row) !== nameInOutbox({ state: row.state }))
@@ -146,7 +148,10 @@ export function renderRows({ rows, more }: RowList, width: number): string {
     ...[row.type, row.source, row.key].map((name = '') => name && shellWord(name)),
     ...(isMixed ? [nameInOutbox(row)] : []),
   ])
-  return `${renderLines(head, lines, width)}${count(rows.length, 'row')}${more ? ', and there are more' : ''}.\n`
+  return [
+    ({ width }) => renderRows(head, lines, width),
+    `${count(rows.length, 'row')}${more ? ', and there are more' : ''}.`,
+  ]
 }
 
 function timeText(ms: number | undefined): string {
@@ -154,21 +159,21 @@ function timeText(ms: number | undefined): string {
 }
 
 /** Prints one line per row. If the lines are too long, the names go below them. */
-function renderLines(head: readonly string[], lines: readonly (readonly string[])[], width: number): string {
+function renderRows(head: readonly string[], lines: readonly (readonly string[])[], width: number): string {
   if (widthOf(head, lines) <= width) {
     const columns = head.map((name) => ({ head: name }))
     return renderTable(columns, lines, width)
   }
-  const entries = lines.map(([event = '', created = '', ...names]) => ({
+  const listed = lines.map(([event = '', created = '', ...names]) => ({
     cells: [event, created],
     text: names.map((name, n) => `${head[n + 2]} ${name}`).join(', '),
   }))
-  return renderEntries(head.slice(0, 2), entries, width)
+  return renderEntries(head.slice(0, 2), listed, width)
 }
 
-function renderRetries(list: RetryList, width: number): string {
+function describeRetries(list: RetryList): Block {
   const { items, next, unchecked } = list
-  const entries = items
+  const listed = items
     .toSorted((a, b) => a.since - b.since)
     .map((retry) => ({
       cells: [shellWord(retry.id), time(retry.since), String(retry.attempts)],
@@ -178,12 +183,6 @@ function renderRetries(list: RetryList, width: number): string {
   const counts = [...Map.groupBy(items, nameInListing)]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([state, { length }]) => `${count(length, 'event is', 'events are')} ${state}`)
-  const none = unchecked ? '' : 'No event is retrying or waiting.\n'
-  const summary = items.length === 0 ? none : `${counts.join(', ')}.\n`
-  return (
-    renderEntries(['event', 'since', 'attempts'], entries, width) +
-    summary +
-    renderNext(next) +
-    renderUnchecked(list, width)
-  )
+  const summary = items.length === 0 ? !unchecked && 'No event is retrying or waiting.' : `${counts.join(', ')}.`
+  return [entries(['event', 'since', 'attempts'], listed), summary, nextPage(next), notChecked(list)]
 }

@@ -1,18 +1,18 @@
 import type { Command } from 'commander'
 import { errorName } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
+import { commandLine } from '../../ops/command-line.ts'
 import { pause, resume } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { readFailures } from '../../ops/status/failures.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../../ops/unchecked.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
-import { sameSystem } from '../find-system.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
-import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { renderLines, renderUnchecked } from '../render.ts'
+import { type Io, usageError } from '../io.ts'
+import { notChecked, toPaste } from '../report.ts'
 import { lastOf } from '../selections.ts'
-import { createTally, isLeftAlone, renderTarget, type Tally, type Target, withTarget } from '../target.ts'
+import { createTally, describeTarget, isLeftAlone, type Tally, type Target, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = ActFlags & { readonly handler?: readonly string[]; readonly until?: string }
@@ -40,17 +40,18 @@ export function pauseCommand(io: Io): Command {
       yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
     ]
     const { tally, open } = await countOpen(system, name)
-    if (options.json) printJson(io, withTarget({ ...report, ...open }, target, tally))
-    else
-      io.out(
-        renderTarget(target, tally, io.columns) +
-          renderUnchecked(open, io.columns) +
-          renderLines(lines, io.columns) +
-          (yes ? `  dynamodb-outbox resume ${name} --yes${sameSystem(options)}\n` : ''),
-      )
     // Before a consumer's first event, nothing speaks against the name.
     const isPlausible = confirmed || (handlers.length === 0 && isKnown)
-    return isPlausible ? EXIT.ok : EXIT.incomplete
+    return {
+      json: withTarget({ ...report, ...open }, target, tally),
+      text: [
+        describeTarget(target, tally),
+        notChecked(open),
+        lines,
+        yes && toPaste(commandLine('resume', [name], { yes })),
+      ],
+      ok: isPlausible,
+    }
   })
   return addActOptions(addName(command).option('--until <time>', 'end it then, such as 2h or 2027-03-01T09:00Z'))
 }
@@ -69,12 +70,11 @@ export function resumeCommand(io: Io): Command {
     const none = isElsewhere ? `! ${name} is paused in a consumer that is left alone.` : `There is no pause of ${name}.`
     const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one)}.`)]
     const { tally, open } = await countOpen(system, name)
-    if (options.json) printJson(io, withTarget({ ...report, ...open }, target, tally))
-    else
-      io.out(
-        renderTarget(target, tally, io.columns) + renderUnchecked(open, io.columns) + renderLines(lines, io.columns),
-      )
-    return others.length === 0 && !isElsewhere ? EXIT.ok : EXIT.incomplete
+    return {
+      json: withTarget({ ...report, ...open }, target, tally),
+      text: [describeTarget(target, tally), notChecked(open), lines],
+      ok: others.length === 0 && !isElsewhere,
+    }
   })
   return addName(command).option('--yes', 'do it')
 }

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { given, HANDLER } from '../../base/options.ts'
+import { commandLine } from '../../ops/command-line.ts'
 import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
 import { resolveIds } from '../../ops/find/resolve-ids.ts'
 import { type HandlerCounts, itemState } from '../../ops/letters/dead-item.ts'
@@ -10,12 +11,11 @@ import { count, groupText, shellWord } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
-import { sameSystem } from '../find-system.ts'
 import { perSecondOf } from '../flags.ts'
-import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { renderEntries, renderFirst, renderLines, renderUnchecked } from '../render.ts'
-import { lastOf, printHints } from '../selections.ts'
-import { announce, createTally, isLeftAlone, renderTarget, type Tally, withTarget } from '../target.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { type Block, entries, firstOf, notChecked, toPaste } from '../report.ts'
+import { lastOf } from '../selections.ts'
+import { announce, createTally, describeTarget, isLeftAlone, type Tally, withTarget } from '../target.ts'
 import { addFilter, type FilterFlags, filterHints, filterOf, queueNotes, SEE_ALL } from './dead-letters.ts'
 
 type Options = FilterFlags &
@@ -87,11 +87,11 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       })
         .finally(progress.end)
         .catch((error: unknown) => reportPart(io, error, outcomes, done))
-      if (summary === undefined) return EXIT.incomplete
+      if (summary === undefined) return { ok: false }
       const left = name === 'redrive' && !isNarrowed ? 'dead again' : 'not selected'
       // Ids are looked up, so the other dead letters were not counted.
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
-      const hints = [
+      const advice = [
         ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
         outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
         name === 'discard' &&
@@ -110,28 +110,23 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       ]
       const tally = tallyOf(outcomes)
       const text = [
-        renderFirst(outcomes, (first) => renderOutcomes(first, done, io.columns)),
-        name === 'redrive'
-          ? renderWarnings(outcomes, { as, consumers: system.consumers, flags: sameSystem(options) }, io.columns)
-          : '',
-        renderTarget(target, tally, io.columns),
-        renderLines([sentence(counts, yes ? done : `would be ${done}`, left), ...queueNotes(summary)], io.columns),
-        renderLines(
-          summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`) ?? [],
-          io.columns,
-        ),
-        renderLines(hints, io.columns),
-        renderUnchecked(summary, io.columns),
+        firstOf(outcomes, (first) => describeOutcomes(first, done)),
+        name === 'redrive' && describeOrder(outcomes, { as, consumers: system.consumers }),
+        describeTarget(target, tally),
+        sentence(counts, yes ? done : `would be ${done}`, left),
+        queueNotes(summary),
+        summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`),
+        advice,
+        notChecked(summary),
       ]
-      if (options.json) printJson(io, { ...withTarget(summary, target, tally), outcomes })
-      else io.out(text.join(''))
-      printHints(io, options, [
-        ...(summary.aborted ? [] : filterHints(filter, outcomes, lists)),
-        ...(summary.missing?.some((id) => id.includes(',')) ? [IDS_WITH_COMMA] : []),
-      ])
+      const hints = [
+        !summary.aborted && filterHints(filter, outcomes, lists),
+        summary.missing?.some((id) => id.includes(',')) && IDS_WITH_COMMA,
+      ]
       const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
       const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
-      return isWhole && summary.kept === 0 && !isElsewhere ? EXIT.ok : EXIT.incomplete
+      const ok = isWhole && summary.kept === 0 && !isElsewhere
+      return { json: { ...withTarget(summary, target, tally), outcomes }, text, hints, ok }
     },
   )
   addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists)
@@ -178,12 +173,12 @@ function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string
   )
 }
 
-function renderOutcomes(outcomes: readonly RedriveOutcome[], done: string, width: number): string {
-  const entries = outcomes.map(({ id, handler, reason, outcome, note }) => ({
+function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Block {
+  const lines = outcomes.map(({ id, handler, reason, outcome, note }) => ({
     cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
     text: note ?? reason,
   }))
-  return renderEntries(['event', 'handler', 'outcome'], entries, width)
+  return entries(['event', 'handler', 'outcome'], lines)
 }
 
 /** The redrive is done by now. So if the pauses cannot be read, only this hint is missing. */
@@ -195,11 +190,11 @@ async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Pr
 }
 
 /** What a printed repair takes over from this command. */
-type Repair = Pick<OutboxSystem, 'consumers'> & { readonly as: string | undefined; readonly flags: string }
+type Repair = Pick<OutboxSystem, 'consumers'> & { readonly as: string | undefined }
 
 const NAMED_GROUPS = 5
 
-function renderWarnings(outcomes: readonly RedriveOutcome[], repair: Repair, width: number): string {
+function describeOrder(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
   const late = outcomes.filter(({ overtaken }) => overtaken !== undefined)
   const groups = new Map(late.toReversed().map((one) => [JSON.stringify([one.handler, one.source, one.group]), one]))
   const sent = new Set(outcomes.map(({ id }) => id))
@@ -209,29 +204,24 @@ function renderWarnings(outcomes: readonly RedriveOutcome[], repair: Repair, wid
   const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
   const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
     `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
-  return (
-    renderFirst([...blocked.values()], (first) => renderLines(first.map(behindWaiting), width), NAMED_GROUPS) +
-    renderFirst(
-      [...groups.values()],
-      (first) => first.map((one) => renderOvertaken(one, repair, width)).join(''),
-      NAMED_GROUPS,
-    ) +
-    renderFirst([...heads], (first) => renderLines(first.map(stillParked), width), NAMED_GROUPS)
-  )
+  return [
+    firstOf([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
+    firstOf([...groups.values()], (first) => first.map((one) => describeOvertaken(one, repair)), NAMED_GROUPS),
+    firstOf([...heads], (first) => first.map(stillParked), NAMED_GROUPS),
+  ]
 }
 
-function renderOvertaken(outcome: RedriveOutcome, { as, consumers, flags }: Repair, width: number): string {
+function describeOvertaken(outcome: RedriveOutcome, { as, consumers }: Repair): Block {
   const { source = '', group = '', overtaken } = outcome
   const handler = as ?? outcome.handler
   const what = `! Later events of ${groupText(outcome)} ${overtaken === 'yes' ? 'were handled or are on their way' : 'may have been handled'}, so this redrive can overwrite a newer state.`
   const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
-  if (overtaken === 'unknown' || handler === 'worker')
-    return renderLines([`${what} ${advice}, or write that state again afterwards.`], width)
+  if (overtaken === 'unknown' || handler === 'worker') return `${what} ${advice}, or write that state again afterwards.`
   const own = consumers.find(({ deadLetterQueueUrl }) => deadLetterQueueUrl === outcome.queueUrl)
-  const into =
-    own === undefined || consumers.some(({ name }) => covers(name, handler)) ? '' : ` --into ${shellWord(own.name)}`
-  const repair = `replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER'}${into} --again --yes${flags}`
-  return `${renderLines([`${what} ${advice}, or repair the group afterwards:`], width)}  dynamodb-outbox ${repair}\n`
+  const into = consumers.some(({ name }) => covers(name, handler)) ? undefined : own?.name
+  const flags = { source, group, handler: HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER', into }
+  const repair = commandLine('replay', [], { ...flags, again: true, yes: true })
+  return [`${what} ${advice}, or repair the group afterwards:`, toPaste(repair)]
 }
 
 function sentence(

@@ -8,10 +8,11 @@ import { checkSystem } from '../../ops/system.ts'
 import { count, scanText, time } from '../../ops/words.ts'
 import { addActOptions, systemCommand, whoActs } from '../command.ts'
 import { collect, perSecondOf } from '../flags.ts'
-import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { consentToScan, renderLines, renderUnchecked, wrap } from '../render.ts'
-import { printHints, unmatchedHints } from '../selections.ts'
-import { announce, createTally, renderTarget, withTarget } from '../target.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { consentToScan } from '../render.ts'
+import { type Block, exact, notChecked, tell } from '../report.ts'
+import { unmatchedHints } from '../selections.ts'
+import { announce, createTally, describeTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = {
@@ -72,7 +73,7 @@ export function replayCommand(io: Io): Command {
       signal: io.signal,
       onProgress: progress.seen,
       // With --yes, you can still press Ctrl-C.
-      onWarning: (warning) => yes && io.err(renderLines([`! ${warning}`], io.columns)),
+      onWarning: (warning) => yes && tell(io, `! ${warning}`),
       onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
     }
     if (options.handler.some((name) => name.includes(',')))
@@ -81,24 +82,19 @@ export function replayCommand(io: Io): Command {
     if (yes) announce(io, target)
     const summary = await replay(system, request).finally(progress.end)
     const plan = scan || yes ? undefined : estimate
-    if (options.json)
-      printJson(io, {
-        ...withTarget(summary, target, tally),
-        life: summary.life,
-        before: summary.before,
-        estimate: plan,
-      })
-    else
-      io.out(
-        (plan === undefined ? summaryText(summary, { ...selection, yes }, io.columns) : planText(plan, io.columns)) +
-          renderLines(summary.warnings?.map((warning) => `! ${warning}`) ?? [], io.columns) +
-          renderTarget(target, tally, io.columns) +
-          renderUnchecked(summary, io.columns),
-      )
-    printHints(io, options, unmatchedHints(summary.unmatched ?? {}, 'repeat'))
     const { whole, ended, tooOld, leftBecause } = summary
     const isDone = whole && ended === undefined && !tooOld && !leftBecause?.refused
-    return isDone || plan !== undefined ? EXIT.ok : EXIT.incomplete
+    return {
+      json: { ...withTarget(summary, target, tally), life: summary.life, before: summary.before, estimate: plan },
+      text: [
+        plan === undefined ? describeSummary(summary, { ...selection, yes }) : describePlan(plan),
+        summary.warnings?.map((warning) => `! ${warning}`),
+        describeTarget(target, tally),
+        notChecked(summary),
+      ],
+      hints: unmatchedHints(summary.unmatched ?? {}, 'repeat'),
+      ok: isDone || plan !== undefined,
+    }
   })
     .requiredOption('--source <source>', 'events of this source; can be repeated', collect)
     .requiredOption('--handler <consumer/handler...>', 'the handlers that run again', collect)
@@ -128,14 +124,15 @@ function selectionOf(io: Io, { source, handler, into, type, group, from, to, per
   }
 }
 
-function planText(estimate: ScanEstimate, width: number): string {
+function describePlan(estimate: ScanEstimate): Block {
   const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
   const what = `A replay reads the whole table, and then the selected events: ${costs}. That is the price if all rows are selected. These figures can be six hours old.`
-  return `${wrap(what, width)}
-Nothing was read yet, and nothing changed. Next, add:
-  --scan   to read the table and count the events
-  --yes    to read the table and send the events
-`
+  return [
+    what,
+    'Nothing was read yet, and nothing changed. Next, add:',
+    exact('  --scan   to read the table and count the events'),
+    exact('  --yes    to read the table and send the events'),
+  ]
 }
 
 const DOLLARS_PER_MILLION_READ_UNITS = 0.125
@@ -147,7 +144,7 @@ function priceOf({ readUnits }: ScanEstimate): string {
 
 type Asked = Pick<ReplayOptions, 'from' | 'to'> & { readonly yes: boolean }
 
-function summaryText(summary: ReplaySummary, asked: Asked, width: number): string {
+function describeSummary(summary: ReplaySummary, asked: Asked): Block {
   const {
     replayed,
     left,
@@ -159,15 +156,14 @@ function summaryText(summary: ReplaySummary, asked: Asked, width: number): strin
     whole,
     ended,
   } = summary
-  if (ended !== undefined)
-    return `${wrap(`The same replay ended at ${time(ended)}. Add --again to repeat it.`, width)}\n`
+  if (ended !== undefined) return `The same replay ended at ${time(ended)}. Add --again to repeat it.`
   const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameInCounts('outbox', reason)}`)
   const parts = [
     `${count(replayed, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
     ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),
     ...(tooOld > 0 ? [`${tooOld} left out: too old for the ledger`] : []),
   ]
-  const lines = [
+  return [
     `${parts.join('; ')}.${asked.yes ? '' : ' Add --yes to do it.'}`,
     ...Object.entries(discarded).map(([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`),
     (summary.discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
@@ -181,7 +177,6 @@ function summaryText(summary: ReplaySummary, asked: Asked, width: number): strin
       `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again. Leave them out with --from.`,
     !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
   ]
-  return lines.flatMap((line) => (line ? `${wrap(line, width)}\n` : [])).join('')
 }
 
 /** A time such as `2h` would be another one in the next run, and start another replay. */

@@ -1,18 +1,18 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
+import { commandLine } from '../../ops/command-line.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
 import { type GroupRef, isGroup } from '../../ops/forget/forget.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
-import { type GroupView, showGroup } from '../../ops/show/show-group.ts'
+import { showGroup } from '../../ops/show/show-group.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
-import { shellWord } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
-import { asFlags, type SystemOptions, sameSystem } from '../find-system.ts'
 import { wholeNumber, withoutLineEnd } from '../flags.ts'
-import { EXIT, type ExitCode, type Io, printJson, showProgress, usageError } from '../io.ts'
-import { renderEvent } from '../render-event.ts'
-import { renderGroup } from '../render-group.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { describeEvent } from '../render-event.ts'
+import { describeGroup } from '../render-group.ts'
+import type { Report } from '../report.ts'
 
 type Options = NameFlags & {
   readonly timer?: string
@@ -53,14 +53,12 @@ export function showCommand(io: Io): Command {
       : findTimer(system, { source, timer }))
     if (ref === undefined) throw usageError('Timer not found. It was never set, or it ended more than 30 days ago.')
     if (ref === 'expired') throw usageError(TIMER_ENDED)
-    if (isGroup(ref)) return printGroup(system, ref, { ...options, ...paging }, io)
+    if (isGroup(ref)) return reportGroup(system, ref, { ...options, ...paging }, io)
     const progress = showProgress(io, 'rows and messages read')
     const request = { ...search, ...paging, ...given({ data: options.data }), onProgress: progress.seen }
     const view = await showEvent(system, ref, request).finally(progress.end)
     if (view === undefined) throw usageError(timer === undefined ? notFound(args, options) : TIMER_ENDED)
-    if (options.json) printJson(io, view)
-    else io.out(renderEvent(view, io.columns))
-    return EXIT.ok
+    return { json: view, text: describeEvent(view), ok: true }
   })
   return addEventName(command, { onlyReads: true })
     .option('--timer <name>', 'after a source: the last event of this timer', withoutLineEnd)
@@ -70,32 +68,14 @@ export function showCommand(io: Io): Command {
     .option('--after <sequence>', 'with --group: the page after this event')
 }
 
-type GroupFlags = Omit<Options, 'page'> &
-  SystemOptions & { readonly json?: boolean; readonly page: number; readonly pageSize: number }
+type GroupFlags = Omit<Options, 'page'> & { readonly page: number; readonly pageSize: number }
 
-async function printGroup(system: OutboxSystem, ref: GroupRef, flags: GroupFlags, io: Io): Promise<ExitCode> {
+async function reportGroup(system: OutboxSystem, ref: GroupRef, flags: GroupFlags, io: Io): Promise<Report> {
   const { page, pageSize: limit, data, scan: scanLedgers } = flags
   const after = flags.after === undefined ? undefined : String(wholeNumber('--after', flags.after, 0))
   const view = await showGroup(system, ref, { page, limit, signal: io.signal, ...given({ after, data, scanLedgers }) })
-  if (flags.json) printJson(io, view)
-  else
-    io.out(
-      renderGroup(view, { isFirst: page === 1 && after === undefined, next: nextCommand(view, flags) }, io.columns),
-    )
-  return EXIT.ok
-}
-
-/** Has all flags that name the system, so that you can copy it. */
-function nextCommand({ source, group, next }: GroupView, flags: GroupFlags): string | undefined {
-  if (next === undefined) return undefined
-  const { limit, data, scan, outboxTable, consumer, workerSource = flags.pullSource, ledgerTable } = flags
-  const own = asFlags({ group, after: next, limit: limit === LIMIT ? undefined : limit })
-  const names = asFlags({
-    'outbox-table': outboxTable,
-    consumer,
-    'worker-source': workerSource,
-    'ledger-table': ledgerTable,
-  })
-  const all = `${own}${data ? ' --data' : ''}${scan ? ' --scan' : ''}${sameSystem(flags)}${names}`
-  return `dynamodb-outbox show${source.startsWith('-') ? `${all} -- ${shellWord(source)}` : ` ${shellWord(source)}${all}`}`
+  const { source, group, next } = view
+  const kept = { limit: flags.limit !== LIMIT && flags.limit, data, scan: scanLedgers }
+  const more = next && commandLine('show', [source], { group, after: next, ...kept })
+  return { json: view, text: describeGroup(view, { isFirst: page === 1 && after === undefined, next: more }), ok: true }
 }

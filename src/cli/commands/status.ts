@@ -1,17 +1,28 @@
 import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
-import type { Concern } from '../../ops/concern.ts'
-import { splitNote } from '../../ops/replay/unfinished.ts'
+import { pastable } from '../../ops/command-line.ts'
+import type { Concern } from '../../ops/notice.ts'
 import { COUNT_NAMES, nameInOutbox } from '../../ops/state-names.ts'
-import { type OutboxStatus, type RowCount, readStatus } from '../../ops/status/status.ts'
+import { asResult, type NotedStatus, type RowCount, readNotedStatus } from '../../ops/status/status.ts'
 import type { Verified } from '../../ops/status/verified.ts'
 import type { QueueDepth } from '../../ops/store/sqs-queues.ts'
 import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
-import { sameSystem } from '../find-system.ts'
-import { EXIT, type Io, printJson, usageError } from '../io.ts'
-import { renderEntries, renderFields, renderLines, renderTable, renderUnchecked, wrap } from '../render.ts'
+import { type Io, usageError } from '../io.ts'
+import {
+  type Block,
+  entries,
+  exact,
+  fields,
+  notChecked,
+  notice,
+  printReport,
+  type Report,
+  render,
+  table,
+  toPaste,
+} from '../report.ts'
 
 export function statusCommand(io: Io): Command {
   return systemCommand<{ readonly watch?: string | true }>(
@@ -21,24 +32,22 @@ export function statusCommand(io: Io): Command {
       examples: ['status', 'status --watch', 'status --json'],
     },
     io,
-    async ({ system, options }) => {
-      const every = options.watch === undefined ? undefined : interval(options.watch)
-      for (;;) {
-        const read = await readStatus(system)
+    async ({ system, systemFlags, options }) => {
+      const read = async (): Promise<Report> => {
+        const all = await readNotedStatus(system)
         // In `dev`, the first sweep comes a minute after the start.
-        const status = {
-          ...read,
-          concerns: read.concerns
-            .filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE])
-            .map((one) => ({ ...one, ...(one.command && { command: one.command + sameSystem(options) }) })),
-          notes: read.notes.map((note) => (splitNote(note).command ? note + sameSystem(options) : note)),
-        }
-        if (options.json) printJson(io, status)
-        else io.out(renderStatus(status, system.outboxTable, io.columns))
-        if (every === undefined) return status.concerns.length === 0 ? EXIT.ok : EXIT.incomplete
-        await systemClock.sleep(every, io.signal).catch(() => {})
-        if (io.signal.aborted) return EXIT.interrupted
+        const concerns = all.concerns.filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE])
+        const status = { ...all, concerns }
+        const text = describeStatus(status, system.outboxTable)
+        return { json: asResult(status, systemFlags), text, ok: concerns.length === 0 }
       }
+      if (options.watch === undefined) return read()
+      const every = interval(options.watch)
+      do {
+        printReport(io, await read(), { ...options, systemFlags })
+        await systemClock.sleep(every, io.signal).catch(() => {})
+      } while (!io.signal.aborted)
+      return { ok: true }
     },
   ).option('--watch [seconds]', 'repeat until Ctrl-C; default: every 5 seconds')
 }
@@ -49,7 +58,7 @@ function interval(given: string | true): number {
   throw usageError('--watch must be a number of seconds, at least 1.')
 }
 
-export function renderStatus(status: OutboxStatus, outboxTable: string | undefined, width: number): string {
+export function describeStatus(status: NotedStatus, outboxTable: string | undefined): Block {
   const { at, pending, waiting, workers, dead, sweepers, consumers, verified } = status
   const outbox: readonly (readonly [string, string])[] = [
     ['outbox table', outboxTable ?? ''],
@@ -65,7 +74,7 @@ export function renderStatus(status: OutboxStatus, outboxTable: string | undefin
     ]),
     ...(verified === undefined ? [] : [['verifier', lastPass(verified, at)] as const]),
   ]
-  const fields = [['at', time(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
+  const head = [['at', time(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
   const queues = consumers.map(({ name, queue, deadLetters }) => [
     name,
     ...depth(queue),
@@ -75,8 +84,7 @@ export function renderStatus(status: OutboxStatus, outboxTable: string | undefin
     { head: 'consumer', wide: true as const },
     ...[COUNT_NAMES.visible, 'in flight', 'dead-letter queue'].map((head) => ({ head, right: true as const })),
   ]
-  const tables = (queues.length === 0 ? '' : renderTable(columns, queues, width)) + renderHandlers(status, width)
-  return renderFields(fields, width) + tables + renderVerdict(status, width)
+  return [fields(head), queues.length > 0 && table(columns, queues), describeHandlers(status), describeVerdict(status)]
 }
 
 function rows({ count: amount, capped, oldestMs }: RowCount): string {
@@ -94,16 +102,16 @@ function depth({ visible, inFlight, unread }: QueueDepth): string[] {
   return unread === undefined ? [String(visible), String(inFlight)] : ['?', '?']
 }
 
-function renderHandlers({ handlers, at }: OutboxStatus, width: number): string {
-  const entries = handlers.map(({ name, retrying, waiting, dead, parked, since, failure, example }) => ({
+function describeHandlers({ handlers, at }: NotedStatus): Block {
+  const lines = handlers.map(({ name, retrying, waiting, dead, parked, since, failure, example }) => ({
     cells: [name, ...[retrying, waiting, dead, parked].map(String)],
     text: `since ${time(since)} (${duration(at - since)}): ${failure}`,
     exact: `example: ${shellWord(example)}`,
   }))
-  return renderEntries(['handler', 'retrying', 'waiting', 'dead', 'parked'], entries, width)
+  return entries(['handler', 'retrying', 'waiting', 'dead', 'parked'], lines)
 }
 
-function renderVerdict(status: OutboxStatus, width: number): string {
+function describeVerdict(status: NotedStatus): Block {
   const { concerns, notes, handlers, unchecked } = status
   const calm =
     handlers.length > 0
@@ -111,18 +119,14 @@ function renderVerdict(status: OutboxStatus, width: number): string {
       : unchecked
         ? 'Nothing that was checked needs attention.'
         : 'Nothing needs attention.'
-  const verdict = concerns.map((concern) => renderConcern(concern, width)).join('') || `${calm}\n`
-  return verdict + notes.map((note) => renderNote(note, width)).join('') + renderUnchecked(status, width)
+  return [concerns.length === 0 ? calm : concerns.map(describeConcern), notes.map(notice), notChecked(status)]
 }
 
-function renderNote(note: string, width: number): string {
-  const { text, command } = splitNote(note)
-  return renderLines([text], width) + (command === undefined ? '' : `  dynamodb-outbox ${command}\n`)
-}
-
-/** A command is never wrapped, so that you can copy it. */
-function renderConcern({ text, command }: Concern, width: number): string {
-  if (command === undefined) return `${wrap(`! ${text}`, width)}\n`
-  const line = `! ${text}: see \`dynamodb-outbox ${command}\``
-  return line.length <= width ? `${line}\n` : `${wrap(`! ${text}:`, width)}\n  dynamodb-outbox ${command}\n`
+/** One line, if the command fits on it. */
+function describeConcern({ text, command }: Concern): Block {
+  if (command === undefined) return `! ${text}`
+  return (layout) => {
+    const line = `! ${text}: see \`${pastable(command, layout.systemFlags)}\``
+    return render(line.length <= layout.width ? exact(line) : [`! ${text}:`, toPaste(command)], layout)
+  }
 }

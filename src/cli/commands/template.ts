@@ -7,7 +7,8 @@ import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-tem
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { describePattern, patternsInHandlers } from '../../deployment/patterns.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
-import { EXIT, type Io, printJson, usageError } from '../io.ts'
+import { type Io, usageError } from '../io.ts'
+import { exact } from '../report.ts'
 import { nameConsumers, type TemplateConsumer } from '../template/consumer-part.ts'
 import { readConsumers } from '../template/read-consumers.ts'
 import { archiveOf, repeatConsumer, type Template } from '../template/repeat-consumer.ts'
@@ -48,10 +49,13 @@ export function templateCommand(io: Io): Command {
     const files = Object.keys(contents).map((name) => join(out, name))
     const code = consumers.map(({ outline, archive }) => ({ name: outline.name, code: join(out, archive) }))
     for (const warning of warnings) io.err(`warning: ${warning}\n`)
-    if (json) printJson(io, { files, ...(code.length > 0 && { consumers: code }) })
-    else io.out(`${files.join('\n')}\n`)
-    if (!json && code.length > 0) io.err(`Add the code of your consumers: ${code.map(({ code }) => code).join(', ')}\n`)
-    return EXIT.ok
+    const missing = `Add the code of your consumers: ${code.map(({ code }) => code).join(', ')}`
+    return {
+      json: { files, ...(code.length > 0 && { consumers: code }) },
+      text: files.map(exact),
+      remarks: !json && code.length > 0 && exact(missing),
+      ok: true,
+    }
   })
     .argument('[file...]', 'modules that export the options of createConsumer; default: one consumer for all events')
     .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')

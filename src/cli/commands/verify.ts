@@ -1,16 +1,15 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
+import { commandLine } from '../../ops/command-line.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
-import { shellWord } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
-import { sameSystem } from '../find-system.ts'
 import { collect, perSecondOf, wholeNumber } from '../flags.ts'
-import { EXIT, type Io, printJson, showProgress, usageError } from '../io.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
-import { renderVerified } from '../render-verified.ts'
-import { announce, createTally, renderTarget, withTarget } from '../target.ts'
+import { describeVerified } from '../render-verified.ts'
+import { announce, createTally, describeTarget, withTarget } from '../target.ts'
 
 type Options = ActFlags & {
   readonly repair?: boolean
@@ -34,7 +33,7 @@ export function verifyCommand(io: Io): Command {
     ],
     changes: ({ repair, accept }: Options) => repair === true || accept === true,
   }
-  const command = systemCommand<Options>(about, io, async ({ system, target, options }) => {
+  const command = systemCommand<Options>(about, io, async ({ system, target, systemFlags, options }) => {
     const { yes = false } = options
     const action = actionOf(options)
     const progress = showProgress(io, 'rows read')
@@ -53,16 +52,12 @@ export function verifyCommand(io: Io): Command {
     for (const { consumer, handlers } of result.noted?.events ?? result.events)
       for (const handler of handlers.length === 0 ? [consumer] : handlers) tally.add(handler, 'unaccounted')
     const { afterSeconds = AFTER_SECONDS.default } = request
-    if (options.json) printJson(io, action === undefined ? result : withTarget(result, target, tally))
-    else
-      io.out(
-        renderVerified(
-          result,
-          { action, yes, afterSeconds, command: commandOf(request) + sameSystem(options) },
-          io.columns,
-        ) + (action === undefined ? '' : renderTarget(target, tally, io.columns)),
-      )
-    return result.ok ? EXIT.ok : EXIT.incomplete
+    const asked = { action, yes, afterSeconds, command: commandOf(request) + systemFlags }
+    return {
+      json: action === undefined ? result : withTarget(result, target, tally),
+      text: [describeVerified(result, asked), action && describeTarget(target, tally)],
+      ok: result.ok,
+    }
   })
     .option('--repair', 'send the unaccounted events to the handlers that owe them (needs --yes)')
     .option('--accept', 'stop reporting the unaccounted events (needs --reason and --yes)')
@@ -80,9 +75,8 @@ function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept'
   return accept ? 'accept' : undefined
 }
 
-function commandOf({ afterSeconds, except = [] }: VerifyOptions): string {
-  const after = afterSeconds === undefined ? [] : [`--after-seconds ${afterSeconds}`]
-  return ['verify', ...after, ...except.map((name) => `--except ${shellWord(name)}`)].join(' ')
+function commandOf({ afterSeconds, except }: VerifyOptions): string {
+  return commandLine('verify', [], { 'after-seconds': afterSeconds, except })
 }
 
 function settingsOf({ afterSeconds, except, perSecond }: Options): VerifyOptions {

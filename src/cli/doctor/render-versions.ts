@@ -1,11 +1,12 @@
 import { FIRST_RECORDED, isMixed, type PartVersion, RECENT_MS } from '../../ops/doctor/versions.ts'
 import { duration } from '../../ops/words.ts'
-import { type Field, renderFields, renderLines } from '../render.ts'
+import type { Field } from '../render.ts'
+import { type Block, fields } from '../report.ts'
 
 const UNKNOWN = { older: `older than ${FIRST_RECORDED}`, 'no-record': 'no record', unread: 'not read' } as const
 
 /** One line for each version, with the parts that run it. Then what this cannot tell. */
-export function renderVersions(versions: readonly PartVersion[], now: number, width: number): string {
+export function describeVersions(versions: readonly PartVersion[], now: number): Block {
   const isOld = ({ lastSeen = now }: PartVersion): boolean => now - lastSeen >= RECENT_MS
   const partText = (one: PartVersion): string => {
     const { part, name, reason, lastSeen = now } = one
@@ -15,7 +16,7 @@ export function renderVersions(versions: readonly PartVersion[], now: number, wi
     return detail === undefined ? what : `${what} (${detail})`
   }
   const groups = Map.groupBy(versions, ({ version, unknown = 'no-record' }) => version ?? UNKNOWN[unknown])
-  const fields = Array.from(groups, ([version, parts]): Field => [`  ${version}`, parts.map(partText).join(', ')])
+  const lines = Array.from(groups, ([version, parts]): Field => [`  ${version}`, parts.map(partText).join(', ')])
   const consumers = versions.filter(({ part }) => part === 'consumer')
   const limits = [
     consumers.some(({ unknown }) => unknown === 'no-record') &&
@@ -24,7 +25,7 @@ export function renderVersions(versions: readonly PartVersion[], now: number, wi
       'A consumer records its version only when it gets events. It may have been deployed or rolled back since it was seen.',
     'Code that only writes events records no version.',
   ]
-  return `Versions of dynamodb-outbox:\n${renderFields(fields, width)}${renderLines([limits.filter(Boolean).join(' ')], width)}`
+  return ['Versions of dynamodb-outbox:', fields(lines), limits.filter(Boolean).join(' ')]
 }
 
 /** A mix is allowed, so it is a note and never a finding. */

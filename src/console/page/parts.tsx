@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext } from 'preact/hooks'
+import { pastable } from '../../ops/command-line.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { Names } from '../../ops/letters/dead-item.ts'
 import { shellWord } from '../../ops/words.ts'
@@ -73,7 +74,7 @@ export function Act({ run, children }: { readonly run: () => Promise<unknown>; r
 export function Command({ args }: { readonly args: readonly string[] | string }) {
   const { options } = useAbout()
   const copied = useSignal(false)
-  const line = `npx dynamodb-outbox ${typeof args === 'string' ? args : args.map(shellWord).join(' ')}${options}`
+  const line = `npx ${pastable(typeof args === 'string' ? args : args.map(shellWord).join(' '), options)}`
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(line)
     copied.value = true

@@ -1,6 +1,6 @@
 import { given } from '../../base/options.ts'
-import type { Concern } from '../../ops/concern.ts'
 import { failureKind } from '../../ops/letters/dead-item.ts'
+import type { Concern } from '../../ops/notice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
 import { holdText, pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'

@@ -1,4 +1,4 @@
-import type { Concern } from '../../ops/concern.ts'
+import type { Concern } from '../../ops/notice.ts'
 import { readStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'

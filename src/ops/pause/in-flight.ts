@@ -1,5 +1,5 @@
 import { IN_FLIGHT } from '../../deployment/deployed-settings.ts'
-import type { Concern } from '../concern.ts'
+import type { Concern } from '../notice.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 import { count } from '../words.ts'
 

@@ -1,5 +1,7 @@
+import { given } from '../../base/options.ts'
+import { commandLine } from '../command-line.ts'
+import type { Notice } from '../notice.ts'
 import { PER_SECOND } from '../pace.ts'
-import { valuesOf } from '../several.ts'
 import type { CheckedSystem } from '../system.ts'
 import { duration, shellWord, time } from '../words.ts'
 import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
@@ -14,15 +16,8 @@ export function commandOf(options: ReplayOptions): string {
   const [start, end] = [from, to].map((at) => (at === undefined ? undefined : (new Date(at).toJSON() ?? undefined)))
   const pace = options.perSecond === PER_SECOND.default ? undefined : options.perSecond?.toString()
   const values = { source, type, group, handler: handlers, into: consumer, from: start, to: end, 'per-second': pace }
-  const flags = [
-    ...Object.entries(values).flatMap(([flag, value]) =>
-      valuesOf(value).map((one) => `--${flag}${one.startsWith('-') ? '=' : ' '}${shellWord(one)}`),
-    ),
-    ...Object.entries({ missing, 'with-events': withEvents, 'with-discarded': withDiscarded }).flatMap(
-      ([flag, isSet]) => (isSet ? `--${flag}` : []),
-    ),
-  ]
-  const command = `replay ${flags.join(' ')} --yes`
+  const switches = { missing, 'with-events': withEvents, 'with-discarded': withDiscarded, yes: true }
+  const command = commandLine('replay', [], { ...values, ...switches })
   return handlers === undefined || command.length > MOST_CHARACTERS ? '' : command
 }
 
@@ -41,17 +36,9 @@ export async function readUnfinished(system: CheckedSystem): Promise<readonly Un
   })
 }
 
-const BEFORE_COMMAND = ' Continue it with: dynamodb-outbox '
-
-/** Takes the command off a note of `status`, if it ends with one. */
-export function splitNote(note: string): { readonly text: string; readonly command?: string } {
-  const at = note.indexOf(BEFORE_COMMAND)
-  if (at < 0) return { text: note }
-  return { text: `${note.slice(0, at)} Continue it with:`, command: note.slice(at + BEFORE_COMMAND.length) }
-}
-
-export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay, now: number): string {
+export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay, now: number): Notice {
   const progress = changed === undefined ? '' : ` It last stored its position ${duration(now - changed)} ago.`
-  const how = command === undefined ? ' Continue it with the same options.' : BEFORE_COMMAND + command
-  return `The replay that ${shellWord(by)} began at ${time(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state.${how}`
+  const how = command === undefined ? 'with the same options.' : 'with:'
+  const text = `The replay that ${shellWord(by)} began at ${time(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state. Continue it ${how}`
+  return { kind: 'unfinished-replay', text, ...given({ command }) }
 }

@@ -1,7 +1,8 @@
 import { errorName } from '../../base/errors.ts'
 import { given, isFifo } from '../../base/options.ts'
-import type { Concern } from '../concern.ts'
+import { commandLine } from '../command-line.ts'
 import type { HeldGroup } from '../letters/stored-letters.ts'
+import type { Concern, Notice } from '../notice.ts'
 import { aboutFillingQueues } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
 import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../store/sqs-queues.ts'
@@ -65,7 +66,7 @@ export function judgeStatus(
   backlogs: readonly Backlog[],
   system: Pick<OutboxSystem, 'outboxTable'>,
   leftover = 0,
-): Verdict {
+): { readonly concerns: readonly Concern[]; readonly notes: readonly Notice[] } {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
@@ -79,12 +80,13 @@ export function judgeStatus(
     ],
     notes: [
       ...aboutLeftovers(leftover),
-      ...unexplained.map(
-        ({ name, inFlight, visibilityMs }) =>
+      ...unexplained.map(({ name, inFlight, visibilityMs }) => ({
+        kind: 'in-flight',
+        text:
           `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
           `not start, as after a bad deployment, they and their groups wait for the queue's visibility timeout` +
           `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. If it cannot use its ledger, its log says "ledger unavailable".`,
-      ),
+      })),
     ],
   }
 }
@@ -128,18 +130,21 @@ function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'o
     }
 }
 
-function* aboutLeftovers(leftover: number): Generator<string> {
+function* aboutLeftovers(leftover: number): Generator<Notice> {
   if (leftover > 0)
-    yield `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. \`redrive --all --yes\` deletes such copies.`
+    yield {
+      kind: 'leftover',
+      text: `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. \`redrive --all --yes\` deletes such copies.`,
+    }
 }
 
 function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts, leftover: number): Generator<Concern> {
   for (const pause of pauses) {
-    const command = pause.operator && `resume ${pause.name}`
+    const command = pause.operator && commandLine('resume', [pause.name])
     yield { kind: 'paused', text: pauseText(pause), ...given({ since: pause.operator?.since, command }) }
   }
   for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
-    const command = `list --state retrying --handler ${shellWord(name)}`
+    const command = commandLine('list', [], { state: 'retrying', handler: name })
     const open = [retrying > 0 && count(retrying, 'retrying event'), waiting > 0 && count(waiting, 'waiting event')]
     if (overdue > 0)
       yield {
@@ -181,7 +186,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
       kind: 'held',
       text: holdText(hold),
       since: hold.since,
-      command: `${hold.state === 'parked' ? 'redrive' : 'show'} ${shellWord(hold.id)}`,
+      command: commandLine(hold.state === 'parked' ? 'redrive' : 'show', [hold.id]),
     }
   if (holds.length > NAMED_HOLDS)
     yield { kind: 'held', text: count(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }

@@ -2,6 +2,8 @@ import { errorName } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
+import { inSystem } from '../command-line.ts'
+import { type Notice, noticeText } from '../notice.ts'
 import { readPauses } from '../pause/pause.ts'
 import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import { peek, queueName, readQueueDepth } from '../store/sqs-queues.ts'
@@ -19,6 +21,9 @@ export type { Pulse, RowCount } from './status-facts.ts'
 
 export type OutboxStatus = StatusFacts & Verdict & MaybeUnchecked
 
+/** A status whose notes are still data. */
+export type NotedStatus = Omit<OutboxStatus, 'notes'> & { readonly notes: readonly Notice[] }
+
 /** At most this many pages of a shard are counted: about 5 MB, or 25,000 rows. */
 const PAGES_PER_SHARD = 5
 /** The sweeper runs every minute, so it should have sent a row this long after its `due`. */
@@ -35,6 +40,23 @@ const SHARDS_AT_ONCE = 16
  * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
+  return asResult(await readNotedStatus(system))
+}
+
+/** Turns the notes into strings, and adds `systemFlags` to each command. */
+export function asResult(status: NotedStatus, systemFlags = ''): OutboxStatus & Required<Pick<OutboxStatus, 'pull'>> {
+  return {
+    ...status,
+    concerns: status.concerns.map((one) => ({
+      ...one,
+      ...(one.command && { command: inSystem(one.command, systemFlags) }),
+    })),
+    notes: status.notes.map((note) => noticeText(note, systemFlags)),
+    pull: status.workers,
+  }
+}
+
+export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus> {
   const checked = checkSystem('readStatus', system)
   const unchecked: Unchecked = new Set()
   const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses, verified] = await Promise.all([
@@ -60,7 +82,6 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
     ...facts,
     concerns: [...verdict.concerns, ...stuck],
     notes: [...verdict.notes, ...wiringNotes],
-    pull: workers,
     ...given({ unchecked: ifAny(unchecked) }),
   }
 }

@@ -1,7 +1,7 @@
 import { isFifo } from '../../base/options.ts'
 import { readMemory } from '../../ledger/dynamo-reads.ts'
 import { isDone } from '../../ledger/state.ts'
-import type { Concern } from '../concern.ts'
+import type { Concern } from '../notice.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'

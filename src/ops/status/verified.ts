@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import type { Concern } from '../concern.ts'
+import type { Concern } from '../notice.ts'
 import type { CheckedSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { readVerifierState } from '../verify/dynamo-verifier-state.ts'

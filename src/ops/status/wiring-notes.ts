@@ -1,4 +1,5 @@
 import { errorName } from '../../base/errors.ts'
+import type { Notice } from '../notice.ts'
 import { readUnfinished, unfinishedNote } from '../replay/unfinished.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
@@ -9,16 +10,23 @@ import { count } from '../words.ts'
 const NAMED_REPLAYS = 5
 
 /** Notes of `status` on forgotten routes and unfinished replays. A ledger that may not be read is named by its pauses. */
-export async function readWiringNotes(system: CheckedSystem, unchecked: Unchecked): Promise<readonly string[]> {
+export async function readWiringNotes(system: CheckedSystem, unchecked: Unchecked): Promise<readonly Notice[]> {
   const [wiring, replays = []] = await Promise.all([
     readWiring(system, new Set()),
     ifAllowed(readUnfinished(system), 'unfinished replays: that needs dynamodb:Query on the outbox table', unchecked),
   ])
   const more = replays.length - NAMED_REPLAYS
   return [
-    ...unroutedNotes(wiring),
+    ...unroutedNotes(wiring).map((text) => ({ kind: 'unrouted', text })),
     ...replays.slice(0, NAMED_REPLAYS).map((replay) => unfinishedNote(replay, system.clock.now())),
-    ...(more > 0 ? [`${count(more, 'older replay is', 'older replays are')} not finished either.`] : []),
+    ...(more > 0
+      ? [
+          {
+            kind: 'unfinished-replay',
+            text: `${count(more, 'older replay is', 'older replays are')} not finished either.`,
+          },
+        ]
+      : []),
   ]
 }
 

@@ -1,9 +1,10 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest'
-import { renderStatus } from '../../../src/cli/commands/status.ts'
+import { describeStatus } from '../../../src/cli/commands/status.ts'
 import { explainError } from '../../../src/cli/explain-error.ts'
 import { EXIT } from '../../../src/cli/io.ts'
+import { render } from '../../../src/cli/report.ts'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import { runCommand } from '../../support/command-line.ts'
@@ -148,7 +149,10 @@ it('status shows which queue it cannot read, and the missing permission', () => 
     pauses: [],
     consumers: [{ name: 'shop', ...queues }],
   }
-  const text = renderStatus({ ...status, ...judgeStatus(status, [], {}) }, 'outbox', 80)
+  const text = render(describeStatus({ ...status, ...judgeStatus(status, [], {}) }, 'outbox'), {
+    width: 80,
+    systemFlags: '',
+  })
   expect(Math.max(...text.split('\n').map(({ length }) => length))).toBeLessThanOrEqual(80)
   const words = text.replaceAll(/\s+/g, ' ')
   expect(words).toMatch(/orders\.fifo cannot be read \(missing permission: sqs:GetQueueAttributes\)/)

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
-import { renderRows } from '../../../src/cli/commands/list.ts'
+import { describeRows } from '../../../src/cli/commands/list.ts'
 import { renderEntries, renderTable } from '../../../src/cli/render.ts'
+import { render } from '../../../src/cli/report.ts'
 
 const widthOf = (text: string) => Math.max(...text.split('\n').map(({ length }) => length))
 
@@ -56,8 +57,13 @@ it('lists each row in one line, or with its names below if they do not fit', () 
     const stored = { pk: `K#shop/${key}`, sk: '-', state: 'pending', created: 0, redrives: 0 } as const
     return { ...stored, id: 'a'.repeat(36), source: 'shop', key, type, accepted: [], history: [] }
   }
-  expect(renderRows({ rows: [row('k1'), row('k2')], more: false }, 100).match(/\n/g)).toHaveLength(7)
-  const long = renderRows({ rows: [row('k1'), row('k'.repeat(128), 't'.repeat(100))], more: true }, 80)
+  expect(
+    render(describeRows({ rows: [row('k1'), row('k2')], more: false }), { width: 100, systemFlags: '' }).match(/\n/g),
+  ).toHaveLength(7)
+  const long = render(describeRows({ rows: [row('k1'), row('k'.repeat(128), 't'.repeat(100))], more: true }), {
+    width: 80,
+    systemFlags: '',
+  })
   expect(widthOf(long)).toBeLessThanOrEqual(80)
   expect(long).toContain('type order.placed, source shop, key k1')
   expect(long).toContain('2 rows, and there are more.')

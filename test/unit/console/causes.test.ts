@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { findCauses } from '../../../src/console/views/causes.ts'
-import type { Concern } from '../../../src/ops/concern.ts'
+import type { Concern } from '../../../src/ops/notice.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import type { HandlerStatus } from '../../../src/ops/status/failures.ts'
 import type { StatusFacts } from '../../../src/ops/status/status-facts.ts'

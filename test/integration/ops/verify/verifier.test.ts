@@ -1,6 +1,7 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { renderStatus } from '../../../../src/cli/commands/status.ts'
+import { describeStatus } from '../../../../src/cli/commands/status.ts'
+import { render } from '../../../../src/cli/report.ts'
 import { pause } from '../../../../src/ops/index.ts'
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { VERIFIER_PK } from '../../../../src/table/definition.ts'
@@ -174,9 +175,13 @@ describe('a stored loss', () => {
     const events = [{ id, consumer: 'shop', handlers: ['shop/pay'] }]
     const status = await world.status()
     expect(status).toMatchObject({ verified: { events }, concerns: [{ kind: 'unaccounted', command: 'verify' }] })
-    expect(renderStatus(status, 'outbox', 200)).toMatch(new RegExp(`verifier .*1 unaccounted[^]*such as ${id} in shop`))
+    expect(render(describeStatus({ ...status, notes: [] }, 'outbox'), { width: 200, systemFlags: '' })).toMatch(
+      new RegExp(`verifier .*1 unaccounted[^]*such as ${id} in shop`),
+    )
     const blind = { ...status, verified: { ...(status.verified ?? expect.fail()), unknown: 7 } }
-    expect(renderStatus(blind, 'outbox', 200)).toContain('1 unaccounted, 7 cannot be followed')
+    expect(render(describeStatus({ ...blind, notes: [] }, 'outbox'), { width: 200, systemFlags: '' })).toContain(
+      '1 unaccounted, 7 cannot be followed',
+    )
     expect(await world.check()).toMatchObject({ ok: false, unaccounted: 1, events })
     expect(await world.check({ repair: ANN })).toMatchObject({ repaired: 0, unrepaired: { gone: 1 } })
 

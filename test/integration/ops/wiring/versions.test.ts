@@ -1,7 +1,8 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { PACKAGE_VERSION } from '../../../../src/base/version.ts'
-import { mixNotes, renderVersions } from '../../../../src/cli/doctor/render-versions.ts'
+import { describeVersions, mixNotes } from '../../../../src/cli/doctor/render-versions.ts'
+import { render } from '../../../../src/cli/report.ts'
 import { on } from '../../../../src/consumer/index.ts'
 import { describeRunning } from '../../../../src/handler/manifest.ts'
 import { createManifests, readManifests } from '../../../../src/ledger/dynamo-manifests.ts'
@@ -36,7 +37,8 @@ async function openShop() {
       (await read())
         .filter((one) => one.part === part && (name ?? one.name) === one.name)
         .map((one) => one.version ?? one.unknown),
-    text: async () => renderVersions(await read(), world.clock.now(), 200).replace(/ +/g, ' '),
+    text: async () =>
+      render(describeVersions(await read(), world.clock.now()), { width: 200, systemFlags: '' }).replace(/ +/g, ' '),
     /** A new process of another version, with the same handlers. */
     runAs: (version: string, where: { queueUrl?: string } = { queueUrl }) => {
       world.skip(1000)

@@ -1,0 +1,97 @@
+import { pastable } from '../ops/command-line.ts'
+import type { Notice } from '../ops/notice.ts'
+import type { MaybeUnchecked } from '../ops/unchecked.ts'
+import type { Io } from './io.ts'
+import { type Column, type Field, renderEntries, renderFields, renderTable, type TextEntry, wrap } from './render.ts'
+
+/** What a command has to say. */
+export type Report = {
+  /** Printed with `--json`. */
+  readonly json?: object
+  /** Printed without `--json`. */
+  readonly text?: Block
+  /** Follows the text. With `--json`, it goes to standard error. */
+  readonly hints?: Block
+  /** Follows on standard error. */
+  readonly remarks?: Block
+  /** False ends the command with exit code 1. */
+  readonly ok: boolean
+}
+
+/** `systemFlags` follow each printed command, so that it goes to the same outbox. */
+export type Layout = { readonly width: number; readonly systemFlags: string }
+
+/** A part of a text. A string is a paragraph, and is wrapped. What is falsy is left out. */
+export type Block = string | false | 0 | undefined | readonly Block[] | ((layout: Layout) => string)
+
+/** Prints the result of every command. With `--json`, standard output has only the document. */
+export function printReport(io: Io, report: Report, { json = false, systemFlags = '' }): void {
+  const layout = { width: io.columns, systemFlags }
+  const out = json ? jsonLine(report.json) : render([report.text, report.hints], layout)
+  const err = render([json && report.hints, report.remarks], layout)
+  if (out !== '') io.out(out)
+  if (err !== '') io.err(err)
+}
+
+/** Escapes all control characters, because a terminal would execute them. */
+function jsonLine(value: object | undefined): string {
+  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return value === undefined ? '' : `${JSON.stringify(value).replace(/\p{Cc}/gu, escaped)}\n`
+}
+
+/** Says something on standard error, while the command is still at work. */
+export function tell(io: Io, block: Block, systemFlags = ''): void {
+  printReport(io, { remarks: block, ok: true }, { systemFlags })
+}
+
+export function render(block: Block, layout: Layout): string {
+  if (!block) return ''
+  if (typeof block === 'string') return `${wrap(block, layout.width)}\n`
+  return typeof block === 'function' ? block(layout) : block.map((part) => render(part, layout)).join('')
+}
+
+/** A line that is never wrapped. */
+export function exact(line: string): Block {
+  return () => `${line}\n`
+}
+
+/** A `commandLine` to paste: it names the system, and is never wrapped. */
+export function toPaste(command: string, before = '  '): Block {
+  return ({ systemFlags }) => `${before}${pastable(command, systemFlags)}\n`
+}
+
+export function notice({ text, command }: Pick<Notice, 'text' | 'command'>): Block {
+  return [text, command !== undefined && toPaste(command)]
+}
+
+export function indented(block: Block): Block {
+  return (layout) => render(block, { ...layout, width: layout.width - 2 }).replace(/^(?=.)/gm, '  ')
+}
+
+export function fields(all: readonly Field[]): Block {
+  return ({ width }) => renderFields(all, width)
+}
+
+export function table(columns: readonly Column[], rows: readonly (readonly string[])[]): Block {
+  return ({ width }) => renderTable(columns, rows, width)
+}
+
+export function entries(head: readonly string[], all: readonly TextEntry[]): Block {
+  return ({ width }) => renderEntries(head, all, width)
+}
+
+export function notChecked({ unchecked = [] }: MaybeUnchecked): Block {
+  return unchecked.map((what) => `Not checked: ${what}.`)
+}
+
+export function nextPage(next: string | undefined): Block {
+  return next !== undefined && exact(`There are more. For the next page, add:\n  --after ${next}`)
+}
+
+/** The beginning of a long list. */
+export function firstOf<Item>(items: readonly Item[], show: (first: readonly Item[]) => Block, most = 50): Block {
+  return [
+    show(items.slice(0, most)),
+    items.length > most && exact(`… and ${items.length - most} more (--json lists all)`),
+  ]
+}

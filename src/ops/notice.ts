@@ -1,0 +1,39 @@
+import { pastable } from './command-line.ts'
+
+/** Something that a result tells a person, as data. Code asks for its `kind`, and never reads its text. */
+export type Notice<Kind extends string = string> = {
+  readonly kind: Kind
+  readonly text: string
+  /** A `commandLine`. The text leads up to it. */
+  readonly command?: string
+}
+
+/** For results that have their notices as strings. */
+export function noticeText({ text, command }: Notice, systemFlags = ''): string {
+  return command === undefined ? text : `${text} ${pastable(command, systemFlags)}`
+}
+
+/** Something that needs attention. */
+export type Concern = {
+  readonly kind:
+    | 'no-sweeper'
+    | 'sweeper'
+    | 'overdue'
+    | 'retrying'
+    | 'late'
+    | 'dead'
+    | 'held'
+    | 'paused'
+    | 'queue'
+    | 'filling'
+    | 'stuck'
+    | 'unaccounted'
+    | 'unread'
+  readonly text: string
+  /** Only for `queue` and `stuck`: the name of the consumer. */
+  readonly consumer?: string
+  /** In ms since 1970. */
+  readonly since?: number
+  /** What to run next, without `dynamodb-outbox` in front. */
+  readonly command?: string
+}
