@@ -65,14 +65,19 @@ function verdictLines(result: VerifyResult, { action, afterSeconds, command }: A
   if (unaccounted === 0) return ['No loss was found, but not everything could be checked.', young]
   if (repaired !== undefined)
     return [
-      `${deliveries(repaired)} sent again. Run \`${command}\` again when the handlers have run.`,
+      `${deliveries(repaired)} sent again. When the handlers have run, check again:`,
+      toPaste(command),
       ...unrepairedTexts(result),
       cut,
     ]
   const next = {
     repair: `${deliveries(unaccounted)} would be sent again. Add --yes to do it.`,
     accept: `${deliveries(unaccounted)} would be accepted. Add --yes to do it.`,
-    none: `To send them again, run \`${command} --repair\`. To stop reporting them, \`${command} --accept --reason <text>\`.`,
+    none: [
+      'To send them again, start with this dry run:',
+      toPaste(`${command} --repair`),
+      'To stop reporting them, use --accept with --reason instead.',
+    ],
   }
   const doubt = 'That is no proof of a loss: a long backlog looks the same. `status` shows the queues.'
   return [doubt, next[action ?? 'none'], cut, young]

@@ -33,7 +33,7 @@ export function verifyCommand(io: Io): Command {
     ],
     changes: ({ repair, accept }: Options) => repair === true || accept === true,
   }
-  const command = systemCommand<Options>(about, io, async ({ system, target, systemFlags, options }) => {
+  const command = systemCommand<Options>(about, io, async ({ system, target, options }) => {
     const { yes = false } = options
     const action = actionOf(options)
     const progress = showProgress(io, 'rows read')
@@ -52,7 +52,7 @@ export function verifyCommand(io: Io): Command {
     for (const { consumer, handlers } of result.noted?.events ?? result.events)
       for (const handler of handlers.length === 0 ? [consumer] : handlers) tally.add(handler, 'unaccounted')
     const { afterSeconds = AFTER_SECONDS.default } = request
-    const asked = { action, yes, afterSeconds, command: commandOf(request) + systemFlags }
+    const asked = { action, yes, afterSeconds, command: commandOf(request) }
     return {
       json: action === undefined ? result : withTarget(result, target, tally),
       text: [describeVerified(result, asked), action && describeTarget(target, tally)],

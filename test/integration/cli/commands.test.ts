@@ -32,12 +32,14 @@ afterAll(() => {
   return world.aws.stop()
 })
 
-/** Runs a command. Its text must fit into 80 columns, and must not control the terminal. */
+/** Runs a command. Its text must fit into 80 columns, apart from commands to paste, and must not control the terminal. */
 async function run(...argv: readonly string[]) {
   const ran = await runCommand([...argv, ...where])
   for (const line of ran.out.split('\n')) {
     expect(line).not.toMatch(/\p{Cc}/u)
-    if (!argv.includes('--json') && !argv.includes('--data')) expect(line.length, line).toBeLessThanOrEqual(80)
+    const isCommand = /^( {2}|Next: |For [^:]*: )dynamodb-outbox /.test(line)
+    if (!argv.includes('--json') && !argv.includes('--data') && !isCommand)
+      expect(line.length, line).toBeLessThanOrEqual(80)
   }
   return ran
 }
@@ -56,7 +58,7 @@ describe('commands that only read', () => {
     expect(code).toBe(EXIT.incomplete)
     expect(out).toMatch(/pending +1 row, the oldest 10 min/)
     expect(out).toMatch(/dead +1 row/)
-    expect(out).toContain('! 3 dead letters: see `dynamodb-outbox dead-letters`')
+    expect(out).toContain('! 3 dead letters:\n  dynamodb-outbox dead-letters --outbox-table')
     expect(out).toContain('! the sweeper has never run')
     expect(await json('status', '--worker-source', 'test')).toMatchObject({ pending: { count: 1 }, dead: { count: 1 } })
   })

@@ -58,9 +58,8 @@ it('suggests next steps that check the same events', async () => {
   const same = 'verify --after-seconds 0 --except audit'
   const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out.replace(/\s+/g, ' ')
   const found = await type(same)
-  expect(found).toContain(`run \`${same} --repair\``)
-  expect(found).toContain(`\`${same} --accept --reason <text>\``)
-  expect(await type(`${same} --repair --yes`)).toContain(`1 delivery sent again. Run \`${same}\` again`)
+  expect(found).toContain(`dynamodb-outbox ${same} --repair --outbox-table`)
+  expect(await type(`${same} --repair --yes`)).toContain(`check again: dynamodb-outbox ${same} --outbox-table`)
 })
 
 it('accepts a loss only with --reason and --yes', async () => {
