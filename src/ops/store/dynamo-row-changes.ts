@@ -34,8 +34,7 @@ export function discardDeadRow(system: CheckedSystem, row: RowSummary, entry: Hi
 /** The same change, for a transaction. */
 export function discardUpdate(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Update {
   const change = toDiscard(actOn(system, row, entry))
-  const { UpdateExpression, ...input } = guardedUpdate(system.outboxTable ?? '', { ...row, storedId: row.id }, change)
-  return { ...input, UpdateExpression }
+  return guardedUpdate(system.outboxTable ?? '', { ...row, storedId: row.id }, change)
 }
 
 export function forgetRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {

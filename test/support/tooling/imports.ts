@@ -5,7 +5,7 @@ const ROOT = join(import.meta.dirname, '../../..')
 const IMPORT = /(?:^(?:import|export)( type)?\s[^'"`]*?\bfrom |^import |\bimport\()'([^'\n]+)'/gm
 
 export type Import = {
-  /** The file that imports: `src/relay/sweep.ts`. */
+  /** The file that imports: `src/relay/relay.ts`. */
   readonly from: string
   /** A file of the project, or a package: `src/base/clock.ts`, `node:http`. */
   readonly to: string
@@ -15,7 +15,7 @@ export type Import = {
 /** Every import of the project's own code. */
 export async function readImports(): Promise<readonly Import[]> {
   const imports: Import[] = []
-  for await (const file of glob('{src,functions,cdk,.ci/docs,test}/**/*.ts', { cwd: ROOT })) {
+  for await (const file of glob('{src,functions,cdk,.ci/docs,test}/**/*.{ts,tsx}', { cwd: ROOT })) {
     const text = await readFile(join(ROOT, file), 'utf8')
     const from = file.replaceAll(sep, '/')
     for (const [, type, path = ''] of text.matchAll(IMPORT)) {
