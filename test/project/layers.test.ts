@@ -43,8 +43,9 @@ const APART: Readonly<Record<string, readonly string[]>> = {
 const isPending = ({ from, to }: Import): boolean =>
   from === 'src/old-formats/long-id.ts' || (/^src\/(handler|worker)\//.test(from) && to.startsWith('src/consumer/'))
 
-/** The files from which the package and its command are built. They put the folders together. */
-const isEntry = (file: string): boolean => /^src\/(?:(?:\w+\/)?index|cli\/(?:bin|run-cli))\.ts$/.test(file)
+/** The files from which the package, its command and the console's page are built. They put the folders together. */
+const isEntry = (file: string): boolean =>
+  /^src\/(?:(?:\w+\/)?index|cli\/(?:bin|run-cli)|console\/page\/main)\.tsx?$/.test(file)
 
 const all = await readImports()
 const inner = all.filter((one) => /\.tsx?$/.test(one.to) && !isEntry(one.from) && !isPending(one))

@@ -5,5 +5,5 @@ it('the bundle of a consumer keeps its budget, and has no code that a consumer n
   const { ownKb, files } = await measureConsumerBundle()
   expect(ownKb).toBeLessThanOrEqual(CONSUMER_BUDGET_KB)
   expect(files).toContain('src/consumer/batch.ts')
-  expect(files.filter((file) => /^src\/(relay|worker|ops|testing|deprecated\/pull)\//.test(file))).toEqual([])
+  expect(files.filter((file) => /^src\/(engine|relay|worker|ops|testing|old-formats\/pull)\//.test(file))).toEqual([])
 })
