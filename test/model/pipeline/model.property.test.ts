@@ -1,4 +1,4 @@
-import { describe, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { proves } from '../../support/cases.ts'
 import { holds } from '../stage/holds.ts'
 import { planOf } from './arbitraries.ts'
@@ -57,6 +57,29 @@ describe('the model of the whole', { timeout: 600_000 }, () => {
   it('a message that another process has received is not touched', () => holds(planOf(FOCI.hidden), 70, play))
 
   it('dead letters are neither lost nor doubled if a process crashes', () => holds(planOf(FOCI.letters), 100, play))
+
+  it('dead letters are redriven although the dead-letter queue has refused all their copies', async () => {
+    const { breaches } = await play({
+      seed: 0,
+      chapters: [
+        {
+          steps: [{ do: 'auto', at: 0, group: 'g', count: 8, type: 'one' }],
+          outages: [{ target: 'q1-dead.fifo', from: 0, seconds: 240, kind: 'denied' }],
+          rest: 0,
+          keepsDead: false,
+        },
+      ],
+      faults: [],
+      skews: {},
+      stream: { shards: 1, drops: 0, doubles: 0, shuffled: false },
+      refusesFor: 0,
+      visibility: 900,
+      scripts: [['permanent']],
+      concurrency: 1,
+      batch: 1,
+    })
+    expect(breaches).toEqual([])
+  })
 
   it('an event that comes again after its row has expired is a new event', () => holds(planOf(FOCI.expiry), 90, play))
 

@@ -14,12 +14,14 @@ export async function redriveRows(world: World): Promise<void> {
   await redrive(system, { select: { handler: 'relay' }, by: 'me' }).catch(() => undefined)
 }
 
-/** One pass over each dead-letter queue; with `all` false nothing is picked, and everything must be visible again. */
+/** One pass over the dead letters of each consumer; with `all` false nothing is picked, and everything must be visible again. */
 export async function redriveLetters(world: World, all = true): Promise<void> {
   const clients = connect(world)
-  for (const { queue } of CONSUMERS) {
+  for (const { name, queue } of CONSUMERS) {
     const deadLetters = world.queue(queue.replace('.', '-dead.'))
-    if (deadLetters.depth().visible + deadLetters.depth().invisible === 0) continue
+    // A letter has no copy if the dead-letter queue has refused it.
+    const hasLetters = world.ledger.items().some(({ sk }) => sk?.S?.startsWith(`! letter ${name}/`))
+    if (!hasLetters && deadLetters.depth().visible + deadLetters.depth().invisible === 0) continue
     // Held by another operator, who died or stands still.
     const held = deadLetters.depth().invisible
     const urls = { queueUrl: world.queue(queue).url, deadLetterQueueUrl: deadLetters.url }
