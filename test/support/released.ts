@@ -11,9 +11,17 @@ const COMMITS = {
   cf28da9: 'cf28da94700fb10a41010f589020a1bc224f824f',
   a141603: 'a1416037ee77b6bedf8b26f9cc3fe993fbe36faf',
   '1dce0ea': '1dce0ea67a338187965bc3f13a3a32b38f05c8cb',
+  '4fcef0a': '4fcef0ae9aa40069df00eb04b5da3f6530d572ac',
 }
 export type Release = keyof typeof COMMITS
 export const RELEASES = Object.keys(COMMITS) as Release[]
+
+/** This release and all later ones. */
+export const since = (first: Release): Release[] => RELEASES.slice(RELEASES.indexOf(first))
+
+/** An upgrade and a rollback, as `[from, to]`, for this release and all later ones. */
+export const bothWaysSince = (first: Release): (readonly [Release | 'main', Release | 'main'])[] =>
+  since(first).flatMap((release) => [[release, 'main'] as const, ['main', release] as const])
 
 /** Inside the repository, so that released code finds the installed packages. Git ignores it. */
 const PARENT = join(ROOT, '.vitest/released')

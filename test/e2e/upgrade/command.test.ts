@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { createFakeDynamo, createFakeSqs, startLocalAws } from '../../../src/testing/index.ts'
 import { connectCommand } from '../../support/command-line.ts'
-import { load, RELEASES, type Release } from '../../support/released.ts'
+import { load, RELEASES, type Release, since } from '../../support/released.ts'
 import { logger, order } from './world.ts'
 
 const LINES = [
@@ -22,6 +22,7 @@ const SINCE_1DCE0EA = [
   'status',
   'resume shop/ship',
 ]
+const SINCE_4FCEF0A = ['show shop --group ann', 'list --state scheduled', 'verify', 'verify --repair']
 
 /** The fields of a JSON value with their types: `.rows[].id: string`. */
 function fieldsOf(value: unknown, path = ''): string[] {
@@ -32,6 +33,7 @@ function fieldsOf(value: unknown, path = ''): string[] {
 }
 
 it.each(RELEASES)('--json prints every field that %s prints', async (release) => {
+  const isSince = (first: Release): boolean => since(first).includes(release)
   await using aws = await startLocalAws()
   const { dynamo, sqs, outboxTable, ledgerTable } = aws
   const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')
@@ -46,7 +48,8 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
   })
   await aws.startRelay({ queue, logger })
   aws.startConsumer({ queue, consumer })
-  await api.createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events: [order('a')] })
+  const events = [order('a'), ...(isSince('4fcef0a') ? [order('g1', { group: 'ann' })] : [])]
+  await api.createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events })
   await aws.idle({ timeoutMs: 60_000 })
 
   onTestFinished(() => void vi.unstubAllEnvs())
@@ -61,9 +64,13 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
     expect(code, err.mock.calls.join('')).toBeLessThan(2)
     const fields = fieldsOf(JSON.parse(out.mock.calls.join('')))
     // After `--yes`, the second run finds another system than the first.
-    return release === '1dce0ea' && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
+    return isSince('1dce0ea') && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
   }
-  for (const line of [...LINES, ...(release === '1dce0ea' ? SINCE_1DCE0EA : [])]) {
+  for (const line of [
+    ...LINES,
+    ...(isSince('1dce0ea') ? SINCE_1DCE0EA : []),
+    ...(isSince('4fcef0a') ? SINCE_4FCEF0A : []),
+  ]) {
     const [old, now] = [await print(release, line), await print('main', line)]
     expect
       .soft(
@@ -74,7 +81,7 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
   }
 })
 
-it.each(['a141603', '1dce0ea'] as const)('the console has every route of %s', async (release) => {
+it.each(since('a141603'))('the console has every route of %s', async (release) => {
   const routesOf = async (version: Release | 'main'): Promise<string[]> => {
     const { createConsoleApp } = await load(version, 'src/console/app.ts')
     const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }

@@ -1,17 +1,14 @@
 import { randomBytes } from 'node:crypto'
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { RELEASES } from '../../support/released.ts'
+import { RELEASES, since } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)
 
 const UPGRADES = RELEASES.map((release) => [release, 'main'] as const)
-const ROLLBACKS = [
-  ['main', 'a141603'],
-  ['main', '1dce0ea'],
-] as const
+const ROLLBACKS = since('a141603').map((release) => ['main', release] as const)
 
 describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to) => {
   const start = async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Untyped } from '../../support/released.ts'
+import { bothWaysSince, since, type Untyped } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 /** Letters, holds and pauses, which 1dce0ea was the first to store. */
@@ -8,10 +8,7 @@ const inGroup = (name: string) => order(name, { group: 'ann' })
 const HOLD = { onDeadLetter: 'hold' }
 const BY = { by: 'bob', reason: 'a test order' }
 
-describe.each([
-  ['1dce0ea', 'main'],
-  ['main', '1dce0ea'],
-] as const)('stored by %s, opened by %s', (from, to) => {
+describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to) => {
   const start = async (mailOptions = {}) => {
     const world = await createWorld(from)
     return { ...world, first: await world.deploy(from, mailOptions), next: await world.deploy(to, mailOptions) }
@@ -164,11 +161,10 @@ describe.each([
   })
 })
 
-it.each(['1dce0ea', 'main'] as const)(
-  'a hold of 1dce0ea moves to a new name, and %s redrives and runs it',
-  async (version) => {
-    const { deploy, troubles, system, sqs, clock } = await createWorld('1dce0ea')
-    const [old, now, last] = [await deploy('1dce0ea', HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
+describe.each(since('1dce0ea'))('with %s', (release) => {
+  it.each([release, 'main'] as const)('a hold moves to a new name, and %s redrives and runs it', async (version) => {
+    const { deploy, troubles, system, sqs, clock } = await createWorld(release)
+    const [old, now, last] = [await deploy(release, HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
     troubles.set('g1', 'dead')
     const [{ id }] = (await old.write(...['g1', 'g2', 'g3'].map(inGroup))).events
     await old.deliver()
@@ -183,44 +179,44 @@ it.each(['1dce0ea', 'main'] as const)(
     const handlers = [api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
     await consume(api.createConsumer({ ...app, queue, handlers }))
     expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
-  },
-)
+  })
 
-it('in a held group, each step can be taken by 1dce0ea or by this version', async () => {
-  const { deploy, troubles, finished } = await createWorld('1dce0ea')
-  const [old, now] = [await deploy('1dce0ea', HOLD), await deploy('main', HOLD)]
-  const names: string[] = []
-  for (let mix = 0; mix < 2 ** 4; mix++) {
-    const part = (n: number) => ((mix >> n) & 1 ? now : old)
-    const [dead, parked, later] = [`dead ${mix}`, `parked ${mix}`, `later ${mix}`]
-    troubles.set(dead, 'dead')
-    await part(0).write(inGroup(dead), inGroup(parked))
-    await part(0).deliver()
-    await part(1).write(inGroup(later))
-    await part(1).deliver()
-    expect(finished('mail')).toEqual(names)
-    troubles.clear()
-    await part(2).redrive()
-    await part(3).deliver()
-    names.push(dead, parked, later)
-    expect([finished('ship'), finished('mail')]).toEqual([names, names])
-    expect([await old.deadLetters(), await now.deadLetters()], dead).toEqual([[], []])
-  }
+  it('in a held group, each step can be taken by it or by this version', async () => {
+    const { deploy, troubles, finished } = await createWorld(release)
+    const [old, now] = [await deploy(release, HOLD), await deploy('main', HOLD)]
+    const names: string[] = []
+    for (let mix = 0; mix < 2 ** 4; mix++) {
+      const part = (n: number) => ((mix >> n) & 1 ? now : old)
+      const [dead, parked, later] = [`dead ${mix}`, `parked ${mix}`, `later ${mix}`]
+      troubles.set(dead, 'dead')
+      await part(0).write(inGroup(dead), inGroup(parked))
+      await part(0).deliver()
+      await part(1).write(inGroup(later))
+      await part(1).deliver()
+      expect(finished('mail')).toEqual(names)
+      troubles.clear()
+      await part(2).redrive()
+      await part(3).deliver()
+      names.push(dead, parked, later)
+      expect([finished('ship'), finished('mail')]).toEqual([names, names])
+      expect([await old.deadLetters(), await now.deadLetters()], dead).toEqual([[], []])
+    }
+  })
+
+  it.each([release, 'main'] as const)(
+    'a hold follows a renamed handler in order, in a consumer of %s',
+    async (version) => {
+      const { deploy, troubles, system } = await createWorld(release)
+      const [old, now] = [await deploy(release, HOLD), await deploy('main', HOLD)]
+      troubles.set('g1', 'dead')
+      await old.write(...['g1', 'g2', 'g3'].map(inGroup))
+      await old.deliver()
+      const { api, app, queue, consume } = version === 'main' ? now : old
+      const got: string[] = []
+      const post = api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)
+      await now.api.redrive(system, { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' })
+      await consume(api.createConsumer({ ...app, queue, handlers: [app.handlers[0], post] }))
+      expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
+    },
+  )
 })
-
-it.each(['1dce0ea', 'main'] as const)(
-  'a hold of 1dce0ea follows a renamed handler in order, in a consumer of %s',
-  async (version) => {
-    const { deploy, troubles, system } = await createWorld('1dce0ea')
-    const [old, now] = [await deploy('1dce0ea', HOLD), await deploy('main', HOLD)]
-    troubles.set('g1', 'dead')
-    await old.write(...['g1', 'g2', 'g3'].map(inGroup))
-    await old.deliver()
-    const { api, app, queue, consume } = version === 'main' ? now : old
-    const got: string[] = []
-    const post = api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)
-    await now.api.redrive(system, { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' })
-    await consume(api.createConsumer({ ...app, queue, handlers: [app.handlers[0], post] }))
-    expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
-  },
-)

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import type { Release } from '../../support/released.ts'
+import { type Release, since } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 /** Releases beside this version, and a141603 after a rollback, with everything that it does not know. */
 
-const BESIDE = ['a141603', '1dce0ea'] as const
+const BESIDE = since('a141603')
 
 const inGroup = (name: string) => order(name, { group: 'ann' })
 

@@ -5,7 +5,7 @@ import { EventBus } from 'aws-cdk-lib/aws-events'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createApp } from '../../support/cdk.ts'
-import { load, type Untyped } from '../../support/released.ts'
+import { load, since, type Untyped } from '../../support/released.ts'
 import { createWorld, logger, MINUTE, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
@@ -178,24 +178,21 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
   })
 })
 
-it.each(['a141603', '1dce0ea'] as const)(
-  'a consumer works with a ledger that has only the functions of %s',
-  async (release) => {
-    const { deploy, troubles, finished } = await createWorld(release)
-    const [old, now] = [await deploy(release), await deploy('main')]
-    const consumer = now.api.createConsumer({
-      ...now.app,
-      queue: old.queue,
-      ledger: old.ledger,
-      handlers: old.app.handlers,
-    })
-    troubles.set('a', 'dead')
-    await now.write(order('a'))
-    await now.sweep()
-    await now.consume(consumer)
-    troubles.clear()
-    expect(await now.redrive()).toMatchObject({ done: 1 })
-    await now.consume(consumer)
-    expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
-  },
-)
+it.each(since('a141603'))('a consumer works with a ledger that has only the functions of %s', async (release) => {
+  const { deploy, troubles, finished } = await createWorld(release)
+  const [old, now] = [await deploy(release), await deploy('main')]
+  const consumer = now.api.createConsumer({
+    ...now.app,
+    queue: old.queue,
+    ledger: old.ledger,
+    handlers: old.app.handlers,
+  })
+  troubles.set('a', 'dead')
+  await now.write(order('a'))
+  await now.sweep()
+  await now.consume(consumer)
+  troubles.clear()
+  expect(await now.redrive()).toMatchObject({ done: 1 })
+  await now.consume(consumer)
+  expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
+})

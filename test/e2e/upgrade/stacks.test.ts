@@ -2,7 +2,7 @@ import { NestedStack, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, it } from 'vitest'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
-import { load, RELEASES, type Release, type Untyped } from '../../support/released.ts'
+import { load, RELEASES, type Release, since, type Untyped } from '../../support/released.ts'
 
 async function stackOf(version: Release | 'main', context: Record<string, unknown> = {}) {
   const { TransactionalOutbox, OutboxConsumer } = await load(version, 'cdk/index.ts')
@@ -56,19 +56,32 @@ it.each(RELEASES)('cdk deploy replaces no table, index, stream or queue of %s', 
     expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
 })
 
-it('every resource of a stack of 1dce0ea keeps its logical id', async () => {
+it.each(since('1dce0ea'))('every resource of a stack of %s keeps its logical id', async (release) => {
   const idsOf = async (version: Release | 'main'): Promise<string[]> => {
     const stack = await stackOf(version)
     return [stack, stack.node.findChild('Inner') as Stack].flatMap(idsIn)
   }
-  const [old, now] = [await idsOf('1dce0ea'), await idsOf('main')]
+  const [old, now] = [await idsOf(release), await idsOf('main')]
   expect(old.length).toBeGreaterThan(30)
   expect(old.filter((id) => !now.includes(id))).toEqual([])
+})
+
+it.each(since('4fcef0a'))('the verifier of %s and its alarms keep their logical ids', async (release) => {
+  const idsOf = async (version: Release | 'main'): Promise<string[]> => {
+    const stack = new Stack(createApp(), 'Stack')
+    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+    new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Orders', { handler: someFunction(stack) })
+    return idsIn(stack)
+  }
+  const old = await idsOf(release)
+  expect(old).toContainEqual(expect.stringContaining('Verifier'))
+  expect(await idsOf('main')).toEqual(expect.arrayContaining(old))
 })
 
 it.each([
   ['a141603', 'cdk/template-stack.ts'],
   ['1dce0ea', 'cdk/template/template-stack.ts'],
+  ['4fcef0a', 'cdk/template/template-stack.ts'],
 ] as const)(
   'the template for other tools keeps the tables, queues, parameters and outputs of %s',
   async (release, file) => {

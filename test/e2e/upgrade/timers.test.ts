@@ -1,14 +1,11 @@
 import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import type { Untyped } from '../../support/released.ts'
+import { bothWaysSince, type Untyped } from '../../support/released.ts'
 import { context, createWorld, logger, MINUTE, order } from './world.ts'
 
 /** Named timers and hints, which 1dce0ea was the first to write. */
 
-describe.each([
-  ['1dce0ea', 'main'],
-  ['main', '1dce0ea'],
-] as const)('written by %s, read by %s', (from, to) => {
+describe.each(bothWaysSince('1dce0ea'))('written by %s, read by %s', (from, to) => {
   const start = async () => {
     const world = await createWorld(from)
     const { clock, system } = world

@@ -2,12 +2,12 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { User } from 'aws-cdk-lib/aws-iam'
-import { expect, it, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { type VerifyOptions, verify } from '../../../src/ops/index.ts'
 import { createApp, someFunction } from '../../support/cdk.ts'
 import { commandName } from '../../support/fast-client.ts'
 import { grantedTo, neededFor } from '../../support/policies.ts'
-import { load } from '../../support/released.ts'
+import { bothWaysSince, load, type Release } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 async function open() {
@@ -111,4 +111,57 @@ it('with the roles that 1dce0ea synthesizes, a loss is found, repaired and accep
   spy.mockRestore()
   expect(accepted).toMatchObject({ ok: true, checked: 3, accepted: 1, unknown: 0 })
   expect([finished('ship'), denied]).toEqual([['a', 'b'], []])
+})
+
+/** Manifests, the mark of a sent row, repairs, accepted losses and the verifier's state: 4fcef0a was the first to store them. */
+describe.each(bothWaysSince('4fcef0a'))('stored by %s, checked by %s', (from, to) => {
+  /** `a` is handled, and `b` is lost. */
+  const start = async () => {
+    const world = await createWorld(from)
+    const [first, next] = [await world.deploy(from), await world.deploy(to)]
+    await first.write(order('a'))
+    await first.deliver()
+    await first.write(order('b'))
+    await first.sweep()
+    world.sqs.queue.purge()
+    const check = ({ api }: typeof first, options: VerifyOptions = {}) => {
+      world.clock.skip(7 * 60 * MINUTE)
+      return api.verify(world.system, { onEstimate: () => true, ...options })
+    }
+    return { ...world, first, next, check }
+  }
+
+  it('a loss is found and repaired, and the first version sees that', async () => {
+    const { first, next, check, finished } = await start()
+    expect(await check(next, { repair: { by: 'bob' } })).toMatchObject({
+      checked: 2,
+      unaccounted: 1,
+      repaired: 1,
+      unknown: 0,
+    })
+    await first.consume()
+    expect(finished('ship')).toEqual(['a', 'b'])
+    for (const version of [first, next]) expect(await check(version)).toMatchObject({ ok: true, checked: 2 })
+  })
+
+  it('an accepted loss stays accepted', async () => {
+    const { first, next, check } = await start()
+    expect(await check(first, { accept: { by: 'bob', reason: 'a test order' } })).toMatchObject({ accepted: 1 })
+    expect(await check(next)).toMatchObject({ ok: true, unaccounted: 0 })
+  })
+
+  it('status shows what the verifier has found, and the verifier goes on from there', async () => {
+    const { next, system, clock, queues, check } = await start()
+    const invoke = async (version: Release | 'main') => {
+      const { runVerifier } = await load(version, 'src/ops/verify/verifier.ts')
+      return runVerifier(system, { until: clock.now() + 9 * MINUTE, queueUrls: [queues.queueUrl] })
+    }
+    clock.skip(7 * 60 * MINUTE)
+    expect(await invoke(from)).toMatchObject({ unaccounted: 1 })
+    expect(await next.api.readStatus(system)).toMatchObject({ verified: { unaccounted: 1 } })
+    expect(await invoke(to)).toMatchObject({ unaccounted: 1 })
+    await check(next, { repair: { by: 'bob' } })
+    await next.consume()
+    expect(await invoke(to)).toMatchObject({ unaccounted: 0 })
+  })
 })
