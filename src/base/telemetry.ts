@@ -1,6 +1,7 @@
 import { memberOf } from './errors.ts'
 import { mapMembers } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
+import { readable, writableFields } from './writable.ts'
 
 /** The CloudWatch namespace of all metrics. */
 export const METRICS_NAMESPACE = 'DynamoDBOutbox'
@@ -135,15 +136,8 @@ function line(level: string, message: string, fields: Record<string, unknown>): 
   try {
     return JSON.stringify({ level, message, ...fields }, readable)
   } catch {
-    return JSON.stringify({ level, message: String(message), fields: 'cannot be written as JSON' })
+    return JSON.stringify({ level, message: String(message), ...writableFields(fields), toJSON: undefined })
   }
-}
-
-/** JSON shows an error as `{}`, and refuses a bigint. Only the lines of your own code contain errors. */
-function readable(this: Record<string, unknown>, name: string, value: unknown): unknown {
-  const original = this[name]
-  if (isError(original)) return describeThrown(original)
-  return typeof value === 'bigint' ? String(value) : value
 }
 
 /** Returns a logger and telemetry that never throw. If a log line cannot be written, the batch must still go on. */
@@ -164,8 +158,21 @@ export function unfailing({
   }
 }
 
-/** pino and bunyan fit the type `Logger`, but drop fields that come second. They and winston print an error as `{}`. */
+/** If the logger throws for fields that are not JSON, it gets all of them that can be written. */
 function write(logger: Logger, level: keyof Logger, message: string, fields: Record<string, unknown>): unknown {
+  try {
+    return pass(logger, level, message, fields)
+  } catch {
+    try {
+      return JSON.stringify(fields)
+    } catch {
+      return pass(logger, level, message, writableFields(fields))
+    }
+  }
+}
+
+/** pino and bunyan fit the type `Logger`, but drop fields that come second. They and winston print an error as `{}`. */
+function pass(logger: Logger, level: keyof Logger, message: string, fields: Record<string, unknown>): unknown {
   const isPino = typeof memberOf(memberOf(logger, 'levels'), 'values') === 'object'
   const isBunyan = Array.isArray(memberOf(logger, 'streams'))
   const isWinston = Array.isArray(memberOf(logger, 'transports'))

@@ -1,7 +1,11 @@
 import { checkOptions } from '../base/options.ts'
 import type { NewEvent } from './event.ts'
 import { memberPath } from './json.ts'
+import { SCHEMA_ADVICE } from './schema-advice.ts'
+import type { SchemaIssue, StandardSchema } from './standard-schema.ts'
 import { checkName, invalidEvent } from './validate.ts'
+
+export type { SchemaIssue, StandardSchema }
 
 /**
  * A type of event with a schema for its data. The code that writes the event and the code that handles it share this
@@ -19,12 +23,15 @@ export type EventDefinition<Input = unknown, Output = Input, Type extends string
 
 /** An event has its schema under this symbol. A copy with `{ ...event }` keeps it, and it is not part of the JSON. */
 const SCHEMA = Symbol.for('dynamodb-outbox.schema')
+/** The event brings this code along, so that a bundle without `defineEvent` does not contain it. */
+const ADVICE = Symbol.for('dynamodb-outbox.advice')
 
 /**
  * Defines a type of event with a schema of Valibot, Zod, ArkType or another Standard Schema library. The data is
  * checked when you write the event, and again before your handler gets it.
  *
- * The outbox stores the data as you give it. The handler gets the output of the schema.
+ * The outbox stores the data as you give it, and warns of members that the schema strips. The handler gets the output
+ * of the schema.
  */
 export function defineEvent<const Type extends string, Schema extends StandardSchema>(definition: {
   readonly type: Type
@@ -41,13 +48,21 @@ export function defineEvent<const Type extends string, Schema extends StandardSc
   return {
     type,
     schema,
-    create: (event) => Object.assign({}, event, { type, [SCHEMA]: schema }) as NewEvent<SchemaInput<Schema>, Type>,
+    create: (event) =>
+      Object.assign({}, event, { type, [SCHEMA]: schema, [ADVICE]: SCHEMA_ADVICE }) as NewEvent<
+        SchemaInput<Schema>,
+        Type
+      >,
   }
 }
 
 /** The schema of an event, if a definition created the event. */
 export function schemaOf(event: object): StandardSchema | undefined {
   return (event as { readonly [SCHEMA]?: StandardSchema })[SCHEMA]
+}
+
+export function adviceOf(event: object): typeof SCHEMA_ADVICE | undefined {
+  return Reflect.get(event, ADVICE)
 }
 
 /**
@@ -76,29 +91,6 @@ function issuePath({ path = [] }: SchemaIssue): string {
     const key = typeof segment === 'object' ? segment.key : segment
     return typeof key === 'number' ? `${text}[${key}]` : memberPath(text, String(key))
   }, 'data')
-}
-
-/**
- * A schema of Valibot, Zod, ArkType or another library that has the interface Standard Schema 1. The interface is
- * copied here, as its authors intend, so you need no package for its types.
- * @opaque
- */
-export type StandardSchema<Input = unknown, Output = Input> = {
-  readonly '~standard': {
-    readonly version: 1
-    readonly vendor: string
-    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
-    readonly types?: { readonly input: Input; readonly output: Output } | undefined
-  }
-}
-
-type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
-
-export type SchemaIssue = {
-  readonly message: string
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
 /** The type that a schema accepts. @opaque */

@@ -15,16 +15,19 @@ export const MAX_DATA_DEPTH = 500
  */
 const MAX_DATA_LENGTH = 1_048_576
 
+/** An instance of a class that has become plain data. `lossy`: some of its content is not in the JSON. */
+export type Conversion = { readonly path: string; readonly kind: 'date' | 'instance' | 'lossy' }
+
 /**
  * Converts a value to JSON text like `JSON.stringify`: `undefined` members are left out, holes and `undefined` in
  * arrays become null, and `toJSON` is called.
  *
  * Throws `INVALID_EVENT` for values that `JSON.stringify` would lose or change without an error: functions, symbols,
  * NaN, Infinity, Map, Set, bytes, errors, promises and invalid dates. Also for BigInt, cycles and more than 500 levels.
- * The error names the path of the value, never the value.
+ * The error names the path of the value, never the value. Each instance of a class is added to `converted`.
  */
-export function jsonText(value: unknown, path: string): string {
-  const text = write(value, { path, key: '', ancestors: [], room: { left: MAX_DATA_LENGTH } })
+export function jsonText(value: unknown, path: string, converted: Conversion[] = []): string {
+  const text = write(value, { path, key: '', ancestors: [], room: { left: MAX_DATA_LENGTH }, converted })
   if (text === undefined) throw refused(path, 'undefined', 'a JSON value, or null for "no data"')
   return text
 }
@@ -40,6 +43,7 @@ type Position = {
   readonly ancestors: object[]
   /** How many more characters are allowed. */
   readonly room: { left: number }
+  readonly converted: Conversion[]
 }
 
 /** Counts characters before they are written. Throws if there are too many. */
@@ -62,6 +66,10 @@ function write(given: unknown, position: Position): string | undefined {
     if (types.isDate(given) && Number.isNaN(given.getTime())) throw refused(path, 'an invalid date', 'a valid date')
     const { toJSON } = given as { toJSON?: unknown }
     if (typeof toJSON === 'function') value = toJSON.call(given, key)
+    if (!Array.isArray(given)) {
+      const isLossy = typeof toJSON !== 'function' && hidesContent(given)
+      position.converted.push({ path, kind: types.isDate(given) ? 'date' : isLossy ? 'lossy' : 'instance' })
+    }
     if (types.isBoxedPrimitive(value)) value = (value as object).valueOf()
   }
   switch (typeof value) {
@@ -86,7 +94,7 @@ function write(given: unknown, position: Position): string | undefined {
   }
 }
 
-function writeObject(value: object, { path, ancestors, room }: Position): string {
+function writeObject(value: object, { path, ancestors, room, converted }: Position): string {
   if (ancestors.includes(value)) throw refused(path, 'a reference to an outer object (a cycle)', 'data without cycles')
   if (ancestors.length >= MAX_DATA_DEPTH)
     throw invalid(path, `is nested too deeply. Use at most ${MAX_DATA_DEPTH} levels.`)
@@ -94,7 +102,7 @@ function writeObject(value: object, { path, ancestors, room }: Position): string
   ancestors.push(value)
   if (Array.isArray(value)) {
     for (let n = 0; n < value.length; n++) {
-      const position = { path: `${path}[${n}]`, key: String(n), ancestors, room }
+      const position = { path: `${path}[${n}]`, key: String(n), ancestors, room, converted }
       take(position, 2)
       parts.push(write(value[n], position) ?? 'null')
     }
@@ -102,7 +110,7 @@ function writeObject(value: object, { path, ancestors, room }: Position): string
     const members = Object.entries(value)
     if (members.length === 0 || !isPlain(value)) checkReadable(value, path)
     for (const [name, member] of members) {
-      const position = { path: memberPath(path, name), key: name, ancestors, room }
+      const position = { path: memberPath(path, name), key: name, ancestors, room, converted }
       take(position, name.length + 3)
       const text = write(member, position)
       if (text !== undefined) parts.push(`${JSON.stringify(name)}:${text}`)
@@ -128,6 +136,28 @@ function checkReadable(value: object, path: string): void {
   const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (tag !== 'Object' && Object.keys(value).length === 0)
     throw refused(path, `an instance of ${tag}`, 'a plain object or an array with its content')
+}
+
+/** How code reads a private field: `this.#grams`, a WeakMap, or the function that a compiler puts in its place. */
+const READS_PRIVATE = /\.#|\.get\(this\)|\(this, ?[\w$]+(, ?"f")?\)/
+
+/**
+ * Whether a getter shows private state, or the instance has such state and no members. A getter that only combines
+ * members loses nothing. No getter is called, because it may have effects.
+ */
+function hidesContent(instance: object): boolean {
+  const isEmpty = Object.keys(instance).length === 0
+  for (let owner = instance; Object.getPrototypeOf(owner) !== null; owner = Object.getPrototypeOf(owner))
+    for (const [name, { get, value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+      if ((owner === instance && enumerable) || name === 'constructor') continue
+      if (
+        isEmpty
+          ? get || READS_PRIVATE.test(typeof value === 'function' ? String(value) : '')
+          : READS_PRIVATE.test(String(get))
+      )
+        return true
+    }
+  return false
 }
 
 function refused(path: string, got: string, allowed: string): OutboxError {

@@ -2,10 +2,11 @@ import { hash } from 'node:crypto'
 import type { Clock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
 import { checkOptions, invalidSetting, isText } from '../base/options.ts'
-import { type StandardSchema, schemaOf, validateData } from '../event/define-event.ts'
+import { consoleLogger, type Logger } from '../base/telemetry.ts'
+import { convertData, type DataCheck, prepareCheck } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { headersOf, TRACEPARENT } from '../event/inherited-headers.ts'
-import { canonicalJson, jsonText } from '../event/json.ts'
+import { canonicalJson } from '../event/json.ts'
 import { checkCancel, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
 import { groupKey, rowKey } from '../table/row.ts'
 import { checkForm, plainWrite } from './check-transaction.ts'
@@ -26,6 +27,7 @@ export type CommitDeps = {
     readonly region?: string | undefined
     readonly delivery?: DeliveryKind
     readonly turns: Turns
+    readonly logger?: Logger | undefined
     /** Returns the current `traceparent` header of W3C Trace Context. Each event gets it. */
     readonly traceparent?: (() => string | undefined) | undefined
   }
@@ -79,7 +81,12 @@ export async function openCall(
     throw new OutboxError('INVALID_USE', 'Events need an outbox. Create one for this consumer with createOutbox.')
   const created = clock.now()
   const traceparent = hasEvents ? currentTrace(outbox) : undefined
-  const drafted = await draftEvents(request.events, { traceparent, newId: clock.id, now: created })
+  const drafted = await draftEvents(request.events, {
+    traceparent,
+    newId: clock.id,
+    now: created,
+    logger: outbox?.logger,
+  })
   if (drafted === undefined) return undefined
   checkNumbering(drafted.drafts)
   const timers = timersOf(drafted.drafts, cancels)
@@ -152,7 +159,12 @@ type Drafts = {
   readonly draftOf: readonly { readonly draft: number; readonly twin: boolean }[]
 }
 
-type Around = { readonly traceparent: string | undefined; readonly newId: () => string; readonly now: number }
+type Around = {
+  readonly traceparent: string | undefined
+  readonly newId: () => string
+  readonly now: number
+  readonly logger?: Logger | undefined
+}
 
 /** One year, also if it is a leap year. Milliseconds. */
 const MAX_AHEAD_MS = 366 * 86_400_000
@@ -165,12 +177,9 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
   const drafts: Draft[] = []
   const draftOf: { draft: number; twin: boolean }[] = []
   const byKey = new Map<string, number>()
-  const taken = [...events].map((event, n) => ({
-    draft: draftEvent(event, `events[${n}]`, around),
-    schema: schemaOf(event),
-  }))
-  for (const { draft, schema } of taken) {
-    if (schema !== undefined) await checkSchema(schema, draft)
+  const taken = [...events].map((event, n) => draftEvent(event, `events[${n}]`, around))
+  for (const { draft, check } of taken) {
+    if (check !== undefined) await check()
     const key = draft.event.key && rowKey({ source: draft.event.source, key: draft.event.key }).pk
     const twin = key === undefined ? undefined : byKey.get(key)
     if (twin !== undefined && draft.hash !== drafts[twin]?.hash) return undefined
@@ -181,29 +190,21 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
   return { drafts, draftOf }
 }
 
-function draftEvent(given: NewEvent, path: string, { traceparent, newId, now }: Around): Draft {
+function draftEvent(given: NewEvent, path: string, around: Around): { draft: Draft; check: DataCheck | undefined } {
+  const { traceparent, newId, now, logger = consoleLogger } = around
   const valid = validateEvent(given, path)
-  const dataText = jsonText(valid.data, `${path}.data`)
+  const converted = convertData(given, valid.data, path)
+  const { dataText } = converted
+  const check = prepareCheck(given, converted, path, logger)
   const headers = headersOf(given, valid.headers, traceparent)
   const deliverAt = valid.deliverAt === undefined ? now : Date.parse(valid.deliverAt)
   if (deliverAt > now + MAX_AHEAD_MS) throw invalidEvent(`${path}.deliverAt`, 'must be at most a year ahead')
   const later = deliverAt > now ? { deliverAt } : {}
   const draft = { event: { ...valid, headers }, path, id: newId(), dataText, ...later }
-  if (valid.key === undefined) return draft
+  if (valid.key === undefined) return { draft, check }
   // Headers, times and the order of members are not part of the hash: they may differ when a call is repeated.
   const content = canonicalJson([valid.type, valid.group ?? null, JSON.parse(dataText)])
-  return { ...draft, hash: hash('sha256', content, 'base64url') }
-}
-
-/** Checks the JSON value, as the handler will get it, and not the caller's object. */
-async function checkSchema(schema: StandardSchema, { dataText, path }: Draft): Promise<void> {
-  const validation = await validateData({ schema }, JSON.parse(dataText))
-  if (validation.ok) return
-  const [first = 'data', ...more] = validation.paths
-  const where = `${path}.${first}`
-  const others = more.length === 0 ? '' : ` The same is true for ${more.join(', ')}.`
-  const message = `${where} does not fit the schema of its type.${others} For the reasons, see error.issues.`
-  throw new OutboxError('INVALID_EVENT', message, { details: { path: where }, issues: validation.issues })
+  return { draft: { ...draft, hash: hash('sha256', content, 'base64url') }, check }
 }
 
 /**

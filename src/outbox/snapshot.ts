@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { isPlain } from '../base/members.ts'
+import { copyData } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
-import { jsonText } from '../event/json.ts'
 import { checkCancel, validateEvent } from '../event/validate.ts'
 
 /** Deeper than the deepest item of DynamoDB, also as AttributeValues. What lies below is refused later. */
@@ -47,7 +47,7 @@ function copyMembers(value: object, copy: Copy): object {
 export function snapshotEvent(event: NewEvent): NewEvent {
   try {
     const { headers, data, ...valid } = validateEvent(event, 'event')
-    return { ...event, ...valid, ...(event.headers && { headers }), data: JSON.parse(jsonText(data, 'data')) }
+    return { ...event, ...valid, ...(event.headers && { headers }), ...copyData(event, data) }
   } catch {
     return event
   }

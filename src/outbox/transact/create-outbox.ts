@@ -2,6 +2,7 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
+import type { Logger } from '../../base/telemetry.ts'
 import { withVariable } from '../../deployment/first-use.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import type { Cancel, NewEvent } from '../../event/event.ts'
@@ -34,6 +35,8 @@ export type OutboxOptions = ClientChoice & {
    * none.
    */
   readonly traceparent?: () => string | undefined
+  /** Gets the warnings about data that is not stored as you may expect. Default: JSON lines on the console. */
+  readonly logger?: Logger
 }
 
 /** How `transact` and `collect` write. Both take these options. */
@@ -111,6 +114,7 @@ const OPTIONS = {
   delivery: true,
   clock: true,
   traceparent: true,
+  logger: true,
 } satisfies Record<keyof OutboxOptions, true>
 const TRANSACT_OPTIONS = { onExisting: true, send: true, token: true } satisfies Record<keyof TransactOptions, true>
 const TRANSACTION = {
@@ -130,7 +134,7 @@ export function createOutbox(options: OutboxOptions & { readonly client: object 
 export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite> & Pulling
 export function createOutbox(options: OutboxOptions = {}): Outbox {
   checkOptions('createOutbox', options, OPTIONS)
-  const { tableName, region, clock = systemClock, traceparent } = options
+  const { tableName, region, clock = systemClock, traceparent, logger } = options
   if (tableName === undefined)
     return withVariable(TABLE, (name) => createOutbox({ ...options, tableName: name } as never))
   const { delivery: kind = 'relay' } = options
@@ -140,7 +144,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   if (region !== undefined && !isText(region))
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
-  const outbox = { tableName, delivery, region, traceparent, turns: turnsOf(clock) }
+  const outbox = { tableName, delivery, region, traceparent, logger, turns: turnsOf(clock) }
   const chosen = chooseClient(options)
   const session = createSession(chosen)
   const commit = (request: CommitRequest) => commitTransaction({ session, clock, outbox }, request)
@@ -196,13 +200,14 @@ export function createCommitter(options: CommitterOptions): Committer {
  * Commits items and events like `createOutbox({ tableName, clock })`. A consumer needs no more of an outbox, and so its
  * bundle does not contain the rest.
  */
-export function createEventCommitter(tableName: string, clock: Clock): Committer {
+export function createEventCommitter(tableName: string, clock: Clock, logger?: Logger): Committer {
   const session = createSession(chooseClient({}))
   const outbox = {
     tableName,
     delivery: 'relay',
     region: undefined,
     traceparent: undefined,
+    logger,
     turns: turnsOf(clock),
   } as const
   return { kind: session.kind, commit: (request) => commitTransaction({ session, clock, outbox }, request) }

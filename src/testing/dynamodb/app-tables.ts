@@ -3,6 +3,7 @@ import {
   type CreateTableInput,
   type DynamoDBClient,
   type KeySchemaElement,
+  type LocalSecondaryIndex,
   type ScalarAttributeType,
 } from '@aws-sdk/client-dynamodb'
 import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
@@ -10,8 +11,15 @@ import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 /** The names of the partition key and, if there is one, the sort key. `at:N` is a number, `hash:B` is bytes, others are text. */
 type Keys = readonly string[]
 
-/** `indexes`: global secondary indexes by their names. They have all attributes. */
-export type AppTable = { readonly keys: Keys; readonly indexes?: Readonly<Record<string, Keys>> }
+/**
+ * `indexes` and `localIndexes`: global and local secondary indexes by their names. They have all attributes. A local one
+ * has the table's partition key, so its sort key is enough.
+ */
+export type AppTable = {
+  readonly keys: Keys
+  readonly indexes?: Readonly<Record<string, Keys>>
+  readonly localIndexes?: Readonly<Record<string, Keys>>
+}
 
 /** The tables of an app, by their names. */
 export type AppTables = Readonly<Record<string, Keys | AppTable>>
@@ -35,7 +43,7 @@ const TYPES: ReadonlyMap<string, ScalarAttributeType> = new Map([
 
 function tableInput(TableName: string, table: AppTable): CreateTableInput {
   const path = `tables.${TableName}`
-  checkOptions(path, table, { keys: true, indexes: true } satisfies Record<keyof AppTable, true>)
+  checkOptions(path, table, { keys: true, indexes: true, localIndexes: true } satisfies Record<keyof AppTable, true>)
   const types = new Map<string, ScalarAttributeType | undefined>()
   const schemaOf = (keys: Keys): KeySchemaElement[] => {
     if (!Array.isArray(keys) || keys.length < 1 || keys.length > 2 || !keys.every(isText))
@@ -48,17 +56,26 @@ function tableInput(TableName: string, table: AppTable): CreateTableInput {
     })
   }
   const KeySchema = schemaOf(table.keys)
-  const indexes = Object.entries(table.indexes ?? {}).map(([IndexName, keys]) => ({
+  const indexOf = (IndexName: string, keys: Keys): LocalSecondaryIndex => ({
     IndexName,
     KeySchema: schemaOf(keys),
-    Projection: { ProjectionType: 'ALL' as const },
-  }))
+    Projection: { ProjectionType: 'ALL' },
+  })
+  const indexes = Object.entries(table.indexes ?? {}).map(([name, keys]) => indexOf(name, keys))
+  const localIndexes = Object.entries(table.localIndexes ?? {}).map(([name, keys]) => {
+    if (KeySchema.length < 2) throw invalidSetting(path, `needs a sort key, because it has the local index ${name}`)
+    const index = indexOf(name, keys?.length === 1 ? [...table.keys.slice(0, 1), ...keys] : keys)
+    if (index.KeySchema?.[0]?.AttributeName !== KeySchema[0]?.AttributeName)
+      throw invalidSetting(path, `and its local index ${name} must have the same partition key`)
+    return index
+  })
   return {
     TableName,
     BillingMode: 'PAY_PER_REQUEST',
     AttributeDefinitions: Array.from(types, ([AttributeName, type]) => ({ AttributeName, AttributeType: type ?? 'S' })),
     KeySchema,
     ...(indexes.length > 0 && { GlobalSecondaryIndexes: indexes }),
+    ...(localIndexes.length > 0 && { LocalSecondaryIndexes: localIndexes }),
   }
 }
 

@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import { createServer, type Server } from 'node:net'
 import { dirname, join } from 'node:path'
 import { OutboxError } from '../../base/errors.ts'
+import { httpRequest } from '../http-request.ts'
 
 export type Engine = {
   readonly endpoint: string
@@ -47,7 +48,7 @@ export async function startDynamoEngine(endpoint = process.env.DYNAMODB_ENDPOINT
 async function externalEngine(endpoint: string): Promise<Engine> {
   try {
     // Any answer is fine, also an error.
-    await fetch(endpoint, { signal: AbortSignal.timeout(ANSWER_MS) })
+    await httpRequest(endpoint, { signal: AbortSignal.timeout(ANSWER_MS) })
   } catch (cause) {
     throw new OutboxError(
       'ENGINE_MISSING',

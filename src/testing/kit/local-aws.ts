@@ -33,8 +33,8 @@ import { readWrittenEvents } from './written-events.ts'
 export type LocalAwsOptions = {
   /**
    * Your own tables, with the names of their keys: `{ shop: ['pk'], prices: ['item', 'version:N'] }`. `:N` marks a number.
-   * With indexes: `{ orders: { keys: ['id'], indexes: { byCustomer: ['customer'] } } }`. `env` has their names, such as
-   * `SHOP_TABLE`.
+   * With indexes: `{ orders: { keys: ['id'], indexes: { byCustomer: ['customer'] } } }`, and `localIndexes` in the same
+   * way. `env` has their names, such as `SHOP_TABLE`.
    */
   readonly tables?: AppTables
   /**

@@ -1,7 +1,9 @@
 import { createHash } from 'node:crypto'
+import { performance } from 'node:perf_hooks'
 import type { Clock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
+import { httpRequest } from '../http-request.ts'
 import { LOCAL_REGION, type StreamEvent, type StreamImage, type StreamRecord, streamRecord } from '../lambda-events.ts'
 import type { Source } from '../wait.ts'
 import { type FilterPattern, matchesFilter } from './event-filter.ts'
@@ -206,7 +208,7 @@ export async function openStream({
 }
 
 async function call<Answer>(endpoint: string, action: string, body: object): Promise<Answer> {
-  const response = await fetch(endpoint, {
+  const response = await httpRequest(endpoint, {
     method: 'POST',
     headers: {
       'content-type': 'application/x-amz-json-1.0',
@@ -216,7 +218,7 @@ async function call<Answer>(endpoint: string, action: string, body: object): Pro
     },
     body: JSON.stringify(body),
   })
-  const answer: unknown = await response.json()
+  const answer: unknown = JSON.parse(response.body)
   if (response.ok) return answer as Answer
   const { __type = 'Error', message = '' } = answer as { __type?: string; message?: string }
   throw new OutboxError(

@@ -105,7 +105,7 @@ describe('a consumer', () => {
 })
 
 describe('the console logger', () => {
-  it('writes a line without its fields if they cannot be converted to JSON', () => {
+  it('writes all fields that can be converted to JSON', () => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
     const cycle: Record<string, unknown> = {}
     cycle['self'] = cycle
@@ -115,7 +115,9 @@ describe('the console logger', () => {
     warn.mockRestore()
     expect(written).toEqual([
       { level: 'WARN', message: 'a line', big: '1' },
-      ...Array(3).fill({ level: 'WARN', message: 'a line', fields: 'cannot be written as JSON' }),
+      { level: 'WARN', message: 'a line', self: { self: '[circular]' } },
+      { level: 'WARN', message: 'a line' },
+      { level: 'WARN', message: 'a line', x: '[unreadable]' },
     ])
   })
 })

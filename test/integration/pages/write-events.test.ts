@@ -35,3 +35,20 @@ it('events are written with the data, and only once', async () => {
     'order.placed o-3',
   ])
 })
+
+it('a date, a bigint and bytes reach the handler, and other members are refused', async () => {
+  const { aws, open } = await openPage('docs/guides/write-events.md', {})
+  const { ScanStored, scanStored } = await open('scans.ts')
+  const { outbox } = await open('orders.ts')
+  const data = { at: new Date(0), size: 2n ** 64n + 1n, digest: Buffer.from([0, 255]) }
+  const event = scanStored(data.at, data.size, data.digest)
+  const handled: unknown[] = []
+  await aws.deliverTo(
+    createConsumer({ name: 'scans', handlers: [on(ScanStored, 'note', (one) => handled.push(one.data))] }),
+  )
+  await outbox.transact({ events: [event] })
+  await aws.idle()
+  expect(handled).toEqual([data])
+  const more = { ...event, data: { ...event.data, passwordHash: 'x' } }
+  await expect(outbox.transact({ events: [more] })).rejects.toMatchObject({ code: 'INVALID_EVENT' })
+})

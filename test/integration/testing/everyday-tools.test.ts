@@ -3,14 +3,17 @@ import { text } from 'node:stream/consumers'
 import { DynamoDBClient, QueryCommand, TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
+import { createConsumer, createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { createAppTables } from '../../../src/testing/dynamodb/app-tables.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 
 afterEach(() => {
   vi.useRealTimers()
   vi.restoreAllMocks()
+  vi.unstubAllGlobals()
+  vi.unstubAllEnvs()
 })
 
 const order = (data: unknown, more: object = {}) => ({ source: 'shop', type: 'order.placed', data, ...more })
@@ -52,6 +55,48 @@ describe('under fake timers', () => {
     await aws.idle()
     expect(attempts).toEqual([1, 2])
   })
+})
+
+it.each([
+  ['fake timers', () => vi.useFakeTimers()],
+  ['a fetch that answers everything', () => vi.stubGlobal('fetch', async () => Response.json({}))],
+])('with %s, from before or after the start, events are delivered', async (_, replace) => {
+  for (const isEarly of [true, false]) {
+    if (isEarly) replace()
+    await using aws = await startLocalAws()
+    for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+    const handled: unknown[] = []
+    const note = on('order.placed', 'note', ({ data }) => handled.push(data))
+    await aws.deliverTo(createConsumer({ name: 'shop', handlers: [note] }))
+    if (!isEarly) replace()
+    await Promise.all([1, 2].map((n) => createOutbox().transact({ events: [order(n, { group: 'ann' })] })))
+    await aws.idle()
+    expect(handled).toEqual([1, 2])
+    vi.useRealTimers()
+    vi.unstubAllGlobals()
+  }
+})
+
+it('a table has local indexes, which can be read consistently', async () => {
+  const orders = { keys: ['customer', 'id'], localIndexes: { byTotal: ['total:N'], byDay: ['customer', 'day'] } }
+  await using aws = await startLocalAws({ tables: { orders } })
+  const put = (id: string, total: string) => ({
+    Put: { TableName: 'orders', Item: { customer: { S: 'ann' }, id: { S: id }, total: { N: total } } },
+  })
+  await outboxOf(aws).transact({ writes: [put('a', '10'), put('b', '9')] })
+  const query = {
+    TableName: 'orders',
+    IndexName: 'byTotal',
+    ConsistentRead: true,
+    KeyConditionExpression: 'customer = :ann',
+    ExpressionAttributeValues: { ':ann': { S: 'ann' } },
+  }
+  expect((await aws.dynamo.send(new QueryCommand(query))).Items).toMatchObject([{ id: { S: 'b' } }, { id: { S: 'a' } }])
+
+  const create = (keys: string[], index: string[]) =>
+    createAppTables(aws.dynamo, { wrong: { keys, localIndexes: { byDay: index } } })
+  await expect(create(['id'], ['day'])).rejects.toThrow('tables.wrong needs a sort key')
+  await expect(create(['a', 'b'], ['b', 'day'])).rejects.toThrow('must have the same partition key')
 })
 
 it('events returns what a producer wrote, in order and each once, with or without a relay', async () => {

@@ -1,0 +1,22 @@
+import { findIgnored } from './ignored-members.ts'
+import type { Conversion } from './json.ts'
+
+const IGNORED =
+  'data has members that its schema does not name, and they are stored and sent; leave them out, or use a strict schema to refuse them, or a loose one to allow them'
+
+const ADVICE = {
+  date: 'a Date, is text. Let the schema take text, as with z.coerce.date() or z.iso.datetime()',
+  instance: 'an instance of a class, is plain data. Let the schema take that, and build the instance in a transform',
+  lossy: 'an instance of a class, has no private fields and no getters. Give the class a toJSON method',
+}
+
+/** Explains the first mismatch that comes from JSON. Empty if there is none. */
+function explainMismatch(paths: readonly string[], converted: readonly Conversion[]): string {
+  const cause = converted.find(({ path, kind }) =>
+    paths.some((wrong) => wrong === path || (kind === 'lossy' && wrong.startsWith(`${path}.`))),
+  )
+  return cause === undefined ? '' : ` Data is checked as JSON, in which ${cause.path}, ${ADVICE[cause.kind]}.`
+}
+
+/** What a writer is told about data that its schema reads in another way than expected. */
+export const SCHEMA_ADVICE = { explainMismatch, findIgnored, ignoredWarning: IGNORED }

@@ -1,0 +1,164 @@
+import { type } from 'arktype'
+import * as v from 'valibot'
+import { describe, expect, it, vi } from 'vitest'
+import { z } from 'zod'
+import type { StandardSchema } from '../../../src/event/define-event.ts'
+import { createOutbox, defineEvent, type NewEvent } from '../../../src/index.ts'
+
+const WAYS = ['transact', 'collect'] as const
+
+/** Writes each event twice. */
+async function write(events: readonly NewEvent[], way: (typeof WAYS)[number] = 'transact') {
+  const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+  const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1', logger })
+  const stored: unknown[] = []
+  const send = async ({ TransactItems }: { TransactItems: unknown[] }) =>
+    stored.push(JSON.parse(Object(TransactItems[0]).Put.Item.body).data)
+  for (const event of [...events, ...events])
+    await (way === 'collect'
+      ? outbox.collect((tx) => tx.enqueue(event), { send })
+      : outbox.transact({ events: [event], send }))
+  return { stored: stored[0], warnings: logger.warn.mock.calls }
+}
+
+const plain = (data: unknown) => ({ source: 'shop', type: 't', data })
+const typed = (schema: StandardSchema, data: unknown, type = 't') =>
+  defineEvent({ type, schema }).create({ source: 'shop', data })
+
+class Weight {
+  readonly #grams = 1250
+  get grams() {
+    return this.#grams
+  }
+}
+
+describe('an instance of a class', () => {
+  const hidden = new WeakMap<object, number>()
+  class Parcel extends Weight {
+    id = 1
+  }
+  class Compiled {
+    id = 1
+    get grams() {
+      return hidden.get(this)
+    }
+  }
+  class Money {
+    readonly #cents = 5
+    cents() {
+      return this.#cents
+    }
+  }
+
+  it.each([new Weight(), new Parcel(), new Compiled(), new Money()])('%o gets one warning', async (value) => {
+    for (const way of WAYS)
+      expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
+        stored: { lines: [{ value: { ...value } }] },
+        warnings: [[expect.stringContaining('toJSON'), { type: 't', paths: ['data.lines[0].value'] }]],
+      })
+  })
+
+  it('gets no warning if nothing is lost', async () => {
+    class Line {
+      price = 2
+      get total(): number {
+        throw new Error(`must not be called: ${this.price}`)
+      }
+    }
+    class Converted extends Weight {
+      toJSON = () => this.grams
+    }
+    const data = [
+      new Line(),
+      new Converted(),
+      new (class {})(),
+      new Date(),
+      new URL('a:b'),
+      Object.create(null),
+      Object(1),
+    ]
+    expect((await write([plain(data)])).warnings).toEqual([])
+  })
+})
+
+describe('members that the schema strips', () => {
+  const data = {
+    id: 'u-1',
+    passwordHash: 'SECRET',
+    cards: [{ last: 1 }, { last: 2, cvc: 'SECRET' }, { last: 3, cvc: '' }],
+  }
+  const user = z.object({ id: z.string(), cards: z.array(z.object({ last: z.number() })) })
+
+  it.each<[string, StandardSchema]>([
+    ['Zod', user],
+    ['Zod with a transform', user.transform(({ id, cards }) => ({ userId: id, count: cards.length }))],
+    ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
+    ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
+  ])('%s: are stored, with one warning that has no values', async (_, schema) => {
+    for (const way of WAYS)
+      expect(await write([typed(schema, data)], way)).toEqual({
+        stored: data,
+        warnings: [
+          [expect.stringContaining('strict'), { type: 't', paths: ['data.passwordHash', 'data.cards[1].cvc'] }],
+        ],
+      })
+  })
+
+  it('are named for each type, also after sound events, and without the keys of a record', async () => {
+    const schema = z.record(z.string(), z.object({}))
+    const events = [
+      typed(schema, {}),
+      ...['t', 'u'].map((one) => typed(schema, { 'ann@example.org': { pin: 1 } }, one)),
+    ]
+    expect((await write(events)).warnings.map(([, fields]) => fields)).toEqual(
+      ['t', 'u'].map((type) => ({ type, paths: ['data[…].pin'] })),
+    )
+  })
+
+  const whole = { id: z.string(), passwordHash: z.string(), cards: z.unknown() }
+  it.each<[string, StandardSchema]>([
+    ['a loose object of Zod', z.looseObject({ id: z.string() })],
+    ['a loose object of Valibot', v.looseObject({ id: v.string() })],
+    ['an object of ArkType', type({ id: 'string' })],
+    ['a transform that renames', z.object(whole).transform(({ id, cards }) => ({ key: id, list: cards }))],
+    ['a transform to text', z.object(whole).transform(({ id }) => id)],
+    ['a transform to a Map', z.record(z.string(), z.any()).transform((all) => new Map(Object.entries(all)))],
+    [
+      'a transform of Valibot',
+      v.pipe(
+        v.looseObject({}),
+        v.transform((all) => ({ all })),
+      ),
+    ],
+    ['a morph of ArkType', type({ id: 'string', passwordHash: 'string', cards: 'unknown' }).pipe((all) => ({ all }))],
+  ])('%s gets no warning', async (_, schema) => {
+    expect((await write([typed(schema, data)])).warnings).toEqual([])
+  })
+
+  it('a transform runs a second time only for the first event', async () => {
+    const rename = vi.fn(({ id }) => ({ key: id }))
+    await write([typed(z.object({ id: z.string() }).transform(rename), { id: 'a' })])
+    expect(rename).toHaveBeenCalledTimes(3)
+  })
+})
+
+describe('a schema that does not take the JSON value', () => {
+  it.each<[string, StandardSchema]>([
+    ['Zod', z.object({ at: z.date() })],
+    ['Valibot', v.object({ at: v.date() })],
+    ['ArkType', type({ at: 'Date' })],
+  ])('%s: the error for a date says what to use', async (_, schema) => {
+    for (const way of WAYS)
+      await expect(write([typed(schema, { at: new Date() })], way)).rejects.toThrow(
+        /^events\[0\]\.data\.at does not fit.* checked as JSON, in which data\.at, a Date, is text.*z\.coerce\.date/,
+      )
+  })
+
+  it.each<[StandardSchema, unknown, RegExp]>([
+    [z.object({ a: z.instanceof(URL) }), new URL('a:b'), /data\.a, an instance of a class, is plain data/],
+    [z.object({ a: z.object({ grams: z.number() }) }), new Weight(), /data\.a, an instance.*toJSON/],
+    [z.object({ a: z.object({ at: z.string(), n: z.number() }) }), { at: new Date() }, /its type\. For the reasons/],
+  ])('the error names JSON only if that is the cause: %#', async (schema, a, message) => {
+    await expect(write([typed(schema, { a })])).rejects.toThrow(message)
+  })
+})
