@@ -5,7 +5,7 @@ import type { Environment } from '../deployment/settings.ts'
 export type Io = {
   /** Only results. */
   readonly out: (text: string) => void
-  /** Progress, hints and errors. */
+  /** ProgressBar, hints and errors. */
   readonly err: (text: string) => void
   readonly env: Environment
   /** Whether standard error is a terminal. Progress is shown only there. */
@@ -37,13 +37,13 @@ export function usageError(message: string): Error {
   return Object.assign(new Error(message), { name: 'UsageError' })
 }
 
-type Progress = { readonly seen: (amount: number) => void; readonly end: () => void }
+type ProgressBar = { readonly seen: (amount: number) => void; readonly end: () => void }
 
 /**
  * Shows a counter on a terminal, or a bar if `total` is known. It starts with the first update, so that earlier
  * messages keep their own lines. It leaves the cursor visible, so the terminal stays usable if the process is killed.
  */
-export function showProgress(io: Io, what: string, total?: number): Progress {
+export function showProgress(io: Io, what: string, total?: number): ProgressBar {
   if (!io.isTerminal) return { seen: () => {}, end: () => {} }
   const format = total === undefined ? `{value} ${what}` : `{bar} {value}/{total} ${what}`
   const bar = new SingleBar({

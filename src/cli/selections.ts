@@ -1,6 +1,9 @@
 import type { Command } from 'commander'
+import { given } from '../base/options.ts'
+import { FILTER_NAMES, type Filter, isSelected, type Selectable } from '../ops/selection.ts'
+import { valuesOf } from '../ops/several.ts'
 import { shellWord } from '../ops/words.ts'
-import { withoutLineEnd } from './flags.ts'
+import { collect, withoutLineEnd } from './flags.ts'
 import type { Io } from './io.ts'
 
 /* Flags that select events, if they are repeated or have a comma. `collect` reads one that takes several values. */
@@ -51,4 +54,36 @@ export function unmatchedIn<Item>(
   return values.filter(
     (value) => (values.length > 1 || value.includes(',')) && !items.some((item) => fits(item, value)),
   )
+}
+
+/** The value and the help of each filter's flag. */
+const FILTER_FLAGS: Readonly<Record<keyof Filter, readonly [value: string, help: string]>> = {
+  handler: ['consumer/handler', 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS'],
+  failure: ['text', 'only those with this text in the failure'],
+  source: ['source', 'only events of this source'],
+  group: ['group', 'only events of this group'],
+}
+
+/** Adds a flag for each of these filters. */
+export function addFilter(command: Command, lists: Lists = 'repeat', names = FILTER_NAMES): Command {
+  for (const name of names) {
+    const [value, help] = FILTER_FLAGS[name]
+    if (lists === 'repeat') command.option(`--${name} <${value}>`, `${help}; can be repeated`, collect)
+    else command.option(`--${name} <${value}>`, help, onlyOnce(command, name))
+  }
+  return command
+}
+
+/** The filters among the flags of a command. */
+export function filterOf(flags: Filter): Filter {
+  return given(Object.fromEntries(FILTER_NAMES.map((name) => [name, flags[name]])))
+}
+
+/** Names the values that no selected item has, if they stand in a list or have a comma. */
+export function filterHints(flags: Filter, items: readonly Selectable[], lists: Lists): readonly string[] {
+  const unmatched = FILTER_NAMES.map((flag) => [
+    flag,
+    unmatchedIn(items, valuesOf(flags[flag]), (item, name) => isSelected({ [flag]: name }, item)),
+  ])
+  return unmatchedHints(Object.fromEntries(unmatched), lists)
 }

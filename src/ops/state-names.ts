@@ -48,10 +48,10 @@ export function nameInHandler(state: State): NameInHandler {
   return IN_HANDLER[state]
 }
 
-type Listed = { readonly state?: OpenState | 'unknown' | undefined; readonly redriven?: unknown }
+type ListingItem = { readonly state?: OpenState | 'unknown' | undefined; readonly redriven?: unknown }
 
 /** The same for an item of `listRetries` or `listDeadLetters`. `unknown`: its ledger row is gone. */
-export function nameInListing({ state = 'dead', redriven }: Listed): NameInHandler | 'unknown' {
+export function nameInListing({ state = 'dead', redriven }: ListingItem): NameInHandler | 'unknown' {
   if (redriven) return 'redriven'
   return state === 'done' ? 'handled' : state
 }

@@ -1,7 +1,7 @@
 import { DeleteMessageCommand, ReceiveMessageCommand, SendMessageCommand, type SQSClient } from '@aws-sdk/client-sqs'
 import { encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../src/event/codec.ts'
 import { type RedriveSummary, redrive } from '../../src/ops/dead-letters/redrive.ts'
-import type { Selection } from '../../src/ops/letters/selection.ts'
+import type { Selection } from '../../src/ops/selection.ts'
 import type { LocalAws } from '../../src/testing/kit/local-aws.ts'
 import type { LocalQueueInfo } from '../../src/testing/sqs/local-queue.ts'
 

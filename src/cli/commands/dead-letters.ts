@@ -1,21 +1,17 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
-import type { DeadItem } from '../../ops/letters/dead-item.ts'
-import { isSelected, type Selection } from '../../ops/letters/selection.ts'
-import { valuesOf } from '../../ops/several.ts'
+import type { Filter } from '../../ops/selection.ts'
 import { nameInListing } from '../../ops/state-names.ts'
 import { holdText } from '../../ops/status/concerns.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
-import { collect, wholeNumber } from '../flags.ts'
+import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
 import { type Block, entries, firstOf, nextPage, notChecked, toPaste } from '../report.ts'
-import { type Lists, onlyOnce, unmatchedHints, unmatchedIn } from '../selections.ts'
+import { addFilter, filterHints, filterOf } from '../selections.ts'
 
-export type FilterFlags = Omit<Selection, 'ids' | 'all'>
-
-type Options = FilterFlags & { readonly each?: boolean; readonly limit?: string; readonly after?: string }
+type Options = Filter & { readonly each?: boolean; readonly limit?: string; readonly after?: string }
 
 export function deadLettersCommand(io: Io): Command {
   const about = {
@@ -48,33 +44,6 @@ export function deadLettersCommand(io: Io): Command {
   return addFilter(command.option('--each', 'show each dead letter, not only each cause'))
     .option('--limit <number>', 'show a page of so many dead letters')
     .option('--after <cursor>', 'show the next page')
-}
-
-/** Adds the options that select dead letters. */
-export function addFilter(command: Command, lists: Lists = 'repeat'): Command {
-  const flags = {
-    'handler <consumer/handler>': 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS',
-    'failure <text>': 'only those with this text in the failure',
-    'source <source>': 'only events of this source',
-    'group <group>': 'only events of this group',
-  }
-  for (const [flag, help] of Object.entries(flags))
-    if (lists === 'repeat') command.option(`--${flag}`, `${help}; can be repeated`, collect)
-    else command.option(`--${flag}`, help, onlyOnce(command, flag.replace(/ .*/, '')))
-  return command
-}
-
-/** Names the values that no selected item has, if they stand in a list or have a comma. */
-export function filterHints(flags: FilterFlags, items: readonly DeadItem[], lists: Lists): readonly string[] {
-  const unmatched = Object.entries(filterOf(flags)).map(([flag, names]) => [
-    flag,
-    unmatchedIn(items, valuesOf(names), (item, name) => isSelected({ [flag]: name }, item)),
-  ])
-  return unmatchedHints(Object.fromEntries(unmatched), lists)
-}
-
-export function filterOf({ handler, failure, source, group }: FilterFlags): FilterFlags {
-  return given({ handler, failure, source, group })
 }
 
 function describeGroups({ groups }: DeadLetters): Block {

@@ -3,7 +3,7 @@ import { given } from '../../base/options.ts'
 import { listRetries, type RetryList } from '../../ops/show/list-retries.ts'
 import { LISTED_STATES, listRows, type RowList } from '../../ops/show/list-rows.ts'
 import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
-import { covers, type OutboxSystem } from '../../ops/system.ts'
+import type { OutboxSystem } from '../../ops/system.ts'
 import { ifAny } from '../../ops/unchecked.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { ROW_STATES } from '../../table/row.ts'
@@ -13,7 +13,7 @@ import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan, renderEntries, renderTable, widthOf } from '../render.ts'
 import { namesText } from '../render-event.ts'
 import { type Block, entries, nextPage, notChecked, tell, toPaste } from '../report.ts'
-import { unmatchedHints, unmatchedIn } from '../selections.ts'
+import { filterHints, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 type Options = {
   readonly state: readonly string[]
@@ -71,7 +71,6 @@ export function listCommand(io: Io): Command {
       const title = (state: string): Block => options.state.length > 1 && `State ${state}:`
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const unmatched = {
-        handler: isWhole ? unmatchedIn(retries.items, handler ?? [], (item, name) => covers(name, item.handler)) : [],
         'worker-source': lists.flatMap(([state, { rows, more }]) =>
           state === 'worker' && !more
             ? unmatchedIn(rows, system.workerSources ?? [], (row, name) => row.source === name)
@@ -85,7 +84,7 @@ export function listCommand(io: Io): Command {
           retries && [title('retrying'), describeRetries(retries)],
           states.has('dead') && toPaste('dead-letters', 'For events that a handler has given up: '),
         ],
-        hints: unmatchedHints(unmatched, 'repeat'),
+        hints: [isWhole && filterHints(options, retries.items, 'repeat'), unmatchedHints(unmatched, 'repeat')],
         ok: retries?.unchecked === undefined,
       }
     },

@@ -7,6 +7,7 @@ import { pauseText } from '../../ops/status/concerns.ts'
 import { readFailures } from '../../ops/status/failures.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../../ops/unchecked.ts'
+import { consumerOf } from '../../ops/wiring/consumer-of.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
@@ -28,7 +29,7 @@ export function pauseCommand(io: Io): Command {
     const name = nameOf(io, args, options)
     const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
     const request = { name, by: whoActs(options.by, io), ...given({ reason, until }) }
-    const isKnown = system.consumers.some((one) => covers(one.name, name))
+    const isKnown = consumerOf(system, { name }) !== undefined
     // For a name that no ledger shows, `pause` would write to the ledgers of all other consumers.
     if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
       throw usageError(`${name} was not paused, because its consumer is left alone.`)

@@ -5,8 +5,10 @@ import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../.
 import { resolveIds } from '../../ops/find/resolve-ids.ts'
 import { type HandlerCounts, itemState } from '../../ops/letters/dead-item.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
+import type { Filter } from '../../ops/selection.ts'
 import { valuesOf } from '../../ops/several.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
+import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import { count, groupText, shellWord } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
@@ -14,11 +16,11 @@ import { explainError } from '../explain-error.ts'
 import { perSecondOf } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { type Block, entries, firstOf, notChecked, toPaste } from '../report.ts'
-import { lastOf } from '../selections.ts'
+import { addFilter, filterHints, filterOf, lastOf } from '../selections.ts'
 import { announce, createTally, describeTarget, isLeftAlone, type Tally, withTarget } from '../target.ts'
-import { addFilter, type FilterFlags, filterHints, filterOf, queueNotes, SEE_ALL } from './dead-letters.ts'
+import { queueNotes, SEE_ALL } from './dead-letters.ts'
 
-type Options = FilterFlags &
+type Options = Filter &
   ActFlags & {
     readonly all?: true
     readonly as?: string
@@ -218,7 +220,7 @@ function describeOvertaken(outcome: RedriveOutcome, { as, consumers }: Repair): 
   const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
   if (overtaken === 'unknown' || handler === 'worker') return `${what} ${advice}, or write that state again afterwards.`
   const own = consumers.find(({ deadLetterQueueUrl }) => deadLetterQueueUrl === outcome.queueUrl)
-  const into = consumers.some(({ name }) => covers(name, handler)) ? undefined : own?.name
+  const into = matchConsumer(consumers, { name: handler }).status === 'unknown' ? own?.name : undefined
   const flags = { source, group, handler: HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER', into }
   const repair = commandLine('replay', [], { ...flags, again: true, yes: true })
   return [`${what} ${advice}, or repair the group afterwards:`, toPaste(repair)]

@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
-import type { Selection } from '../../ops/letters/selection.ts'
+import type { Selection } from '../../ops/selection.ts'
 import { count } from '../../ops/words.ts'
 import { Act, Command, useAbout } from './parts.tsx'
 import { act } from './server.ts'

@@ -1,5 +1,5 @@
 import { given } from '../../base/options.ts'
-import { failureKind } from '../../ops/letters/dead-item.ts'
+import { failureKind } from '../../ops/failure-kind.ts'
 import type { Concern } from '../../ops/notice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
 import { holdText, pauseText } from '../../ops/status/concerns.ts'

@@ -10,8 +10,8 @@ import type { RowSummary } from '../../ops/row-summary.ts'
 import { listRetries } from '../../ops/show/list-retries.ts'
 import { listRows, type RowList } from '../../ops/show/list-rows.ts'
 import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
-import { readRow } from '../../ops/store/dynamo-outbox-rows.ts'
-import { scanFor } from '../../ops/store/scan.ts'
+import { readRow, scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
+import { scanTable } from '../../ops/store/scan.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { Answers, DevTools, EventLine, EventList } from './api.ts'
 import { describeState, statesOf, worstState } from './describe-state.ts'
@@ -77,7 +77,7 @@ function lineOf(row: RowSummary): EventLine {
 
 /** A scan costs nothing on this machine. */
 function scanLocalRows(system: CheckedSystem): Promise<RowList> {
-  return scanFor(system, { isWanted: () => true, limit: MAX_SCANNED, onEstimate: () => true })
+  return scanTable(system, { read: scanRows, pick: (rows) => rows, limit: MAX_SCANNED })
 }
 
 async function listLocalEvents(system: CheckedSystem, dev: DevTools): Promise<EventList> {

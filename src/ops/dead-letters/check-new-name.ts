@@ -1,6 +1,7 @@
-import { type CheckedSystem, covers } from '../system.ts'
+import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { answersTo, checkReceiver } from '../wiring/handler-names.ts'
+import { consumersNamed } from '../wiring/consumer-of.ts'
+import { checkReceiver } from '../wiring/handler-names.ts'
 import { readDeployed } from '../wiring/wiring.ts'
 
 /** Checks the new name of a redrive in the consumer whose queue gets the letters. See {@link checkReceiver}. */
@@ -10,7 +11,7 @@ export async function checkNewName(
   unchecked: Unchecked,
 ): Promise<readonly string[]> {
   const { consumers } = await readDeployed({ ...system, ledgerTables: [] }, unchecked)
-  const owners = (name: string) => consumers.filter((one) => answersTo(one, name) || covers(one.name, name))
+  const owners = (name: string) => consumersNamed(consumers, name)
   // After a consumer was renamed, only an older manifest may lead from the old name to it.
   return checkReceiver(owners(from).length > 0 ? owners(from) : owners(as), as, unchecked)
 }

@@ -2,8 +2,8 @@ import { given } from '../../base/options.ts'
 import { hasFailed, stateOf } from '../../ledger/state.ts'
 import { type DeadItem, itemState } from '../letters/dead-item.ts'
 import { holdsBehind, stalledHolds } from '../letters/holds.ts'
-import { isSelected, type Selection } from '../letters/selection.ts'
 import { type DeadLetter, type Stored, storedLetter } from '../letters/stored-letters.ts'
+import { isSelected, type Selection } from '../selection.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /** What a `redrive` or `discard` was asked for. */

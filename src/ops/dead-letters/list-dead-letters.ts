@@ -2,14 +2,15 @@ import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { given } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
+import { failureKind } from '../failure-kind.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
-import { type DeadItem, failureKind } from '../letters/dead-item.ts'
+import type { DeadItem } from '../letters/dead-item.ts'
 import { eachCopy } from '../letters/each-copy.ts'
-import { checkSelection, isSelected, type Selection, selectsRowsOnly } from '../letters/selection.ts'
 import { type HeldGroup, heldGroups, readStored, storedLetter } from '../letters/stored-letters.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
+import { checkSelection, isSelected, type Selection, selectsRowsOnly } from '../selection.ts'
 import { handlerRanges } from '../several.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
@@ -98,9 +99,9 @@ type Listing = {
   readonly unchecked: Unchecked
 }
 
-type Found = Omit<DeadLetters, 'groups'>
+type UngroupedLetters = Omit<DeadLetters, 'groups'>
 
-async function listAll(listing: Listing): Promise<Found> {
+async function listAll(listing: Listing): Promise<UngroupedLetters> {
   const { system, wants, signal } = listing
   const rows: DeadItem[] = []
   const addRows = async (page: readonly RowSummary[]): Promise<void> => {
@@ -117,7 +118,10 @@ async function listAll(listing: Listing): Promise<Found> {
 }
 
 /** Lists what the dead-letter queues have besides the copies of stored letters. */
-async function listCopies(listing: Listing, { letters }: Awaited<ReturnType<typeof readStored>>): Promise<Found> {
+async function listCopies(
+  listing: Listing,
+  { letters }: Awaited<ReturnType<typeof readStored>>,
+): Promise<UngroupedLetters> {
   const listed = new Set(letters.map(({ tag }) => tag))
   const items: DeadItem[] = []
   const { hidden, leftover } = await eachCopy(listing.system, letters, listing, async (copies) => {
@@ -130,9 +134,12 @@ async function listCopies(listing: Listing, { letters }: Awaited<ReturnType<type
   return { items, hidden, leftover }
 }
 
-async function listPage(listing: Listing, { limit = DEFAULT_PAGE, after, select }: DeadLetterOptions): Promise<Found> {
+async function listPage(
+  listing: Listing,
+  { limit = DEFAULT_PAGE, after, select }: DeadLetterOptions,
+): Promise<UngroupedLetters> {
   const { system, wants, signal, unchecked } = listing
-  let queues: Found = { items: [], hidden: 0 }
+  let queues: UngroupedLetters = { items: [], hidden: 0 }
   const rowsOf = (shard: string): ListPart<DeadItem> =>
     async function* (start) {
       for await (const [row, position] of deadRowsOf(system, shard, limit + 1, start)) {

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { given, invalidSetting, isText } from '../../base/options.ts'
-import type { Selection } from '../letters/selection.ts'
+import type { Selection } from '../selection.ts'
 import { readEverywhere } from '../store/read-event.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { eventIdOf, mayHaveOtherId, onlyId } from './find-event.ts'

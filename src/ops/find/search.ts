@@ -13,11 +13,10 @@ import {
   type IndexedRow,
   indexedRows,
   readSummaries,
-  readTableSize,
   scanItems,
 } from '../store/dynamo-outbox-rows.ts'
 import { openEntries, scanLedger } from '../store/open-lists.ts'
-import { estimateScan, type ScanConsent } from '../store/scan.ts'
+import { mayScan, type ScanConsent, scanTable } from '../store/scan.ts'
 import { type CheckedSystem, knownWorkerShards, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { count } from '../words.ts'
@@ -60,21 +59,15 @@ export async function searchIndex(
 export async function searchOutbox(
   system: CheckedSystem,
   fits: (row: FoundRow) => boolean,
-  { onEstimate, signal, onProgress }: SearchOptions,
+  search: SearchOptions,
 ): Promise<readonly FoundRow[] | undefined> {
-  if (system.outboxTable === undefined || onEstimate === undefined) return undefined
-  if (!(await onEstimate(estimateScan(await readTableSize(system))))) return undefined
-  const found: FoundRow[] = []
-  let seen = 0
-  await eachAtOnce(Array(AT_ONCE).keys(), AT_ONCE, async (index) => {
-    for await (const items of scanItems(system, { index, total: AT_ONCE })) {
-      if (signal?.aborted) return
-      found.push(...items.flatMap((item) => foundRow(item).filter(fits)))
-      seen += items.length
-      onProgress?.(seen)
-    }
+  if (system.outboxTable === undefined || !(await mayScan(system, search))) return undefined
+  const { rows } = await scanTable(system, {
+    ...search,
+    read: scanItems,
+    pick: (items) => items.flatMap(foundRow).filter(fits),
   })
-  return signal?.aborted ? undefined : found
+  return search.signal?.aborted ? undefined : rows
 }
 
 export type Known = { readonly id: string; readonly event?: Partial<EventNames> | undefined }

@@ -6,8 +6,8 @@ import { itemKey, KEEP_CANCELED_SECONDS, type RowKey } from '../../table/row.ts'
 import { type TimerRow, timerRowKey } from '../../table/timer-row.ts'
 import { eventOfRow, type FoundEvent } from '../find/find-event.ts'
 import type { Search } from '../find/search.ts'
-import { type FoundRow, foundRow, readRow, readTableSize, scanItems } from '../store/dynamo-outbox-rows.ts'
-import { estimateScan } from '../store/scan.ts'
+import { type FoundRow, foundRow, readRow, scanItems } from '../store/dynamo-outbox-rows.ts'
+import { mayScan } from '../store/scan.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /**
@@ -24,7 +24,7 @@ export async function findReplaced(
   // A row without its data does not say whether it had a timer. The scan finds out.
   const isNeeded = row.body === undefined || (pointerKey !== undefined && (await mayHaveData(system, pointerKey, row)))
   if (!isNeeded) return []
-  if (!(await search.onEstimate?.(estimateScan(await readTableSize(system))))) {
+  if (!(await mayScan(system, search))) {
     if (pointerKey !== undefined)
       search.unchecked.add('earlier events of its timer, whose data an older version has kept: --scan finds them')
     return []

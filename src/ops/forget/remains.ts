@@ -12,8 +12,7 @@ import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import { LONGEST_RETENTION_MS, queueName, readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, covers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { consumerOf } from '../wiring/consumer-of.ts'
-import { answersTo } from '../wiring/handler-names.ts'
+import { type HandlerClue, matchConsumer } from '../wiring/consumer-of.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { count } from '../words.ts'
 import { type Deliveries, mayTake, readDeliveries, wasDropped, wentElsewhere } from './deliveries.ts'
@@ -193,7 +192,7 @@ async function inQueue(
   if (suspects.length === 0) return []
   const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
   const { ledger } = consumer
-  const ownerOf = (one: Named): ConsumerResources | undefined => findOwner(system, deliveries, one)
+  const ownerOf = (one: HandlerClue): ConsumerResources | undefined => findOwner(deliveries, one)
   const pauses = (await readPauseEnds(ledger)).filter(
     ({ name, end }) => end + AFTER_PAUSE_MS > now && ownerOf({ name, ledger }) === consumer,
   )
@@ -246,19 +245,17 @@ async function inQueue(
   return remains
 }
 
-type Named = Parameters<typeof consumerOf>[1]
-
 /** The consumer that runs a handler. In a shared ledger, its manifests tell if the system has another name for it. */
-function findOwner(system: CheckedSystem, { consumers }: Deliveries, one: Named): ConsumerResources | undefined {
-  const named = consumers.filter((other) => other.ledgerTable === one.ledger.tableName && answersTo(other, one.name))
-  return consumerOf({ ...system, consumers }, one) ?? (named.length === 1 ? named[0] : undefined)
+function findOwner({ consumers }: Deliveries, clue: HandlerClue): ConsumerResources | undefined {
+  const match = matchConsumer(consumers, clue)
+  return match.status === 'found' ? match.consumers[0] : undefined
 }
 
 /** A finished row does not name its queue. In a shared ledger, only the consumer's name says whose row it is. */
 function unhandledText(
   consumer: ConsumerResources,
   handlings: FoundEvent['handlings'],
-  ownerOf: (one: Named) => ConsumerResources | undefined,
+  ownerOf: (one: HandlerClue) => ConsumerResources | undefined,
 ): string {
   const shared = handlings.filter(({ ledger }) => ledger.tableName === consumer.ledgerTable)
   const unknown = shared.find((one) => ownerOf(one) === undefined)

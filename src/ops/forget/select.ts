@@ -22,9 +22,9 @@ export function isGroup(ref: EventRef | GroupRef): ref is GroupRef {
 }
 
 /** `isWhole`: false if the ledgers may have more events of the group. `unchecked` then says so. */
-type Named = { readonly events: readonly FoundEvent[]; readonly isWhole: boolean }
+type NamedEvents = { readonly events: readonly FoundEvent[]; readonly isWhole: boolean }
 
-export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef, search: Search): Promise<Named> {
+export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef, search: Search): Promise<NamedEvents> {
   if (isGroup(ref)) return findGroup(system, ref, search)
   const event = await findEvent(system, ref, search)
   if (event === undefined) return { events: [], isWhole: true }
@@ -42,7 +42,7 @@ function withoutBody(event: FoundEvent): FoundEvent {
 }
 
 /** The outbox has the recent events of a group. */
-async function findGroup(system: CheckedSystem, group: GroupRef, search: Search): Promise<Named> {
+async function findGroup(system: CheckedSystem, group: GroupRef, search: Search): Promise<NamedEvents> {
   const events = new Map<string, FoundEvent>()
   for await (const key of groupRows(system, group)) {
     if (search.signal?.aborted) break
@@ -65,7 +65,7 @@ async function findOlder(
   names: Parameters<typeof hasNames>[1],
   known: readonly FoundEvent[],
   search: Search,
-): Promise<Named> {
+): Promise<NamedEvents> {
   const ids = new Set(known.flatMap(({ id, handlings }) => [id, ...handlings.map((one) => one.id)]))
   const events = new Map<string, FoundEvent>()
   const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)

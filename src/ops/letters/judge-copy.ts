@@ -7,8 +7,9 @@ import { groupAt, placeOf } from '../../ledger/open-index.ts'
 import { hasLetter, isDead, isDone } from '../../ledger/state.ts'
 import { readNamed } from '../store/read-event.ts'
 import { queueName } from '../store/sqs-queues.ts'
-import { type CheckedSystem, type ConsumerResources, covers, ledgerNamed } from '../system.ts'
+import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { consumerOf } from '../wiring/consumer-of.ts'
 import { type DeadItem, namesOf } from './dead-item.ts'
 import { attributesOf, type CopyFacts, groupOf, readDeadLetter } from './read-copy.ts'
 import { type DeadLetter, storedLetter } from './stored-letters.ts'
@@ -44,8 +45,7 @@ export async function judgeCopy(
   // Only a consumer's copy has a number of attempts.
   const own = attempts === undefined ? undefined : handlings[0]
   const isResolved = forgotten || (own?.row !== undefined && isOutdated(round, own.row))
-  const consumer =
-    system.consumers.find((one) => covers(one.name, name)) ?? (system.consumers.at(-1) as ConsumerResources)
+  const consumer = consumerOf(system, { name }) ?? (system.consumers.at(-1) as ConsumerResources)
   if (own !== undefined && own.parts > 0 && !isResolved) {
     const stored = storedLetter(system, own)
     const letter = { ...stored, consumer: stored.consumer ?? consumer }

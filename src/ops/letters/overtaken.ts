@@ -20,10 +20,10 @@ export type Overtaken = 'yes' | 'unknown' | undefined
  * The highest sequence that was handled, and the lowest one down to which that was checked. `doubted`: the highest one
  * that may be on its way to a handler whose types are not known.
  */
-type Progress = { readonly handled: number; readonly checked: number; readonly doubted: number }
+type HandledUpTo = { readonly handled: number; readonly checked: number; readonly doubted: number }
 
 /** Whether a handler holds the group, and which types it takes, if a manifest says so. */
-type Taker = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
+type HandlerFacts = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
 
 /** Most events of one group that are looked up in the ledger. */
 const MAX_LOOKUPS = 200
@@ -38,11 +38,11 @@ export function createOrderCheck(
   as?: string,
 ): (item: DeadItem, letter?: DeadLetter) => Promise<Overtaken> {
   const unhandled = new Set(dead.map(({ handler, id }) => `${handler} ${id}`))
-  const known = new Map<string, Promise<Progress | undefined>>()
+  const known = new Map<string, Promise<HandledUpTo | undefined>>()
   const staysHeld = (letter?: DeadLetter): boolean => letter?.hold !== undefined && as === undefined
 
   let deployed: Promise<Deployed> | undefined
-  const typesOf = async ({ ledger, name }: DeadLetter): Promise<Taker['types']> => {
+  const typesOf = async ({ ledger, name }: DeadLetter): Promise<HandlerFacts['types']> => {
     deployed ??= readDeployed({ ...system, ledgerTables: [] }, new Set())
     const sharing = (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
     return sharing.map((one) => typesIn(lastWith(one, as ?? name), as ?? name)).find((types) => types !== undefined)
@@ -51,7 +51,7 @@ export function createOrderCheck(
   const comesFirst = async (
     { where, handler, type }: DeadItem,
     row: RowSummary,
-    { isHeld, types }: Taker,
+    { isHeld, types }: HandlerFacts,
   ): Promise<boolean | 'unknown'> => {
     if (row.history.at(-1)?.action === 'discard') return false
     if (where === 'row') return true
@@ -69,8 +69,8 @@ export function createOrderCheck(
     item: DeadItem,
     rows: AsyncIterable<RowSummary>,
     letter?: DeadLetter,
-  ): Promise<Progress> => {
-    let taker: Taker | undefined
+  ): Promise<HandledUpTo> => {
+    let taker: HandlerFacts | undefined
     let checked = Number.POSITIVE_INFINITY
     let lookups = 0
     let doubted = -1

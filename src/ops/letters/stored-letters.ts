@@ -36,14 +36,17 @@ export function copyId({ id, name, round }: LedgerKey & { readonly round: number
   return sha256(`${id} ${name} ${round}`)
 }
 
-type Found = Omit<Handling, 'row' | 'letter'> & { readonly row?: LedgerRow | undefined; readonly groupHash?: string }
+type LetterFacts = Omit<Handling, 'row' | 'letter'> & {
+  readonly row?: LedgerRow | undefined
+  readonly groupHash?: string
+}
 
 const REASONS: Readonly<Record<string, string>> = {
   parked: 'parked behind a dead letter of its group',
   unknown: 'outcome unknown: its ledger row is gone, so it may have been handled',
 }
 
-export function storedLetter(system: CheckedSystem, found: Found): DeadLetter {
+export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLetter {
   const { id, name, row, ledger, openKey = row?.openKey ?? '', groupHash = groupAt(openKey) } = found
   const state = row === undefined ? 'unknown' : openState(row)
   const consumer = consumerOf(system, found)
@@ -85,7 +88,7 @@ export type Stored = {
   readonly isExact: boolean
 }
 
-type Reading = {
+type LetterQuery = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: Unchecked
   /** These events are read from the table, which needs no index and does not lag. */
@@ -95,11 +98,11 @@ type Reading = {
 }
 
 /** Lists the letters of all ledgers. */
-export async function readStored(system: CheckedSystem, reading: Reading): Promise<Stored> {
+export async function readStored(system: CheckedSystem, reading: LetterQuery): Promise<Stored> {
   const { signal, unchecked, ids = [], retrying = false } = reading
   const all = new Map<string, DeadLetter>()
-  const isListed = ({ parts, row }: Found): boolean => parts > 0 || (retrying && isActive(row))
-  const add = (found: Found): void => {
+  const isListed = ({ parts, row }: LetterFacts): boolean => parts > 0 || (retrying && isActive(row))
+  const add = (found: LetterFacts): void => {
     const letter = storedLetter(system, found)
     if (isListed(found)) all.set(letter.tag, letter)
     else all.delete(letter.tag)

@@ -3,16 +3,9 @@ import { handlerNames } from '../../deployment/declaration.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { openEntries, scanLedger } from '../store/open-lists.ts'
 import { type CheckedSystem, covers, ledgers } from '../system.ts'
+import { consumersNamed } from '../wiring/consumer-of.ts'
 import type { MaybeWarned } from '../wiring/handler-names.ts'
-import {
-  answersTo,
-  areDeclared,
-  consumerPart,
-  handlersOf,
-  hasHandler,
-  suggest,
-  undeclaredError,
-} from '../wiring/handler-names.ts'
+import { areDeclared, consumerPart, handlersOf, hasHandler, suggest, undeclaredError } from '../wiring/handler-names.ts'
 import { type Deployed, readDeployed } from '../wiring/wiring.ts'
 
 export type KnownNames = MaybeWarned & {
@@ -32,7 +25,7 @@ export async function findPaused(
 ): Promise<KnownNames & { readonly fitting: readonly LedgerTable[] }> {
   const deployed = await readDeployed(system, new Set())
   const consumer = consumerPart(name)
-  const owners = deployed.consumers.filter((one) => one.name === consumer || answersTo(one, name))
+  const owners = consumersNamed(deployed.consumers, name)
   // During a deployment, a handler that is no longer declared may still run.
   const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
   const hasRun = versions.some((one) => hasHandler(one, name))

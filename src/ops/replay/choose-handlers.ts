@@ -6,7 +6,7 @@ import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.t
 import type { ReplayOptions } from './replay-options.ts'
 
 /** What a replay does with one event. */
-export type Choice = {
+export type HandlerChoice = {
   /** The handlers that get it, each with the state of its ledger row. `unknown`: the ledger cannot be read. */
   readonly takers: readonly { readonly name: string; readonly state: State | 'unknown' }[]
   /** The handlers for which it stays discarded. */
@@ -15,9 +15,9 @@ export type Choice = {
   readonly because?: 'dead' | 'discarded' | 'too-old' | 'other-type'
 }
 
-export type Choose = (row: PendingRow) => Promise<Choice>
+export type Choose = (row: PendingRow) => Promise<HandlerChoice>
 
-export const takerOf = ({ name, row }: HandlerRow): Choice['takers'][number] => ({ name, state: stateOf(row) })
+export const takerOf = ({ name, row }: HandlerRow): HandlerChoice['takers'][number] => ({ name, state: stateOf(row) })
 
 /** Chooses all handlers but those for which an event was discarded. Errors of the AWS SDK stop the replay. */
 export function chooseUndiscarded(

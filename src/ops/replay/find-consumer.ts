@@ -2,7 +2,8 @@ import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting } from '../../base/options.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { answersTo, consumerPart, didYouMean, handlersOf } from '../wiring/handler-names.ts'
+import { matchConsumer } from '../wiring/consumer-of.ts'
+import { consumerPart, didYouMean, handlersOf } from '../wiring/handler-names.ts'
 import { readDeployed, type WiredConsumer } from '../wiring/wiring.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
@@ -20,13 +21,13 @@ export async function findConsumer(
   // Other ledgers are only read to find the consumer. The role may not allow them.
   const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === (named[0]?.ledgerTable ?? ledgerTable))
   const deployed = await readDeployed({ ...system, consumers, ledgerTables: [] }, unchecked)
-  const same = named.length > 0 ? named : deployed.consumers.filter((one) => answersTo(one, name))
-  if (same.some(({ queueUrl }) => queueUrl !== same[0]?.queueUrl)) {
+  const fitting = deployed.consumers.filter((one) => one.name === (named[0]?.name ?? one.name))
+  const { status, consumers: same } = matchConsumer(fitting, { name: named[0]?.name ?? name })
+  if (status === 'ambiguous' || new Set(named.map(({ queueUrl }) => queueUrl)).size > 1) {
     const choice = named.length > 0 ? '' : ` in their code. Choose with --into: ${namesOf(same)}`
     throw invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
   }
-  const found = deployed.consumers.find((one) => one.name === same[0]?.name && one.queueUrl === same[0].queueUrl)
-  if (found !== undefined) return found
+  if (same[0] !== undefined) return same[0]
   const hint =
     (into === undefined && didYouMean(handler, deployed.consumers.flatMap(handlersOf))) ||
     didYouMean(

@@ -6,7 +6,7 @@ import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { lastWith, typesIn, WHY_UNKNOWN } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { type Choice, type Choose, takerOf } from './choose-handlers.ts'
+import { type Choose, type HandlerChoice, takerOf } from './choose-handlers.ts'
 import { readHorizon } from './dynamo-horizon.ts'
 import { formerNames, renameWarning } from './former-names.ts'
 import { readLedgerMemory } from './ledger-memory.ts'
@@ -63,7 +63,7 @@ export async function chooseMissing(
   return { choose, doubts: watch.doubts }
 }
 
-function decideMissing(handlers: readonly HandlerRow[], isOld: boolean): Choice {
+function decideMissing(handlers: readonly HandlerRow[], isOld: boolean): HandlerChoice {
   const groups = Object.groupBy(handlers, (handler) => {
     const { own, row } = handler
     if (staysDiscarded(handler)) return 'discarded'

@@ -11,7 +11,7 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { checkReceiver, lastWith, type MaybeWarned, typesIn } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { type Choice, type Choose, chooseUndiscarded } from './choose-handlers.ts'
+import { type Choose, chooseUndiscarded, type HandlerChoice } from './choose-handlers.ts'
 import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
 import { findConsumer } from './find-consumer.ts'
 import { chooseMissing, renameWarnings } from './find-missing.ts'
@@ -182,7 +182,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
   }
-  const sendRow = async (row: PendingRow, takers: Choice['takers']): Promise<boolean> => {
+  const sendRow = async (row: PendingRow, takers: HandlerChoice['takers']): Promise<boolean> => {
     await pace()
     if (signal.aborted) return false
     if (

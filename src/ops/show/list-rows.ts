@@ -1,3 +1,4 @@
+import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import {
@@ -10,8 +11,8 @@ import {
 } from '../../table/row.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
-import { indexedRows, readSummaries } from '../store/dynamo-outbox-rows.ts'
-import { type ScanConsent, scanFor } from '../store/scan.ts'
+import { indexedRows, readSummaries, scanRows } from '../store/dynamo-outbox-rows.ts'
+import { mayScan, type ScanConsent, scanTable } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, knownWorkerShards, type OutboxSystem } from '../system.ts'
 import type { MaybeUnchecked } from '../unchecked.ts'
 
@@ -45,6 +46,9 @@ export const LISTED_STATES = ROW_STATES.map((state) => (state === 'waiting' ? 's
 
 const AT_ONCE = 8
 const DEFAULT_LIMIT = 1000
+const NEEDS_SCAN =
+  'No index contains these rows, so the whole table must be read. Set `onEstimate`: it gets the price and can agree. Or name ' +
+  'the event by its source and key.'
 
 /**
  * Lists the rows of one state, without their data. Pending, scheduled and dead rows come from the index, the longest due
@@ -67,7 +71,10 @@ export async function listRows(system: OutboxSystem, options: ListOptions): Prom
     return { rows: [], more: false, unchecked: ['rows: the system has no `outboxTable`'] }
   const shards = shardsOf(checked, state)
   if (shards.length > 0) return listShards(checked, { ...options, shards, limit })
-  const { rows, more } = await scanFor(checked, { ...options, limit, isWanted: (row) => row.state === state })
+  if (options.onEstimate === undefined) throw new OutboxError('INVALID_USE', NEEDS_SCAN)
+  if (!(await mayScan(checked, options))) return { rows: [], more: true }
+  const pick = (page: readonly RowSummary[]): readonly RowSummary[] => page.filter((row) => row.state === state)
+  const { rows, more } = await scanTable(checked, { ...options, read: scanRows, pick, limit })
   return { rows: [...rows].sort((a, b) => (a.created ?? 0) - (b.created ?? 0)), more }
 }
 

@@ -15,7 +15,7 @@ import { readNamed } from '../store/read-event.ts'
 import { eventIn } from '../store/row-event.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
-import { type FindProgress, type Progress, readProgress } from '../wiring/owed.ts'
+import { type EventProgress, type FindProgress, readProgress } from '../wiring/owed.ts'
 import { NO_LEDGER } from './list-retries.ts'
 
 export type ShowGroupOptions = {
@@ -47,7 +47,7 @@ const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
 const AT_ONCE = 8
 
 /** An event of a group. Times are in ms since 1970. */
-export type GroupEvent = Progress & {
+export type GroupEvent = EventProgress & {
   readonly id: string
   readonly sequence: number
   readonly type?: string
@@ -73,7 +73,7 @@ export type GroupView = MaybeUnchecked & {
 }
 
 /** An event that a ledger knows. */
-type Listed = { readonly id: string; readonly event?: EventNames | undefined }
+type LedgerSighting = { readonly id: string; readonly event?: EventNames | undefined }
 
 /** What the tables have at one sequence. It can be used again after its row has expired, so there may be several events. */
 type Place = {
@@ -82,7 +82,7 @@ type Place = {
   readonly listed: Map<string, EventNames>
 }
 
-type Reading = {
+type GroupQuery = {
   readonly system: CheckedSystem
   readonly group: GroupRef
   readonly unchecked: Unchecked
@@ -148,9 +148,12 @@ function checkGroup(ref: GroupRef): GroupRef {
   return { source, group }
 }
 
-async function scanForGroup({ system, group, unchecked }: Reading, signal?: AbortSignal): Promise<readonly Listed[]> {
-  const found: Listed[] = []
-  const visit = ({ id, event }: Listed): void => {
+async function scanForGroup(
+  { system, group, unchecked }: GroupQuery,
+  signal?: AbortSignal,
+): Promise<readonly LedgerSighting[]> {
+  const found: LedgerSighting[] = []
+  const visit = ({ id, event }: LedgerSighting): void => {
     if (hasNames({ id, event }, group)) found.push({ id, event })
   }
   for (const ledger of ledgers(system))
@@ -161,11 +164,11 @@ async function scanForGroup({ system, group, unchecked }: Reading, signal?: Abor
 
 /** The first `limit` sequences that the outbox table or a ledger has. */
 async function readPlaces(
-  { system, group, unchecked }: Reading,
+  { system, group, unchecked }: GroupQuery,
   { from, limit }: { readonly from: number; readonly limit: number },
-  scanned: readonly Listed[],
+  scanned: readonly LedgerSighting[],
 ): Promise<readonly Place[]> {
-  const readOpen = (ledger: LedgerTable): Promise<readonly Listed[] | undefined>[] =>
+  const readOpen = (ledger: LedgerTable): Promise<readonly LedgerSighting[] | undefined>[] =>
     (['dead', 'retrying'] as const).map((list) =>
       ifListed(listOpenInGroup(ledger, { list, group, from, limit }), ledger, unchecked),
     )
@@ -186,7 +189,7 @@ async function readPlaces(
 }
 
 async function describePlace(
-  reading: Reading,
+  reading: GroupQuery,
   { sequence, item, listed }: Place,
   { findProgress, data }: { readonly findProgress: FindProgress; readonly data: boolean },
 ): Promise<readonly GroupEvent[]> {
@@ -217,7 +220,7 @@ async function describePlace(
 
 /** Reads an event in each ledger that may be read. */
 async function lookUp(
-  { system, unchecked }: Reading,
+  { system, unchecked }: GroupQuery,
   id: string,
   names: EventNames | undefined,
   row: FoundRow | undefined,

@@ -8,7 +8,7 @@ import type { PauseState } from '../pause/pause.ts'
 import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../store/sqs-queues.ts'
 import { type CheckedSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
-import { consumerOf } from '../wiring/consumer-of.ts'
+import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { aboutVerified } from './verified.ts'
@@ -36,7 +36,7 @@ export async function readBacklogs(
 ): Promise<readonly Backlog[]> {
   const waiting = [...pauses, ...handlers.filter(({ nextAt }) => nextAt !== undefined)]
   const explained = waiting.flatMap(({ name }) => {
-    const named = system.consumers.filter((consumer) => covers(consumer.name, name))
+    const named = matchConsumer(system.consumers, { name }).consumers
     return named.length > 0 ? named : ledgers(system).flatMap((ledger) => consumerOf(system, { ledger, name }) ?? [])
   })
   const read = async ({ name, queue }: StatusFacts['consumers'][number]): Promise<Backlog> => {

@@ -1,5 +1,6 @@
 import { given } from '../../base/options.ts'
-import { type DeadItem, failureKind } from '../letters/dead-item.ts'
+import { failureKind } from '../failure-kind.ts'
+import type { DeadItem } from '../letters/dead-item.ts'
 import { type HeldGroup, heldGroups, readStored } from '../letters/stored-letters.ts'
 import { NO_LEDGER, type Retry, retryOf } from '../show/list-retries.ts'
 import { openEntries } from '../store/open-lists.ts'

@@ -1,8 +1,7 @@
-import { OutboxError } from '../../base/errors.ts'
+import { eachAtOnce } from '../../base/pool.ts'
 import type { ProgressOptions } from '../progress.ts'
-import type { RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
-import { readTableSize, scanRows } from './dynamo-outbox-rows.ts'
+import { readTableSize } from './dynamo-outbox-rows.ts'
 
 /** The size of a table, and the price of reading all of it. DynamoDB updates these figures every six hours. */
 export type ScanEstimate = { readonly rows: number; readonly bytes: number; readonly readUnits: number }
@@ -15,46 +14,42 @@ export type ScanConsent = {
   readonly onEstimate?: (estimate: ScanEstimate) => boolean | Promise<boolean>
 }
 
-type Scan = ProgressOptions &
-  ScanConsent & {
-    readonly isWanted: (row: RowSummary) => boolean
-    /** The scan stops when it has found more rows than this. */
-    readonly limit: number
-  }
+/** Whether `onEstimate` agrees to read the whole table. Without it, nobody does. */
+export async function mayScan(system: CheckedSystem, { onEstimate }: ScanConsent): Promise<boolean> {
+  return onEstimate?.(estimateScan(await readTableSize(system))) ?? false
+}
+
+type Scan<Row, Wanted> = ProgressOptions & {
+  readonly read: (system: CheckedSystem, segment: { index: number; total: number }) => AsyncIterable<readonly Row[]>
+  readonly pick: (page: readonly Row[]) => readonly Wanted[]
+  /** The scan stops when it has found more rows than this. */
+  readonly limit?: number
+}
 
 const SEGMENTS = 8
 
-/**
- * Reads the whole table, 8 segments at a time, if `onEstimate` agrees. `more`: it stopped before the end of the table.
- * Throws `INVALID_USE` without `onEstimate`.
- */
-export async function scanFor(
+/** Reads the whole table, 8 segments at a time. `more`: it stopped before the end of the table. */
+export async function scanTable<Row, Wanted>(
   system: CheckedSystem,
-  { isWanted, limit, onEstimate, signal, onProgress }: Scan,
-): Promise<{ readonly rows: readonly RowSummary[]; readonly more: boolean }> {
+  { read, pick, limit = Number.POSITIVE_INFINITY, signal, onProgress }: Scan<Row, Wanted>,
+): Promise<{ readonly rows: readonly Wanted[]; readonly more: boolean }> {
   if (system.outboxTable === undefined) return { rows: [], more: false }
-  if (onEstimate === undefined) throw new OutboxError('INVALID_USE', NEEDS_SCAN)
-  if (!(await onEstimate(estimateScan(await readTableSize(system))))) return { rows: [], more: true }
-  const rows: RowSummary[] = []
+  const rows: Wanted[] = []
   let seen = 0
-  const readSegment = async (index: number): Promise<boolean> => {
-    for await (const page of scanRows(system, { index, total: SEGMENTS })) {
-      if (rows.length > limit || signal?.aborted) return false
+  let more = false
+  await eachAtOnce(Array(SEGMENTS).keys(), SEGMENTS, async (index) => {
+    for await (const page of read(system, { index, total: SEGMENTS })) {
+      more ||= rows.length > limit || signal?.aborted === true
+      if (more) return
       seen += page.length
-      rows.push(...page.filter(isWanted))
+      rows.push(...pick(page))
       onProgress?.(seen)
     }
-    return true
-  }
-  const whole = await Promise.all(Array.from({ length: SEGMENTS }, (_, index) => readSegment(index)))
-  return { rows: rows.slice(0, limit), more: whole.includes(false) || rows.length > limit }
+  })
+  return { rows: rows.slice(0, limit), more: more || rows.length > limit }
 }
 
 /** A scan is eventually consistent, so 4 KB cost half a read unit. */
 export function estimateScan({ rows, bytes }: { readonly rows: number; readonly bytes: number }): ScanEstimate {
   return { rows, bytes, readUnits: Math.ceil(bytes / 4096) / 2 }
 }
-
-const NEEDS_SCAN =
-  'No index contains these rows, so the whole table must be read. Set `onEstimate`: it gets the price and can agree. Or name ' +
-  'the event by its source and key.'

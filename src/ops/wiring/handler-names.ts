@@ -18,12 +18,6 @@ export function handlersOf({ handlers, current }: WiredConsumer): readonly strin
   return handlers ?? (current === undefined ? [] : handlerNames(current))
 }
 
-/** Whether the consumer has, or had, the name in `createConsumer` with which `name` begins. */
-export function answersTo({ handlers = [], manifests = [] }: WiredConsumer, name: string): boolean {
-  const wanted = consumerPart(name)
-  return handlers.some((handler) => covers(wanted, handler)) || manifests.some((one) => one.name === wanted)
-}
-
 export function hasHandler(manifest: Manifest, name: string): boolean {
   return handlerNames(manifest).some((handler) => covers(name, handler))
 }

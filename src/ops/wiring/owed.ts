@@ -38,13 +38,13 @@ export type Owed = {
   readonly skippedBy?: readonly HandlerProgress[]
 }
 
-export type Progress = Owed & {
+export type EventProgress = Owed & {
   /** Each handler that has the event, owes it, or was skipped, by name. */
   readonly handlers: readonly HandlerProgress[]
 }
 
 /** Reads nothing. `unread`: ledgers in which the event could not be looked up. */
-export type FindProgress = (event: StoredEvent, unread?: ReadonlySet<string>) => Progress
+export type FindProgress = (event: StoredEvent, unread?: ReadonlySet<string>) => EventProgress
 
 /** A consumer or a worker. */
 type Taker = Versions & Pick<Recipient, 'name' | 'ledgerTable' | 'owns'>

@@ -1,5 +1,5 @@
 import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
-import type { Selection } from '../../../src/ops/letters/selection.ts'
+import type { Selection } from '../../../src/ops/selection.ts'
 import type { Process } from '../stage/process.ts'
 import type { Pass } from './plan.ts'
 import { CONSUMER, type World } from './world.ts'

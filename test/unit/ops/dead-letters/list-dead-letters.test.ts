@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { groupDeadLetters } from '../../../../src/ops/dead-letters/list-dead-letters.ts'
-import { type DeadItem, failureKind } from '../../../../src/ops/letters/dead-item.ts'
+import { failureKind } from '../../../../src/ops/failure-kind.ts'
+import type { DeadItem } from '../../../../src/ops/letters/dead-item.ts'
 
 describe('failureKind', () => {
   it.each([
