@@ -37,3 +37,6 @@ export type Concern = {
   /** What to run next, without `dynamodb-outbox` in front. */
   readonly command?: string
 }
+
+/** A concern, with what the console needs to find its cause. Results leave that out. */
+export type NotedConcern = Concern & { readonly about?: 'workers' | 'verifier' }

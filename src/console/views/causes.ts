@@ -1,10 +1,10 @@
 import { given } from '../../base/options.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
-import type { Concern } from '../../ops/notice.ts'
+import type { Concern, NotedConcern } from '../../ops/notice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
 import { holdText, pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
-import type { OutboxStatus } from '../../ops/status/status.ts'
+import type { NotedStatus } from '../../ops/status/status.ts'
 import { covers } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
 
@@ -23,7 +23,7 @@ export type Cause = {
 }
 
 export type Screen = '/verify' | '/dead-letters' | '/retries'
-type Status = Pick<OutboxStatus, 'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified'>
+type Status = Pick<NotedStatus, 'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified'>
 
 /** First what loses events, then what stops all of them, then what stops some, then what may end by itself. */
 const WORST_FIRST = [
@@ -74,16 +74,14 @@ export function findCauses(status: Status): readonly Cause[] {
   const own = [...aboutFailures(status), ...aboutPauses(status)]
   const stopped = status.concerns.filter(({ kind }) => kind === 'sweeper' || kind === 'no-sweeper')
   const effects = new Map<Ranked | Concern, string[]>()
-  const rest = status.concerns.filter((concern): concern is Concern & { readonly kind: Kind } => {
+  const rest = status.concerns.filter((concern): concern is NotedConcern & { readonly kind: Kind } => {
     if (isToldByHandlers(concern, status)) return false
     const cause = causeOf(concern, own, status.concerns) ?? (isUnswept(concern) ? stopped[0] : undefined)
     if (cause !== undefined) effects.set(cause, [...(effects.get(cause) ?? []), concern.text])
     return cause === undefined
   })
-  const isUnverified = (text: string): boolean =>
-    status.verified?.unchecked.some((what) => text.endsWith(what)) ?? false
   const byKind = Array.from(
-    Map.groupBy(rest, ({ kind, text }): Kind => (isUnverified(text) ? 'verifier' : kind)),
+    Map.groupBy(rest, ({ kind, about }): Kind => (about === 'verifier' ? about : kind)),
     ([kind, some]) =>
       together(
         kind,
@@ -117,8 +115,8 @@ function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concern
 }
 
 /** The sweeper would have sent such an event. It does not look after the events of workers. */
-function isUnswept({ kind, command = '' }: Concern): boolean {
-  return kind === 'overdue' && !command.includes('--worker-source')
+function isUnswept({ kind, about }: NotedConcern): boolean {
+  return kind === 'overdue' && about !== 'workers'
 }
 
 function together(kind: Kind, concerns: readonly Concern[], effects: readonly string[]): Ranked {

@@ -1,5 +1,5 @@
 import type { Concern } from '../../ops/notice.ts'
-import { readStatus } from '../../ops/status/status.ts'
+import { asResult, readNotedStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
 import type { Answers, DevTools } from './api.ts'
@@ -7,8 +7,8 @@ import { type Cause, findCauses } from './causes.ts'
 
 /** The verdict of `status`, and its causes. In `dev`, with what only `dev` knows, and without advice about deployments. */
 export async function readHealth(system: CheckedSystem, dev: DevTools | undefined): Promise<Answers['status']> {
-  const status = await readStatus(system)
-  if (dev === undefined) return { ...status, causes: findCauses(status) }
+  const status = await readNotedStatus(system)
+  if (dev === undefined) return { ...asResult(status), causes: findCauses(status) }
   const broken = dev
     .files()
     .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
@@ -27,5 +27,5 @@ export async function readHealth(system: CheckedSystem, dev: DevTools | undefine
     ),
   ]
   const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
-  return { ...status, concerns: all, causes, notes, unchecked: [] }
+  return { ...asResult({ ...status, concerns: all }), causes, notes, unchecked: [] }
 }

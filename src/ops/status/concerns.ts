@@ -2,7 +2,7 @@ import { errorName } from '../../base/errors.ts'
 import { given, isFifo } from '../../base/options.ts'
 import { commandLine } from '../command-line.ts'
 import type { HeldGroup } from '../letters/stored-letters.ts'
-import type { Concern, Notice } from '../notice.ts'
+import type { Concern, NotedConcern, Notice } from '../notice.ts'
 import { aboutFillingQueues } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
 import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../store/sqs-queues.ts'
@@ -19,6 +19,8 @@ export type Verdict = {
   /** Explanations of waits that may be harmless. */
   readonly notes: readonly string[]
 }
+
+export type NotedVerdict = { readonly concerns: readonly NotedConcern[]; readonly notes: readonly Notice[] }
 
 /** A queue that is not empty. */
 type Backlog = QueueDepth &
@@ -66,7 +68,7 @@ export function judgeStatus(
   backlogs: readonly Backlog[],
   system: Pick<OutboxSystem, 'outboxTable'>,
   leftover = 0,
-): { readonly concerns: readonly Concern[]; readonly notes: readonly Notice[] } {
+): NotedVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
@@ -91,7 +93,7 @@ export function judgeStatus(
   }
 }
 
-function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'outboxTable'>): Generator<Concern> {
+function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'outboxTable'>): Generator<NotedConcern> {
   const { at, sweepers, pending, waiting, workers, dead } = facts
   if (sweepers.length === 0 && outboxTable !== undefined)
     yield { kind: 'no-sweeper', text: 'the sweeper has never run', command: 'doctor' }
@@ -120,7 +122,7 @@ function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'o
       rows,
       `an event for the workers of ${shellWord(rows.source)}`,
       `worker --worker-source=${shellWord(rows.source)}`,
-    )
+    ).map((concern) => ({ ...concern, about: 'workers' as const }))
   if (dead.count > 0)
     yield {
       kind: 'dead',

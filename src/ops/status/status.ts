@@ -3,13 +3,13 @@ import { given } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
 import { inSystem } from '../command-line.ts'
-import { type Notice, noticeText } from '../notice.ts'
+import { noticeText } from '../notice.ts'
 import { readPauses } from '../pause/pause.ts'
 import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import { peek, queueName, readQueueDepth } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
-import { judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
+import { judgeStatus, type NotedVerdict, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
@@ -21,8 +21,8 @@ export type { Pulse, RowCount } from './status-facts.ts'
 
 export type OutboxStatus = StatusFacts & Verdict & MaybeUnchecked
 
-/** A status whose notes are still data. */
-export type NotedStatus = Omit<OutboxStatus, 'notes'> & { readonly notes: readonly Notice[] }
+/** A status whose concerns and notes are still data. */
+export type NotedStatus = Omit<OutboxStatus, keyof Verdict> & NotedVerdict
 
 /** At most this many pages of a shard are counted: about 5 MB, or 25,000 rows. */
 const PAGES_PER_SHARD = 5
@@ -47,7 +47,7 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
 export function asResult(status: NotedStatus, systemFlags = ''): OutboxStatus & Required<Pick<OutboxStatus, 'pull'>> {
   return {
     ...status,
-    concerns: status.concerns.map((one) => ({
+    concerns: status.concerns.map(({ about: _, ...one }) => ({
       ...one,
       ...(one.command && { command: inSystem(one.command, systemFlags) }),
     })),

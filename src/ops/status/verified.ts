@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import type { Concern } from '../notice.ts'
+import type { NotedConcern } from '../notice.ts'
 import type { CheckedSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { readVerifierState } from '../verify/dynamo-verifier-state.ts'
@@ -52,12 +52,13 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   }
 }
 
-export function* aboutVerified(verified: Verified | undefined): Generator<Concern> {
+export function* aboutVerified(verified: Verified | undefined): Generator<NotedConcern> {
   if (verified === undefined) return
   const { unaccounted, events, unchecked, isLate } = verified
   const [first] = events
   const example = first === undefined ? '' : `, such as ${shellWord(first.id)} in ${first.consumer}`
   const text = `the verifier has found ${count(unaccounted, 'unaccounted event')}${example}`
   if (unaccounted > 0) yield { kind: 'unaccounted', text, command: 'verify' }
-  for (const what of isLate ? [] : unchecked) yield { kind: 'unread', text: `the verifier could not check ${what}` }
+  for (const what of isLate ? [] : unchecked)
+    yield { kind: 'unread', text: `the verifier could not check ${what}`, about: 'verifier' }
 }

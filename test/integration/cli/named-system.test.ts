@@ -103,7 +103,7 @@ describe('two stages in one account', () => {
     await relayPending()
     queue.purge()
     const { out } = await type(`verify --after-seconds 0 ${BLUE}`)
-    expect(out.replace(/\s+/g, ' ')).toContain(`\`verify --after-seconds 0 ${BLUE} --repair\``)
+    expect(out.replace(/\s+/g, ' ')).toContain(`verify --after-seconds 0 --repair ${BLUE}`)
   })
 
   it('no other command changes such a consumer, or reports success if you asked for it', async () => {

@@ -262,7 +262,10 @@ it('status notes a forgotten route, and a replay until it is finished', async ()
       notes: [forgotten, expect.stringContaining(command)],
     })
     const { code, out } = await runCommand(['status', '--region', region, ...where])
-    expect([code, out]).toEqual([0, expect.stringContaining(`\n  dynamodb-outbox ${command} --region ${region}\n`)])
+    expect([code, out]).toEqual([
+      0,
+      expect.stringContaining(`\n  dynamodb-outbox ${command} --region ${region} --outbox-table `),
+    ])
     skip(1000)
     await replay(system, { ...options, group: 'g' })
     expect((await readStatus(system)).notes).toEqual([forgotten])
