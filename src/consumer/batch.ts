@@ -1,14 +1,14 @@
 import { yieldSeconds } from '../base/backoff.ts'
 import { eachAtOnce } from '../base/pool.ts'
 import type { Invocation } from '../handler/invocation.ts'
-import { planJobs } from '../handler/jobs.ts'
-import { claimRequest, type Job } from '../handler/run-handler.ts'
+import { type Job, planJobs } from '../handler/jobs.ts'
+import { claimRequest } from '../handler/task.ts'
 import type { ClaimRequest } from '../ledger/decide-claim.ts'
 import { unavailable } from '../ledger/unavailable.ts'
-import { deliver } from './delivery.ts'
 import type { Message } from './message.ts'
 import { dueBeforeExpiry } from './retention.ts'
-import { type Delivery, type DeliveryDependencies, runOf } from './run-job.ts'
+import { type ConsumerDependencies, type Received, taskOf } from './run-job.ts'
+import { runMessage } from './run-message.ts'
 import { watchGroups } from './slow-batch.ts'
 import { giveBack, holdMessages } from './visibility.ts'
 
@@ -20,7 +20,7 @@ const MAX_CONCURRENT_GROUPS = 50
 /** How long an invocation waits at its end for a queue that does not answer, in ms. */
 const MAX_GIVING_BACK_MS = 30_000
 
-type Batch = Omit<Delivery, 'message' | 'turn'> & {
+type Batch = Omit<Received, 'message' | 'soFar'> & {
   readonly messages: readonly Message[]
   /** Messages that this process must not handle. The queue refused their receipt handle, or they have no id. */
   readonly lost: ReadonlySet<Message>
@@ -34,7 +34,7 @@ type Batch = Omit<Delivery, 'message' | 'turn'> & {
  * attempt.
  */
 export async function runBatch(
-  dependencies: DeliveryDependencies,
+  dependencies: ConsumerDependencies,
   messages: readonly Message[],
   invocation: Invocation,
 ): Promise<readonly Message[]> {
@@ -45,10 +45,10 @@ export async function runBatch(
   ])
   const held = messages.filter((message) => !lost.has(message))
   const { suspect, looked } = await findSuspect(dependencies, held, invocation)
-  if (suspect === undefined) return runMessages(dependencies, { messages, lost, invocation, alone: false, looked })
+  if (suspect === undefined) return runGroups(dependencies, { messages, lost, invocation, alone: false, looked })
   // Earlier messages of the same group must be done before this one runs. Usually they are.
-  const turn = messages.slice(0, messages.indexOf(suspect) + 1).filter(({ group }) => group === suspect.group)
-  const others = messages.filter((message) => !turn.includes(message))
+  const upToSuspect = messages.slice(0, messages.indexOf(suspect) + 1).filter(({ group }) => group === suspect.group)
+  const others = messages.filter((message) => !upToSuspect.includes(message))
   const now = clock.now()
   const yielding = others
     .filter((message) => !lost.has(message))
@@ -58,7 +58,7 @@ export async function runBatch(
     }))
   // Try this only once. If SQS does not accept it, the messages come back when the leases of this invocation end.
   await giveBack(dependencies, yielding, now)
-  const kept = await runMessages(dependencies, { messages: turn, lost, invocation, alone: true, looked })
+  const kept = await runGroups(dependencies, { messages: upToSuspect, lost, invocation, alone: true, looked })
   return [...others, ...kept]
 }
 
@@ -67,7 +67,7 @@ export async function runBatch(
  * most often runs, so that each gets its turn. `looked` says whether the ledger answered.
  */
 async function findSuspect(
-  { ledger, registry, logger }: DeliveryDependencies,
+  { ledger, registry, logger }: ConsumerDependencies,
   messages: readonly Message[],
   invocation: Invocation,
 ): Promise<{ readonly suspect?: Message | undefined; readonly looked: boolean }> {
@@ -75,7 +75,9 @@ async function findSuspect(
   const asked = known.flatMap((message) => planJobs(message, registry).map((job) => ({ message, job })))
   if (asked.length === 0) return { looked: true }
   const requestOf = async ({ message, job }: { message: Message; job: Job }): Promise<ClaimRequest> => {
-    const own = claimRequest(runOf({ message, invocation, alone: false, turn: { progress: false, late: false } }, job))
+    const own = claimRequest(
+      taskOf({ message, invocation, alone: false, soFar: { progress: false, late: false } }, job),
+    )
     // In a held group, the message runs the event at the head.
     const held = job.holds ? await ledger.letters?.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
     const parked = held?.row
@@ -96,17 +98,17 @@ async function findSuspect(
  * Handles groups at the same time, and the messages of each group one after the other. If a message is not finished, it
  * stays in the queue together with all later messages of its group.
  */
-async function runMessages(dependencies: DeliveryDependencies, batch: Batch): Promise<readonly Message[]> {
+async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Promise<readonly Message[]> {
   const { messages, lost, invocation } = batch
   const { clock, logger } = dependencies
   const kept: Message[] = []
   const groups = [...Map.groupBy(messages, ({ group }) => group).values()]
   const watch = watchGroups(dependencies, invocation, groups.length)
   await eachAtOnce(groups.entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
-    const turn = { progress: false, late: place >= MAX_CONCURRENT_GROUPS }
+    const soFar = { progress: false, late: place >= MAX_CONCURRENT_GROUPS }
     for (const [n, message] of group.entries()) {
-      turn.progress ||= n > 0
-      const due = lost.has(message) ? clock.now() : await deliver(dependencies, { ...batch, message, turn })
+      soFar.progress ||= n > 0
+      const due = lost.has(message) ? clock.now() : await runMessage(dependencies, { ...batch, message, soFar })
       if (due === undefined) continue
       const inTime = dueBeforeExpiry(dependencies, message, due)
       const rest = group.slice(n)

@@ -6,10 +6,11 @@ import { logPatterns, patternsInHandlers } from '../deployment/patterns.ts'
 import { isLocal, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { warnOfText } from '../event/number-warning.ts'
 import { currentParts } from '../handler/former-options.ts'
-import { type Around, checkRegistry, type Handler } from '../handler/handler.ts'
+import type { Around, Handler } from '../handler/handler.ts'
 import { beginInvocation } from '../handler/invocation.ts'
 import { beginReports } from '../handler/local-report.ts'
 import { awaitManifest, createManifestWriter } from '../handler/manifest.ts'
+import { checkRegistry } from '../handler/registry.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
@@ -141,14 +142,12 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 
 /** Checks the options. Takes what they leave out from the environment, as it is now. */
 function connect(options: ConsumerOptions) {
-  const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), around } = options
+  const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }) } = options
   // A ledger that the caller passes may use another kind of client.
   const outboxTable = options.ledger === undefined && process.env[VARIABLES.outboxTable]
   const { outbox = outboxTable ? createEventCommitter(outboxTable, clock) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
-  if (around !== undefined && typeof around !== 'function') throw invalidSetting('around', 'must be a function')
   const { logErrorMessages = isLocal() } = options
-  if (typeof logErrorMessages !== 'boolean') throw invalidSetting('logErrorMessages', 'must be true or false')
   checkReading(options)
   checkRegistry(options, ledger, outbox)
   const retention = options.retentionSeconds ?? optionalNumber(process.env, VARIABLES.queueRetentionSeconds)

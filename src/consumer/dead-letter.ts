@@ -2,20 +2,15 @@ import { waitSeconds } from '../base/backoff.ts'
 import { given } from '../base/options.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
-import {
-  claimRequest,
-  type HandlerRun,
-  notWritten,
-  type RunDependencies,
-  type RunOutcome,
-} from '../handler/run-handler.ts'
+import { notWritten } from '../handler/ledger-writes.ts'
+import { type AttemptDependencies, claimRequest, type Task, type TaskOutcome, waitNumber } from '../handler/task.ts'
 import type { Exhausted } from '../ledger/decide-claim.ts'
 import type { Letter } from '../ledger/letter.ts'
 import { unavailable, wasDenied } from '../ledger/unavailable.ts'
 import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
 import { isExpiring, type Retention } from './retention.ts'
 
-type Dependencies = RunDependencies & Retention & { readonly queue: ConsumerQueue }
+type Dependencies = AttemptDependencies & Retention & { readonly queue: ConsumerQueue }
 
 /**
  * Stores the letter, copies it to the dead-letter queue, and marks the row as dead. Then the message can be deleted.
@@ -28,26 +23,26 @@ type Dependencies = RunDependencies & Retention & { readonly queue: ConsumerQueu
 export async function deadLetter(
   dependencies: Dependencies,
   letter: Letter,
-  run: HandlerRun,
+  task: Task,
   exhausted: Exhausted,
-): Promise<RunOutcome> {
+): Promise<TaskOutcome> {
   const { queue, ledger, clock, logger, telemetry } = dependencies
   const { id: eventId, name: handler, attempts } = exhausted
-  const unwritten = { ...run, claim: exhausted }
-  const stored = await ledger.letters?.store({ ...claimRequest(run), ...exhausted }, letter).catch(unavailable)
+  const stored = await ledger.letters?.store({ ...claimRequest(task), ...exhausted }, letter).catch(unavailable)
   if (stored?.status === 'forgotten') {
     logger.warn('event was given up; it is forgotten, so it does not become a dead letter', { eventId, handler })
     return { status: 'done' }
   }
-  if (stored?.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !run.job.holds) {
+  if (stored?.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !task.job.holds) {
     const forgotten = await ledger.letters?.isForgotten(eventId).catch(unavailable)
     // A forgotten event gets no copy. Its message waits until its row can be closed.
     if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
-      return notWritten(dependencies, unwritten, stored)
+      return notWritten(dependencies, task, exhausted, stored)
     const warning =
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })
-  } else if (stored !== undefined && stored.status !== 'written') return notWritten(dependencies, unwritten, stored)
+  } else if (stored !== undefined && stored.status !== 'written')
+    return notWritten(dependencies, task, exhausted, stored)
   const sent = await queue.deadLetter(deadLetterCopy(letter, exhausted))
   if (sent.status === 'failed') {
     const fields = { eventId, handler, reason: sent.reason }
@@ -55,15 +50,16 @@ export async function deadLetter(
     if (givenUpAt === undefined || !(await leaveOutCopy(dependencies, exhausted, letter, givenUpAt, sent.reason))) {
       telemetry.count('deferred')
       logger.warn('event could not be sent to the dead-letter queue', fields)
-      const wait = waitSeconds(run.receiveCount) * 1000
-      return { status: 'retry', due: clock.now() + (givenUpAt === undefined ? wait : Math.min(wait, COPY_OUTAGE_MS)) }
+      const wait = waitSeconds(waitNumber(task)) * 1000
+      const due = clock.now() + (givenUpAt === undefined ? wait : Math.min(wait, COPY_OUTAGE_MS))
+      return { status: 'retry', due, because: 'stored' }
     }
     logger.error('the dead letter is only in the ledger; allow sqs:SendMessage on the dead-letter queue', fields)
   }
   telemetry.count('deadLettered')
   logger.error('event became a dead letter', { eventId, handler, attempts })
   const marked = await ledger.markDead(exhausted)
-  return marked.status === 'written' ? { status: 'dead' } : notWritten(dependencies, unwritten, marked)
+  return marked.status === 'written' ? { status: 'dead' } : notWritten(dependencies, task, exhausted, marked)
 }
 
 /** Errors of SQS that last until somebody fixes the deployment. */

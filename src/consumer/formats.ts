@@ -3,37 +3,12 @@ import { isText } from '../base/options.ts'
 import { type DecodedBody, decodeEvent, timeText } from '../event/codec.ts'
 import { type Event, sha256 } from '../event/event.ts'
 import { NOT_JSON, type NumberReading, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
-import type { SqsRecord } from './queue.ts'
+import type { Envelope } from '../handler/envelope.ts'
 
 /** An event that `decode` returns. If another message has the same source and id, it is a duplicate. */
 export type ForeignEvent = Pick<Event, 'id' | 'source' | 'type' | 'data'> & Partial<Event>
 
 type Members = Readonly<Record<string, unknown>>
-
-/** Everything that came with an event, as its sender wrote it. A part is missing if the event did not come that way. */
-export type Envelope = {
-  /** The message from SQS, with its body and attributes. */
-  readonly sqs: SqsRecord
-  /** The SNS notification. With raw delivery there is none, and its attributes are in `sqs`. */
-  readonly sns?: Members & {
-    readonly TopicArn: string
-    readonly Subject?: string | null
-    readonly MessageAttributes?: Readonly<Record<string, { readonly Type: string; readonly Value: string }>>
-  }
-  /** The EventBridge event. */
-  readonly eventBridge?: Members & {
-    readonly account?: string
-    readonly region?: string
-    readonly resources?: readonly string[]
-  }
-  /** What a subscriber of an EventBridge V2 bus adds with the transformer `WITH_METADATA`. */
-  readonly subscriber?: Members & {
-    readonly Metadata?: Readonly<Record<string, string>>
-    readonly SystemMetadata: Readonly<Record<string, string>>
-  }
-  /** The CloudEvent, with attributes such as `datacontenttype` and `dataschema`. */
-  readonly cloudEvent?: Members
-}
 
 /** The event in a text, and what was wrapped around it. */
 type Opened = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }

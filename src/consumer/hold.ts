@@ -1,5 +1,5 @@
-import { isReplayed, planJob } from '../handler/jobs.ts'
-import { claimRequest, type Job } from '../handler/run-handler.ts'
+import { isReplayed, type Job, planJob } from '../handler/jobs.ts'
+import { claimRequest } from '../handler/task.ts'
 import type { Held } from '../ledger/dynamo-reads.ts'
 import type { Hold } from '../ledger/items.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
@@ -8,61 +8,57 @@ import type { Letters } from '../ledger/letters.ts'
 import { isDead } from '../ledger/state.ts'
 import { deadLetterCopy } from './dead-letter.ts'
 import { type Message, readMessage } from './message.ts'
-import { type Delivery, type DeliveryDependencies, runJob, runOf, yieldUntil } from './run-job.ts'
+import { type ConsumerDependencies, type JobOutcome, makeRoom, type Received, runJob, taskOf } from './run-job.ts'
 
-type HoldDependencies = DeliveryDependencies & { readonly letters: Letters }
+type HoldDependencies = ConsumerDependencies & { readonly letters: Letters }
+
+const DONE = { status: 'done' } as const
 
 /** Half of the time for which the dead-letter queue keeps a copy. */
 const COPY_AGAIN_MS = 7 * 86_400_000
 
 /**
- * Runs a handler that holds its group behind a dead letter. Returns when the message is due again, or undefined if it
- * can be deleted. Rejects if the ledger does not answer.
+ * Runs a handler that holds its group behind a dead letter. Rejects if the ledger does not answer.
  *
  * If the group is held, the event is parked first. Then the parked events run, from the head. The message in flight
  * locks its FIFO group, so no later event overtakes them. It stays in the queue as long as any of them can run.
  */
-export async function runHolding(
-  dependencies: HoldDependencies,
-  delivery: Delivery,
-  job: Job,
-): Promise<number | undefined> {
+export async function runHolding(dependencies: HoldDependencies, received: Received, job: Job): Promise<JobOutcome> {
   const { letters } = dependencies
-  const { message, invocation, turn } = delivery
-  const parking = await letters.park(claimRequest(runOf(delivery, job)), message, isReplayed(message))
-  if (parking.status === 'deferred') return parking.until
-  if (parking.status === 'free') return (await runJob(dependencies, delivery, job)).due
+  const { message, invocation, soFar } = received
+  const parking = await letters.park(claimRequest(taskOf(received, job)), message, isReplayed(message))
+  if (parking.status === 'deferred') return { status: 'retry', due: parking.until }
+  if (parking.status === 'free') return runJob(dependencies, received, job)
   let { hold } = parking
   while (hold.head < hold.tail) {
-    if (!invocation.hasTime()) return yieldUntil(dependencies, delivery)
+    if (!invocation.hasTime()) return makeRoom(dependencies, received)
     const held = await letters.head(hold)
-    const stop = held && (await runHead(dependencies, delivery, hold, held))
-    if (stop !== undefined) return stop.due
+    const outcome = held === undefined ? DONE : await runHead(dependencies, received, hold, held)
+    if (outcome.status !== 'done') return outcome
     hold = await letters.advance(hold)
-    turn.progress = true
+    soFar.progress = true
   }
-  return undefined
+  return DONE
 }
 
-/** Returns undefined if the hold can move on. */
+/** The hold moves on only after `done`. */
 async function runHead(
   dependencies: HoldDependencies,
-  delivery: Delivery,
+  received: Received,
   hold: Hold,
   { id, name, row, letter }: Held,
-): Promise<{ readonly due?: number } | undefined> {
-  if (letter === undefined) return undefined
+): Promise<JobOutcome> {
+  if (letter === undefined) return DONE
   // Without a row, the handler may have finished the event. Only an operator can decide that.
   if (row === undefined || isDead(row)) {
-    const fields = { eventId: delivery.message.id, handler: name, deadLetter: id }
+    const fields = { eventId: received.message.id, handler: name, deadLetter: id }
     dependencies.logger.warn('the group is held behind a dead letter; redrive or discard it', fields)
     if (row !== undefined) await keepAlarmOn(dependencies, hold, row, letter)
-    return {}
+    return { status: 'dead' }
   }
-  const message = parkedMessage(dependencies, delivery.message, row, letter)
+  const message = parkedMessage(dependencies, received.message, row, letter)
   const job = { ...planJob(message, dependencies.registry, name), holds: true }
-  const outcome = await runJob(dependencies, { ...delivery, message, parked: row }, job)
-  return outcome.status === 'done' ? undefined : outcome
+  return runJob(dependencies, { ...received, message, parked: row }, job)
 }
 
 /** A parked event, as if the message in flight had brought it. That one is what waits, and what SQS may delete. */

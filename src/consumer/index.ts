@@ -3,6 +3,7 @@ export { permanentError } from '../base/errors.ts'
 export type { HandledType } from '../deprecated/names.ts'
 export { type PullWorkerOptions, runPullWorker } from '../deprecated/run-pull-worker.ts'
 export type { LargeNumbers } from '../event/read-json.ts'
+export type { Envelope } from '../handler/envelope.ts'
 export {
   type Around,
   type Commit,
@@ -20,7 +21,6 @@ export { type RetryLaterOptions, retryLater } from '../handler/retry-later.ts'
 export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
 export type { Ledger } from '../ledger/ledger.ts'
 export { type Consumer, type ConsumerOptions, createConsumer } from './consumer.ts'
-export type { Envelope } from './formats.ts'
 export type { Decode, ForeignEvent, ReadingOptions } from './message.ts'
 export type {
   BatchResponse,

@@ -5,8 +5,9 @@ import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Reru
 import { type Event, sourcedId, uniqueId } from '../event/event.ts'
 import { watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
+import type { Envelope } from '../handler/envelope.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
-import { type Envelope, eventOf, type ForeignEvent, openBody } from './formats.ts'
+import { eventOf, type ForeignEvent, openBody } from './formats.ts'
 import type { SqsAttribute, SqsRecord } from './queue.ts'
 
 /** One message of a batch. */

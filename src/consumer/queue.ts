@@ -1,3 +1,4 @@
+import type { SqsRecord } from '../handler/envelope.ts'
 import type { SqsAttribute } from '../ledger/letter.ts'
 
 /**
@@ -6,23 +7,7 @@ import type { SqsAttribute } from '../ledger/letter.ts'
  */
 export type SqsEvent = { readonly Records: readonly SqsRecord[] }
 
-/** One message, as Lambda passes it on. */
-export type SqsRecord = {
-  readonly messageId: string
-  readonly receiptHandle: string
-  readonly body: string
-  readonly attributes: {
-    readonly ApproximateReceiveCount: string
-    /** ms since 1970 */
-    readonly SentTimestamp?: string | undefined
-    readonly MessageGroupId?: string | undefined
-    readonly SequenceNumber?: string | undefined
-  }
-  readonly messageAttributes: Readonly<Record<string, SqsAttribute>>
-  readonly eventSourceARN: string
-}
-
-export type { SqsAttribute }
+export type { SqsAttribute, SqsRecord }
 
 /** The part of Lambda's context that a consumer reads. */
 export type LambdaContext = { readonly getRemainingTimeInMillis: () => number }

@@ -1,12 +1,11 @@
-import type { Registry } from '../handler/handler.ts'
-import { refusing } from '../handler/jobs.ts'
-import type { RunDependencies } from '../handler/run.ts'
-import { type HandlerRun, type RunOutcome, runHandler } from '../handler/run-handler.ts'
+import { runAttempt } from '../handler/attempt.ts'
+import type { Registry } from '../handler/registry.ts'
+import type { AttemptDependencies, Task, TaskOutcome } from '../handler/task.ts'
 import type { Message } from './message.ts'
 
 /* SQS deletes an old message without a trace. So an event that would still have to wait then is given up before. */
 
-export type Retention = Pick<RunDependencies, 'clock'> & {
+export type Retention = Pick<AttemptDependencies, 'clock'> & {
   /** How long the queue keeps a message. */
   readonly retentionSeconds: number
 }
@@ -43,6 +42,8 @@ const HUNG_MS = 1000
 /** After a run that hung, expiring events skip the handler for so many times as long. */
 const SKIP_FACTOR = 20
 
+const EXPIRING = 'the event waited so long that SQS was about to delete it'
+
 /** For each consumer of this process: until when expiring events skip a handler, by its name. */
 const skipping = new WeakMap<Registry, Map<string, number>>()
 
@@ -53,21 +54,19 @@ const skipping = new WeakMap<Registry, Map<string, number>>()
  * after such a run, the next expiring events are given up without one.
  */
 export async function runBeforeRetention(
-  dependencies: RunDependencies & Retention & { readonly registry: Registry },
-  run: HandlerRun,
+  dependencies: AttemptDependencies & Retention & { readonly registry: Registry },
+  task: Task,
   message: Sent,
-): Promise<RunOutcome> {
+): Promise<TaskOutcome> {
   const { clock, registry } = dependencies
-  const { name } = run.job
-  const giveUp = (): Promise<RunOutcome> => {
-    const { run: refuse } = refusing(name, 'the event waited so long that SQS was about to delete it')
-    return runHandler(dependencies, { ...run, job: { ...run.job, run: refuse }, early: true })
-  }
+  const { name } = task.job
+  const giveUp = (): Promise<TaskOutcome> =>
+    runAttempt(dependencies, { ...task, job: { ...task.job, kind: 'give-up', reason: EXPIRING, early: true } })
   const begun = clock.now()
   if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
   // SQS may delete the message during the run. This process is then the last to have the event.
   const wasKept = timeLeft(dependencies, message) >= 0
-  const outcome = await runHandler(dependencies, run)
+  const outcome = await runAttempt(dependencies, task)
   const now = clock.now()
   if (outcome.status !== 'retry' || !wasKept || now < endOfWaiting(dependencies, message)) return outcome
   // A run that was only short of time gets the whole time next.

@@ -1,7 +1,7 @@
 import { isFifo } from '../base/options.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import type { Message } from './message.ts'
-import type { DeliveryDependencies } from './run-job.ts'
+import type { ConsumerDependencies } from './run-job.ts'
 import { deleteMessages, type KeptMessage, setVisibility } from './visibility.ts'
 
 /** A batch that takes less than this makes no extra request. ms */
@@ -32,7 +32,7 @@ export type GroupWatch = {
  * A message in flight is the lock of its group, so nothing of a group is touched before the whole group has ended. The
  * answer to Lambda does not depend on these requests. So the batch never waits for one, and each can be repeated.
  */
-export function watchGroups(dependencies: DeliveryDependencies, { deadline }: Invocation, groups: number): GroupWatch {
+export function watchGroups(dependencies: ConsumerDependencies, { deadline }: Invocation, groups: number): GroupWatch {
   const { queue, clock, logger } = dependencies
   const slowFrom = clock.now() + SLOW_MS
   const done = new Set<Message>()

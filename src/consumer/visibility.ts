@@ -3,7 +3,7 @@ import { pagesOf } from '../base/pages.ts'
 import { eachAtOnce } from '../base/pool.ts'
 import type { Message } from './message.ts'
 import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
-import type { DeliveryDependencies } from './run-job.ts'
+import type { ConsumerDependencies } from './run-job.ts'
 
 /** A message that stays in the queue. */
 export type KeptMessage = {
@@ -56,7 +56,7 @@ export async function holdMessages(
  * set.
  */
 export async function giveBack(
-  { queue, clock }: Pick<DeliveryDependencies, 'queue' | 'clock'>,
+  { queue, clock }: Pick<ConsumerDependencies, 'queue' | 'clock'>,
   kept: readonly KeptMessage[],
   until: number,
 ): Promise<number> {

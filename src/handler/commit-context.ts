@@ -7,15 +7,14 @@ import { causedBy } from '../event/cause.ts'
 import type { Event, NewEvent } from '../event/event.ts'
 import { checkCancel } from '../event/validate.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
-import type { Ledger } from '../ledger/ledger.ts'
 import { parseDetails } from '../ledger/ledger-row.ts'
 import { isCompletedBy, wasHandled } from '../ledger/state.ts'
-import type { CommitOutcome, CommitRequest, CommitResult, Committer } from '../outbox/commit.ts'
+import type { CommitOutcome, CommitRequest, CommitResult } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
 import { snapshot, snapshotCancels, snapshotEvent } from '../outbox/snapshot.ts'
 import { warnDropped } from './dropped-times.ts'
 import type { Commit } from './handler.ts'
-import type { Reporter } from './local-report.ts'
+import type { Attempt, AttemptDependencies } from './task.ts'
 
 /** How the commits of a handler have ended. */
 export type CommitState =
@@ -30,21 +29,6 @@ export type CommitState =
   | { readonly status: 'undecided'; readonly error: OutboxError }
   /** The request itself was wrong. This is a failure, even if the handler ignores the error and returns. */
   | { readonly status: 'refused'; readonly error: unknown }
-
-type CommitContextOptions = {
-  readonly claim: Claim
-  readonly ledger: Ledger
-  /** Without an outbox, a commit can write items but no events. */
-  readonly outbox?: Committer | undefined
-  /** Until when conflicts are retried, in ms since 1970. */
-  readonly deadline: number
-  readonly logger: Logger
-  readonly report?: Reporter | undefined
-  /** The event that is being handled. */
-  readonly event?: Event | undefined
-  /** Writes events and cancels, even if the handler has finished this event before. */
-  readonly eventsAgain?: boolean | undefined
-}
 
 type CommitContext = {
   readonly commit: Commit
@@ -83,9 +67,10 @@ class Answer extends Promise<CommitResult> {
 }
 
 /** Creates the `commit` function for one run of a handler, and remembers how its commits ended. */
-export function createCommitContext(context: CommitContextOptions): CommitContext {
-  const { claim, ledger, outbox, logger } = context
-  const skipsEvents = wasHandled(claim.row) && !context.eventsAgain
+export function createCommitContext(dependencies: AttemptDependencies, attempt: Attempt): CommitContext {
+  const { ledger, outbox, report } = dependencies
+  const { claim, logger } = attempt
+  const skipsEvents = wasHandled(claim.row) && !attempt.arrival.eventsAgain
   const answers: Answer[] = []
   const unanswered: CommitResult[] = []
   let state: CommitState = { status: 'open' }
@@ -104,8 +89,8 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
 
   const committed = (items: readonly ClientWrite[], options: CommitOptions, outcome: CommitOutcome): CommitResult => {
     const { events = [], cancels = [] } = skipsEvents ? {} : options
-    context.report?.({ id: claim.id, handler: claim.name, committed: { items, events, cancels } })
-    if (skipsEvents) return skipped(context, options)
+    report?.({ id: claim.id, handler: claim.name, committed: { items, events, cancels } })
+    if (skipsEvents) return skipped(logger, options)
     const { status: _, ...result } =
       'events' in outcome ? outcome : { status: 'committed', ...applied(unanswered, outcome) }
     warnDropped(logger, events, result)
@@ -116,7 +101,7 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
     let outcome: CommitOutcome
     try {
       checkOptions('commit', options, { events: true, cancels: true } satisfies Record<keyof typeof options, true>)
-      const request = planRequest(context, items, skipsEvents ? {} : options)
+      const request = planRequest(dependencies, attempt, items, skipsEvents ? {} : options)
       await checkOthers()
       outcome = await (outbox ?? ledger.committer).commit(request)
     } catch (error) {
@@ -182,7 +167,8 @@ export function createCommitContext(context: CommitContextOptions): CommitContex
 type CommitOptions = NonNullable<Parameters<Commit>[1]>
 
 function planRequest(
-  { claim, ledger, outbox, deadline, event, logger }: CommitContextOptions,
+  { ledger, outbox }: AttemptDependencies,
+  { claim, logger, arrival: { event }, time: { deadline } }: Attempt,
   writes: readonly ClientWrite[],
   { events = [], cancels = [] }: CommitOptions,
 ): CommitRequest {
@@ -221,7 +207,7 @@ function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logge
 }
 
 /** Returns the result for the events that a replay has left out. */
-function skipped({ logger }: CommitContextOptions, { events = [], cancels = [] }: CommitOptions): CommitResult {
+function skipped(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
   const message = 'the handler has finished this event before, so its events and cancels are not written again'
   if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
   const result = { events: events.map(() => ({ inserted: false, state: 'skipped' }) as const), tooLate: [] }

@@ -26,8 +26,8 @@ export type Invocation = {
    * out of time would look like a crash.
    */
   readonly hasTime: () => boolean
-  /** Measures one handler's run. */
-  readonly measure: <Result>(run: () => Promise<Result>) => Promise<Result>
+  /** Notes how long a run has taken, in ms. */
+  readonly noteRun: (ms: number) => void
   /** Stops the timer of the signal. */
   readonly end: () => void
 }
@@ -49,13 +49,8 @@ export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0
     deadline,
     signal: abort.signal,
     hasTime: () => clock.now() + 1.5 * longest < deadline,
-    measure: async (run) => {
-      const started = clock.now()
-      try {
-        return await run()
-      } finally {
-        longest = Math.max(longest, clock.now() - started)
-      }
+    noteRun: (ms) => {
+      longest = Math.max(longest, ms)
     },
     end: () => timer.abort(ENDED),
   }

@@ -1,12 +1,43 @@
-import { DEFAULT_BACKOFF } from '../base/backoff.ts'
-import { permanentError } from '../base/errors.ts'
+import { type Backoff, DEFAULT_BACKOFF } from '../base/backoff.ts'
 import { given } from '../base/options.ts'
 import type { MetricKey } from '../base/telemetry.ts'
-import type { Message } from '../consumer/message.ts'
+import type { DecodedBody, Rerun } from '../event/codec.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
-import type { Handler, HandlerContext, Registry } from './handler.ts'
+import type { Envelope } from './envelope.ts'
+import type { Handler, HandlerContext } from './handler.ts'
 import { describeRunning } from './manifest.ts'
-import type { Job } from './run.ts'
+import type { Registry } from './registry.ts'
+
+/** What to do with one event, under one name in the ledger. */
+export type Job = {
+  /** `consumer/handler`, the row's sort key. */
+  readonly name: string
+  readonly maxAttempts: number
+  readonly backoff: Backoff
+  /** After a dead letter, the later events of its group are parked. */
+  readonly holds?: boolean
+  /** The version of the consumer, for a new ledger row. */
+  readonly version?: string
+  /** The round to run in, if it is not that of the message. */
+  readonly round?: number
+  /** Only if it gives its event up: why. */
+  readonly reason?: string
+} & (
+  | {
+      readonly kind: 'run'
+      readonly run: (context: HandlerContext) => Promise<unknown>
+      /** An event that is deeper in its chain becomes a dead letter. */
+      readonly maxDepth?: number | undefined
+    }
+  /** The user of a claimer handles the event. */
+  | { readonly kind: 'own-loop' }
+  /** The event becomes a dead letter. `early`: even if it is not due, or its handler is paused. */
+  | { readonly kind: 'give-up'; readonly early?: true }
+  /** The same, but a deployment may still bring the handler. `metric` is counted if it does not. */
+  | { readonly kind: 'no-handler'; readonly metric: MetricKey }
+)
+
+export type HandlerJob = Extract<Job, { kind: 'run' }>
 
 /**
  * How long an event waits for a missing handler, in ms. During a deployment, the new code may write an event before the
@@ -14,11 +45,12 @@ import type { Job } from './run.ts'
  */
 export const HANDLER_MISSING_MS = 600_000
 
-type Planned = Pick<Message, 'content' | 'rerun'> & Partial<Pick<Message, 'envelope'>>
+/** What a message or a row contains. */
+type Planned = { readonly content: DecodedBody; readonly rerun?: Rerun; readonly envelope?: Envelope }
 
 /**
- * Returns the handlers to run for a message. A malformed body, a type without a handler and a handler that no longer
- * exists become a job that always fails. So they reach the dead-letter queue like any other event.
+ * Returns the jobs for a message. A malformed body, a type without a handler and a handler that no longer exists each get
+ * a job that gives the event up. So they become dead letters like any other event.
  */
 export function planJobs(message: Planned, registry: Registry): readonly Job[] {
   const jobs = chooseJobs(message, registry)
@@ -32,7 +64,7 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   const { name: consumer, handlers, ignore = [] } = registry
   /** Stands for "no handler" in the ledger and in a dead letter. */
   const noHandler = `${consumer}/-`
-  if (!content.ok) return [refusing(noHandler, content.reason)]
+  if (!content.ok) return [givingUp(noHandler, content.reason)]
   const { event } = content
   const nameOf = ({ name }: Handler): string => `${consumer}/${name}`
   const takers = new Set(handlers.filter(({ types }) => types.includes(event.type)).map(nameOf))
@@ -52,7 +84,7 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   }
 
   if (names.size === 0 && (isReplay || ignore.includes(event.type))) return []
-  if (names.size === 0) return [refusing(noHandler, 'no handler takes this type', 'unhandledType')]
+  if (names.size === 0) return [withoutHandler(noHandler, 'no handler takes this type', 'unhandledType')]
   return [...names].map((name) => ({
     ...planJob(message, registry, name, names.size > 1),
     // A dead letter that had no handler is new to each one. If a replay has brought it meanwhile, it is a duplicate.
@@ -67,11 +99,11 @@ export function isReplayed({ rerun }: Planned): boolean {
 
 /** Returns the job of one handler, given as `consumer/handler`. `isShared`: other handlers get the same event. */
 export function planJob({ content, envelope }: Planned, registry: Registry, name: string, isShared = false): Job {
-  if (!content.ok) return refusing(name, content.reason)
+  if (!content.ok) return givingUp(name, content.reason)
   const { event } = content
   const { name: consumer, handlers, around, maxDepth } = registry
   const taker = handlers.find((one) => `${consumer}/${one.name}` === name && one.types.includes(event.type))
-  if (taker === undefined) return refusing(name, 'no handler of this name takes this type', 'unknownHandler')
+  if (taker === undefined) return withoutHandler(name, 'no handler of this name takes this type', 'unknownHandler')
   const { maxAttempts, backoff, onDeadLetter } = taker
   const run = async (common: HandlerContext): Promise<void> => {
     // A handler may change its event. The next handler must not see that.
@@ -80,13 +112,15 @@ export function planJob({ content, envelope }: Planned, registry: Registry, name
     const handle = () => taker.run(own, context)
     return around === undefined ? handle() : runWithin((next) => around(own, context, next), handle)
   }
-  return { name, maxAttempts, backoff, run, holds: onDeadLetter === 'hold', maxDepth }
+  return { kind: 'run', name, maxAttempts, backoff, run, holds: onDeadLetter === 'hold', maxDepth }
 }
 
-/** A job that gives its event up at once. */
-export function refusing(name: string, reason: string, metric?: MetricKey): Job {
-  const run = () => Promise.reject(permanentError(reason))
-  return { name, maxAttempts: 1, backoff: DEFAULT_BACKOFF, run, ...given({ metric }) }
+export function givingUp(name: string, reason: string): Job {
+  return { kind: 'give-up', name, reason, maxAttempts: 1, backoff: DEFAULT_BACKOFF }
+}
+
+function withoutHandler(name: string, reason: string, metric: MetricKey): Job {
+  return { ...givingUp(name, reason), kind: 'no-handler', metric }
 }
 
 /** Ends when the handler ends, with the same result, even if `around` did not wait for it. */

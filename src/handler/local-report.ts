@@ -1,8 +1,6 @@
-import type { ReadingOptions } from '../consumer/message.ts'
-import { type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
+import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
-import type { Registry } from './handler.ts'
 
 /**
  * The name of a symbol. Under it, the test kit and `dev` put a function into the context of an invocation, and the consumer
@@ -27,7 +25,7 @@ export type Report =
 export type Reporter = (report: Report) => void
 
 /** If the context asks for reports: reports the outline, and returns the function that takes further reports. */
-export function beginReports(registry: Registry & ReadingOptions, context: object): Reporter | undefined {
+export function beginReports(registry: ConsumerDeclaration, context: object): Reporter | undefined {
   const report: Reporter | undefined = Reflect.get(context, Symbol.for(REPORT))
   if (report === undefined) return undefined
   report({ outline: outlineOf(registry) })

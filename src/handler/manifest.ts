@@ -27,10 +27,10 @@ function sorted(outline: ConsumerOutline): ConsumerOutline {
   return { ...outline, handlers, ignore: outline.ignore.toSorted() }
 }
 
-type Noting = { readonly ledger: Ledger; readonly clock: Clock; readonly logger: Logger }
+type ManifestDependencies = { readonly ledger: Ledger; readonly clock: Clock; readonly logger: Logger }
 
 /** Stores the manifest if that is due. Never rejects: after a failure, the next call tries again. */
-export type ManifestWriter = (noting: Noting, queueUrl?: () => string | undefined) => Promise<void>
+export type ManifestWriter = (dependencies: ManifestDependencies, queueUrl?: () => string | undefined) => Promise<void>
 
 export function createManifestWriter(declaration: ConsumerDeclaration): ManifestWriter {
   let quietUntil = 0

@@ -6,8 +6,8 @@ import { readVariables } from '../deployment/first-use.ts'
 import { currentLedger } from '../ledger/former-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
+import { runAttempt } from './attempt.ts'
 import type { HandlerContext } from './handler.ts'
-import { runHandler } from './run-handler.ts'
 
 export type ProcessOnceOptions = {
   /** The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
@@ -142,9 +142,12 @@ export async function processOnce<Result>(
   }
   const dependencies = { ledger: currentLedger(ledger), ...unfailing(options), clock, outbox }
   const { signal = new AbortController().signal } = options
-  const job = { name, maxAttempts, backoff, run }
-  const once = { job, id: eventId, eventsAgain, round, receiveCount, redriven: false, lease, deadline, signal, alone }
-  const outcome = await runHandler(dependencies, once)
+  const outcome = await runAttempt(dependencies, {
+    job: { kind: 'run', name, maxAttempts, backoff, run },
+    arrival: { id: eventId, round, receiveCount, redriven: false, eventsAgain },
+    time: { lease, deadline, signal },
+    alone,
+  })
   switch (outcome.status) {
     case 'handled':
       return { status: 'handled', result: ran.result }

@@ -1,16 +1,18 @@
-import { type Backoff, retryBackoff } from '../base/backoff.ts'
+import type { Backoff } from '../base/backoff.ts'
 import { nextTurn } from '../base/clock.ts'
 import { failureReason } from '../base/errors.ts'
-import { checkBackoff, checkOptions, checkShortName, given, inRange, RANGES } from '../base/options.ts'
+import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../base/options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { VARIABLES } from '../deployment/settings.ts'
 import { openLane, relayRows } from '../engine/relay-rows.ts'
 import type { Answer, Run } from '../engine/run.ts'
 import { type Event, uniqueId } from '../event/event.ts'
-import type { Claim } from '../ledger/decide-claim.ts'
-import { failureOf, type LedgerWriteOutcome } from '../ledger/ledger.ts'
-import { nameEvent } from '../ledger/ledger-row.ts'
+import { giveUp } from '../handler/attempt.ts'
+import { beginAttempt } from '../handler/begin-attempt.ts'
+import { type AttemptResult, endAttempt } from '../handler/end-attempt.ts'
+import { reportUnavailable } from '../handler/ledger-writes.ts'
+import type { Attempt, Retry, TaskOutcome } from '../handler/task.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
@@ -79,6 +81,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
   const maxAttempts = inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
   const backoff = checkBackoff(options.backoff)
+  const job = { kind: 'own-loop', name, maxAttempts, backoff } as const
   const table = openTable(options)
   const { clock, ledger, leaseMs } = table
   logPatterns(table.logger, patternsInRoutes([options]))
@@ -89,17 +92,32 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   /** An event whose process crashed. Nothing else is claimed until all others are finished. Then it comes first. */
   let suspect: IndexEntry | undefined
 
-  const claimRow = async (row: PendingRow, found: Found[]): Promise<Answer> => {
+  const claimRow = async (row: PendingRow, found: ClaimedRow[]): Promise<Answer> => {
     const content = table.contentOf(row)
     if (!content.ok) return { status: 'refused', reason: content.reason }
-    const alone = open.size === 0
-    const lease = clock.now() + leaseMs
     const { event } = content
-    const round = roundFrom(event.life, row.redrives)
-    const about = { event: nameEvent(event) }
-    const request = { id: uniqueId(event), name, round, lease, alone, maxAttempts, backoff, about }
-    const outcome = await ledger.claim(request)
+    const arrival = {
+      id: uniqueId(event),
+      event,
+      round: roundFrom(event.life, row.redrives),
+      redriven: row.redrives > 0,
+    }
+    // Without time before its deadline, a write is not repeated in an outage. The user's loop decides that.
+    const time = { lease: clock.now() + leaseMs, deadline: 0, signal: NEVER_ABORTS }
+    const attempt = await beginAttempt(table, { job, arrival, time, alone: open.size === 0 })
+    if (attempt.status !== 'begun') return answer(row, attempt)
+    if (attempt.job.kind === 'give-up') return answer(row, await giveUp(table, attempt))
+    const { token, status } = attempt.claim
+    open.set(token, time.lease)
+    if (status === 'alone') single = token
+    found.push({ row, event, attempt })
+    return { status: 'unsent' }
+  }
+
+  /** For a row that the user's loop does not get. */
+  const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<Answer> => {
     switch (outcome.status) {
+      case 'handled':
       case 'done':
         return { status: 'accepted' }
       case 'dead':
@@ -107,30 +125,11 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       case 'exhausted':
         await ledger.markDead(outcome.exhausted)
         return gaveUp(name, outcome.exhausted.failure)
-      case 'claimed':
-        open.set(outcome.claim.token, lease)
-        if (outcome.claim.status === 'alone') single = outcome.claim.token
-        found.push({ row, event, claim: outcome.claim })
-        return { status: 'unsent' }
       case 'suspect':
         suspect = { pk: row.pk, sk: row.sk, due: 0 }
         return { status: 'unsent' }
-      case 'unavailable': {
-        const { claim, reason, detail } = outcome
-        table.telemetry.count('ledgerUnavailable')
-        table.logger.warn('ledger unavailable', {
-          handler: name,
-          reason,
-          ...given({ detail }),
-          table: ledger.tableName,
-        })
-        // The claim may exist although its answer was lost. If it is for an event that must run alone, it would cost an
-        // attempt when its lease ends.
-        if (claim !== undefined) await ledger.release(claim, { due: clock.now(), reason })
-        return { status: 'unsent' }
-      }
-      case 'deferred':
-        await table.postpone(row, outcome.until)
+      case 'retry':
+        if (outcome.because === 'row') await table.postpone(row, outcome.due)
         return { status: 'unsent' }
     }
   }
@@ -144,19 +143,19 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     return relayRows(run, openLane(), { readings: images.map(run.read), readAt })
   }
 
-  const hand = (run: Run, { row, event, claim }: Found): ClaimedEvent => {
+  const hand = (run: Run, { row, event, attempt }: ClaimedRow): ClaimedEvent => {
+    const { claim } = attempt
     let { lease } = claim
-    const end = async (write: () => Promise<LedgerWriteOutcome>): Promise<boolean> => {
+    const end = async (result: AttemptResult): Promise<TaskOutcome | undefined> => {
       open.delete(claim.token)
-      return clock.now() < lease && (await write()).status === 'written'
+      return clock.now() < lease ? endAttempt(table, attempt, result) : undefined
     }
     return {
       event,
       attempt: claim.attempts + 1,
       acknowledge: async () => {
-        const isDone = await end(() => ledger.complete(claim))
+        if ((await end({ status: 'succeeded' }))?.status !== 'handled') return false
         // If the process crashes before this, the next worker finds the event done, and marks it.
-        if (!isDone) return false
         run.marker.mark(row)
         // The table sends it together with other marks of this turn of the event loop.
         await nextTurn()
@@ -164,15 +163,12 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         return true
       },
       fail: async (reason) => {
-        const attempts = claim.attempts + 1
-        const retryAt = attempts >= maxAttempts ? undefined : clock.now() + retryBackoff(attempts, backoff) * 1000
-        const hasFailed = await end(() =>
-          ledger.fail(claim, failureOf({ attempts, retryAt, reason: failureReason(reason) })),
-        )
-        if (hasFailed && retryAt !== undefined) await table.postpone(row, retryAt)
-        return hasFailed
+        const outcome = await end({ status: 'failed', reason: failureReason(reason), isPermanent: false, fields: {} })
+        if (!isStored(outcome)) return outcome?.status === 'exhausted'
+        await table.postpone(row, outcome.due)
+        return true
       },
-      release: () => end(() => ledger.release(claim, { due: clock.now(), reason: 'released' })),
+      release: async () => isStored(await end({ status: 'waits', due: clock.now(), reason: 'released' })),
       renew: async () => {
         const next = clock.now() + leaseMs
         const isOurs = clock.now() < lease && (await ledger.renew(claim, next)).status === 'written'
@@ -189,15 +185,14 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       checkOptions('claim', claimOptions, CLAIM_OPTIONS)
       const limit = inRange('limit', claimOptions.limit, LIMIT)
       readVariables(ledger)
-      const found: Found[] = []
+      const found: ClaimedRow[] = []
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)
       const isFull = (): boolean =>
         found.length >= limit || (single !== undefined && open.has(single)) || (suspect !== undefined && open.size > 0)
       await ledger.pauses?.refresh([name])
       const failure = ledger.pauses?.failure?.(name)
       if (failure !== undefined) {
-        table.telemetry.count('ledgerUnavailable')
-        table.logger.warn('ledger unavailable', { handler: name, reason: failure.reason, table: ledger.tableName })
+        reportUnavailable(table, failure, { handler: name })
         return []
       }
       if (isFull() || (ledger.pauses?.until(name) ?? 0) > 0) return []
@@ -216,4 +211,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   }
 }
 
-type Found = { readonly row: PendingRow; readonly event: Event; readonly claim: Claim }
+type ClaimedRow = { readonly row: PendingRow; readonly event: Event; readonly attempt: Attempt }
+
+const NEVER_ABORTS = new AbortController().signal
+
+function isStored(outcome: TaskOutcome | undefined): outcome is Retry {
+  return outcome?.status === 'retry' && outcome.because === 'stored'
+}

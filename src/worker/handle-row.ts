@@ -1,13 +1,13 @@
-import { given } from '../base/options.ts'
 import { withinTime } from '../base/within-time.ts'
 import type { Answer, Destination } from '../engine/run.ts'
 import { decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
-import type { Registry } from '../handler/handler.ts'
+import { runAttempt } from '../handler/attempt.ts'
 import { beginInvocation } from '../handler/invocation.ts'
-import { HANDLER_MISSING_MS, planJobs } from '../handler/jobs.ts'
-import type { Job, RunOutcome } from '../handler/run.ts'
-import { runHandler } from '../handler/run-handler.ts'
+import { HANDLER_MISSING_MS, type Job, planJobs } from '../handler/jobs.ts'
+import { reportUnavailable } from '../handler/ledger-writes.ts'
+import type { Registry } from '../handler/registry.ts'
+import type { TaskOutcome } from '../handler/task.ts'
 import { nameEvent } from '../ledger/ledger-row.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
@@ -22,14 +22,14 @@ const IGNORE_MS = 5000
 /** How long to wait for the ledger. A client without timeouts would otherwise keep its place without end. */
 const LEDGER_MS = 30_000
 
-export type Handling = WorkerTable & {
+export type Worker = WorkerTable & {
   readonly registry: Registry
   /** Aborts when no more handlers may start. */
   readonly stop: AbortSignal
 }
 
 /** An event, and its handlers that the row does not name as finished. */
-type Task = {
+type OpenEvent = {
   readonly row: PendingRow
   readonly id: string
   readonly event: Event | undefined
@@ -39,57 +39,57 @@ type Task = {
 }
 
 /** How each handler has ended, by its name. */
-type Ends = Map<string, RunOutcome>
+type Outcomes = Map<string, TaskOutcome>
 
 /**
  * Creates a destination that runs the handlers in this process. It accepts a row when all handlers have finished it.
  */
-export function createHandling(handling: Handling): Destination {
-  const { ledger, clock, logger, leaseMs, stop } = handling
+export function createHandlerDestination(worker: Worker): Destination {
+  const { ledger, clock, logger, leaseMs, stop } = worker
   const gate = createGate()
   return {
     paused: () => false,
     send: async (row) => {
       if (stop.aborted) return { status: 'unsent' }
-      const content = handling.contentOf(row)
+      const content = worker.contentOf(row)
       const event = content.ok ? content.event : undefined
       const id = event === undefined ? row.id : uniqueId(event)
       const rerun = decodeRerun(row.note ?? '')
       const life = rerun?.round ?? event?.life
-      const jobs = planJobs({ content, ...(rerun && { rerun }) }, handling.registry).filter(
+      const jobs = planJobs({ content, ...(rerun && { rerun }) }, worker.registry).filter(
         ({ name }) => !row.accepted.has(name),
       )
-      const task = { row, id, event, life, jobs }
+      const open = { row, id, event, life, jobs }
       const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
-      if (isNew && jobs.some(({ metric }) => metric !== undefined)) {
+      if (isNew && jobs.some(({ kind }) => kind === 'no-handler')) {
         logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
           eventId: id,
         })
-        return postpone(handling, row, clock.now() + IGNORE_MS)
+        return postpone(worker, row, clock.now() + IGNORE_MS)
       }
-      // A read first: it shows most events that other workers are handling, and saves a write. It asks for round 0, so
+      // A read first: it shows most events that other workers are worker, and saves a write. It asks for round 0, so
       // that after a redrive only handlers run that have not finished.
       const first = { id, round: roundFrom(life, 0), lease: clock.now() + leaseMs, alone: false }
       const requests = jobs.map((job) => ({ ...job, ...first, about: { event: event && nameEvent(event) } }))
       const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
-      if ('status' in decisions) return postpone(handling, row, unavailable(handling, id, decisions))
-      const ends: Ends = new Map()
+      if ('status' in decisions) return postpone(worker, row, unavailable(worker, id, decisions))
+      const ends: Outcomes = new Map()
       for (const [n, { name }] of jobs.entries()) {
         const decision = decisions[n]
         if (decision?.status === 'done') ends.set(name, decision)
-        if (decision?.status === 'deferred') ends.set(name, { status: 'retry', due: decision.until })
+        if (decision?.status === 'deferred') ends.set(name, { status: 'retry', due: decision.until, because: 'row' })
       }
-      const open = jobs.filter(({ name }) => !ends.has(name))
+      const left = jobs.filter(({ name }) => !ends.has(name))
       const alone = decisions.some(({ status }) => status === 'suspect')
       const run = async (): Promise<void> => {
-        for (const job of open) {
+        for (const job of left) {
           // After a stop, the next worker runs the other handlers. The stop can also come during the read.
-          if (stop.aborted || !(await handling.isCurrent(row)) || stop.aborted) return
-          ends.set(job.name, await runJob(handling, task, job, alone))
+          if (stop.aborted || !(await worker.isCurrent(row)) || stop.aborted) return
+          ends.set(job.name, await runJob(worker, open, job, alone))
         }
       }
-      if (open.length > 0) await (alone ? gate.alone(run) : gate.beside(run))
-      return settle(handling, task, ends)
+      if (left.length > 0) await (alone ? gate.alone(run) : gate.beside(run))
+      return settle(worker, open, ends)
     },
   }
 }
@@ -97,60 +97,61 @@ export function createHandling(handling: Handling): Destination {
 const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
 
 /** Reports that the ledger did not answer. Returns when to try again. */
-function unavailable(
-  { telemetry, logger, ledger, clock }: Handling,
-  eventId: string,
-  { reason, detail }: Unavailable,
-): number {
-  telemetry.count('ledgerUnavailable')
-  logger.warn('ledger unavailable', { eventId, reason, ...given({ detail }), table: ledger.tableName })
-  return clock.now() + IGNORE_MS
+function unavailable(worker: Worker, eventId: string, failure: Unavailable): number {
+  reportUnavailable(worker, failure, { eventId })
+  return worker.clock.now() + IGNORE_MS
 }
 
 /** Runs one handler. If it has not ended after `leaseSeconds`, its attempt has failed, and the worker goes on. */
 async function runJob(
-  handling: Handling,
-  { row, id, event, life }: Task,
+  worker: Worker,
+  { row, id, event, life }: OpenEvent,
   job: Job,
   alone: boolean,
-): Promise<RunOutcome> {
-  const { clock, leaseMs } = handling
-  const run: Job['run'] = (context) =>
+): Promise<TaskOutcome> {
+  const { clock, leaseMs } = worker
+  const time = beginInvocation(clock, leaseMs)
+  const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
+  const running = runAttempt(worker, { job: withinLease(worker, job), arrival, time, alone })
+  const giveUp = (): TaskOutcome => ({ status: 'retry', due: unavailable(worker, id, NO_ANSWER), because: 'ledger' })
+  const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(time.end)
+  if (outcome.status !== 'retry') return outcome
+  // During a pause, an event waits as long as it is old. So its row is read less and less often.
+  const age = clock.now() - (row.created ?? 0)
+  const pauseEnd = worker.ledger.pauses?.until(job.name) ?? 0
+  return { ...outcome, due: Math.max(outcome.due, Math.min(clock.now() + age, pauseEnd)) }
+}
+
+/** Nothing ends a worker's process as Lambda would. So it stops waiting for a handler at the end of the lease. */
+function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
+  if (job.kind !== 'run') return job
+  const run: typeof job.run = (context) =>
     withinTime(clock, leaseMs, job.run(context), () => {
       const late = `the handler has not ended after ${leaseMs / 1000} s`
       context.logger.error(`${late} and may still be running; use ctx.signal, or raise leaseSeconds`, {})
       throw Object.assign(new Error(`${late} (leaseSeconds)`), { name: 'TimeoutError' })
     })
-  const invocation = beginInvocation(clock, leaseMs)
-  const round = roundFrom(life, row.redrives)
-  const delivery = { id, event, round, receiveCount: 1, redriven: row.redrives > 0 }
-  const running = runHandler(handling, { ...delivery, ...invocation, job: { ...job, run }, alone })
-  const giveUp = (): RunOutcome => ({ status: 'retry', due: unavailable(handling, id, NO_ANSWER) })
-  const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(invocation.end)
-  if (outcome.status !== 'retry') return outcome
-  // During a pause, an event waits as long as it is old. So its row is read less and less often.
-  const doubled = 2 * clock.now() - (row.created ?? 0)
-  return { ...outcome, due: Math.max(outcome.due, Math.min(doubled, handling.ledger.pauses?.until(job.name) ?? 0)) }
+  return { ...job, run }
 }
 
 /** The row is accepted when all handlers are done. It becomes dead when all have ended and one has given up. */
-async function settle(handling: Handling, { row, id, life, jobs }: Task, ends: Ends): Promise<Answer> {
-  const { clock, ledger, telemetry } = handling
+async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: Outcomes): Promise<Answer> {
+  const { clock, ledger, telemetry } = worker
   const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
   if (finished.length === jobs.length) {
     // The event may have been dead because it had no handler. If that ledger row stays open, it only expires later.
-    const unhandled = { id, name: `${handling.registry.name}/-` }
+    const unhandled = { id, name: `${worker.registry.name}/-` }
     const closing = row.redrives > 0 && ledger.letters?.closeMoved(unhandled, roundFrom(life, row.redrives))
     if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
     return { status: 'accepted' }
   }
   // A row that waits or is dead can live longer than the ledger remembers who has finished it.
-  const isNoted = finished.length === 0 || (await handling.noteFinished(row, finished))
+  const isNoted = finished.length === 0 || (await worker.noteFinished(row, finished))
   const dues = [...ends.values()].flatMap((end) =>
     end.status === 'retry' ? [end.due] : end.status === 'suspect' ? [0] : [],
   )
   if (!isNoted || ends.size < jobs.length) dues.push(0)
-  if (dues.length > 0) return postpone(handling, row, Math.min(...dues))
+  if (dues.length > 0) return postpone(worker, row, Math.min(...dues))
   const refusals: Answer[] = []
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
@@ -158,9 +159,9 @@ async function settle(handling: Handling, { row, id, life, jobs }: Task, ends: E
     // The row keeps the event until it is marked as dead. So nothing is lost if the process crashes here.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status !== 'written')
-      return postpone(handling, row, marked.status === 'stale' ? 0 : unavailable(handling, id, marked))
+      return postpone(worker, row, marked.status === 'stale' ? 0 : unavailable(worker, id, marked))
     telemetry.count('deadLettered')
-    handling.logger.error('event became a dead letter', {
+    worker.logger.error('event became a dead letter', {
       eventId: id,
       handler: name,
       attempts: end.exhausted.attempts,
@@ -175,7 +176,7 @@ export function gaveUp(handler: string, failure = 'gave up; `show` has the error
   return { status: 'refused', reason: `${handler}: ${failure}`, logged: `${handler} gave up` }
 }
 
-async function postpone(handling: Handling, row: PendingRow, due: number): Promise<Answer> {
-  await handling.postpone(row, Math.max(due, handling.clock.now() + SOON_MS))
+async function postpone(worker: Worker, row: PendingRow, due: number): Promise<Answer> {
+  await worker.postpone(row, Math.max(due, worker.clock.now() + SOON_MS))
   return { status: 'failed' }
 }

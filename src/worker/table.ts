@@ -12,7 +12,7 @@ import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
 import { warnOfText, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { isName } from '../event/validate.ts'
-import type { RunDependencies } from '../handler/run-handler.ts'
+import type { AttemptDependencies } from '../handler/task.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
@@ -67,7 +67,7 @@ export const TABLE_OPTIONS = {
 } satisfies Record<keyof TableOptions, true>
 
 /** The rows of one source that wait for workers. */
-export type WorkerTable = RunDependencies & {
+export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
   /** The event of a row. */
   readonly contentOf: (row: PendingRow) => DecodedBody

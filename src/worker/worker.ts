@@ -5,12 +5,13 @@ import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
 import { openLane, relayRows } from '../engine/relay-rows.ts'
-import { type Around, checkRegistry, type Handler } from '../handler/handler.ts'
+import type { Around, Handler } from '../handler/handler.ts'
 import { createManifestWriter } from '../handler/manifest.ts'
+import { checkRegistry } from '../handler/registry.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { isOrderedKey } from '../table/row.ts'
 import { createTurns } from './group-turn.ts'
-import { createHandling } from './handle-row.ts'
+import { createHandlerDestination } from './handle-row.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions, type Work, workName } from './table.ts'
 
 export type WorkerOptions = TableOptions & {
@@ -84,7 +85,6 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const concurrency = inRange('concurrency', options.concurrency, CONCURRENCY)
   const idleMs = inRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
-  if (typeof logErrorMessages !== 'boolean') throw invalidSetting('logErrorMessages', 'must be true or false')
   const table = openTable(options)
   const { clock, logger } = table
   checkRegistry(options, table.ledger, outbox)
@@ -96,7 +96,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       `handlers[${holding}]`,
       "has onDeadLetter: 'hold', which needs a FIFO queue. Remove it, or use createConsumer",
     )
-  const handlers = createHandling({ ...table, outbox, logErrorMessages, registry: options, stop: signal })
+  const handlers = createHandlerDestination({ ...table, outbox, logErrorMessages, registry: options, stop: signal })
   const run = await table.begin(handlers, () => signal.aborted)
   const pool = createPool(concurrency)
   const busy = new Set<string>()

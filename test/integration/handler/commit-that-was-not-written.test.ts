@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
-import { notWritten } from '../../../src/handler/run-handler.ts'
+import { notWritten } from '../../../src/handler/ledger-writes.ts'
+import type { Task } from '../../../src/handler/task.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../src/ledger/ledger.ts'
 import type { LedgerRow } from '../../../src/ledger/ledger-row.ts'
 import { testClock } from '../../support/clock.ts'
@@ -36,5 +37,7 @@ it.each<[string, Unwritten, seconds: number]>([
     clock: testClock(NOW),
     ledger: { tableName: 'ledger' } as Ledger,
   }
-  expect(notWritten(dependencies, { id: 'e', claim, receiveCount: 1 }, outcome)).toEqual({ status: 'retry', due })
+  const task = { job: { name: 'c/h' }, arrival: { id: 'e', receiveCount: 1 } } as Task
+  const because = outcome.status === 'unavailable' ? 'ledger' : 'row'
+  expect(notWritten(dependencies, task, { ...claim, runs: 1 }, outcome)).toEqual({ status: 'retry', due, because })
 })

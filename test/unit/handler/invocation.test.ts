@@ -34,7 +34,8 @@ describe('an invocation', () => {
 
   it('starts no handler that will probably not end in time', async () => {
     const { clock, invocation } = begin(30_000)
-    await invocation.measure(() => clock.advance(4000).then(() => Promise.reject(new Error('broken')))).catch(() => {})
+    await clock.advance(4000)
+    invocation.noteRun(4000)
     await clock.advance(18_999)
     expect(invocation.hasTime()).toBe(true)
     await clock.advance(1)

@@ -1,26 +1,26 @@
 import { waitSeconds } from '../base/backoff.ts'
 import { isFifo } from '../base/options.ts'
 import { thrownFields } from '../base/thrown.ts'
-import { planJobs, refusing } from '../handler/jobs.ts'
-import { type Job, waitForLedger } from '../handler/run-handler.ts'
+import { givingUp, type Job, planJobs } from '../handler/jobs.ts'
+import { reportUnavailable, waitForLedger } from '../handler/ledger-writes.ts'
 import { unavailable } from '../ledger/unavailable.ts'
 import { runHolding } from './hold.ts'
 import type { Message } from './message.ts'
-import { type Delivery, type DeliveryDependencies, runJob, yieldUntil } from './run-job.ts'
+import { type ConsumerDependencies, type JobOutcome, makeRoom, type Received, runJob, taskOf } from './run-job.ts'
 
 /**
  * Runs the handlers of one message, one after the other. If one fails, the others still run. Returns when the next try
  * is due, in ms since 1970. Undefined if all handlers are finished, so that the message can be deleted. Never throws.
  */
-export async function deliver(dependencies: DeliveryDependencies, delivery: Delivery): Promise<number | undefined> {
+export async function runMessage(dependencies: ConsumerDependencies, received: Received): Promise<number | undefined> {
   const { clock, logger, registry } = dependencies
-  const { message } = delivery
+  const { message } = received
   try {
     const dues: number[] = []
     const jobs = planJobs(message, registry)
     for (const job of jobs) {
-      const due = await startJob(dependencies, delivery, job)
-      if (due !== undefined) dues.push(due)
+      const outcome = await startJob(dependencies, received, job)
+      if (outcome.status === 'retry') dues.push(outcome.due)
     }
     return dues.length === 0 ? await closeMoved(dependencies, message, jobs) : Math.min(...dues)
   } catch (error) {
@@ -31,23 +31,23 @@ export async function deliver(dependencies: DeliveryDependencies, delivery: Deli
   }
 }
 
-async function startJob(dependencies: DeliveryDependencies, delivery: Delivery, job: Job): Promise<number | undefined> {
-  const { message, invocation } = delivery
+async function startJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
+  const { message, invocation } = received
   const { letters } = dependencies.ledger
-  if (!invocation.hasTime()) return yieldUntil(dependencies, delivery)
-  if (!job.holds || letters === undefined) return (await runJob(dependencies, delivery, job)).due
+  if (!invocation.hasTime()) return makeRoom(dependencies, received)
+  if (!job.holds || letters === undefined) return runJob(dependencies, received, job)
   if (!isFifo(message.queueArn)) {
     const reason = "onDeadLetter: 'hold' needs a FIFO queue; use one, or remove the option"
     dependencies.logger.error(reason, { eventId: message.id, handler: job.name })
-    return (await runJob(dependencies, delivery, refusing(job.name, reason))).due
+    return runJob(dependencies, received, givingUp(job.name, reason))
   }
   // An event without a group has a message group of its own.
   const hasNoGroup = message.groupId === message.id && message.content.ok && message.content.event.group === undefined
-  if (hasNoGroup) return (await runJob(dependencies, delivery, { ...job, holds: false })).due
+  if (hasNoGroup) return runJob(dependencies, received, { ...job, holds: false })
   try {
-    return await runHolding({ ...dependencies, letters }, delivery, job)
+    return await runHolding({ ...dependencies, letters }, received, job)
   } catch (error) {
-    return waitForLedger(dependencies, { ...message, claim: job }, unavailable(error)).due
+    return waitForLedger(dependencies, taskOf(received, job), unavailable(error))
   }
 }
 
@@ -56,7 +56,7 @@ async function startJob(dependencies: DeliveryDependencies, delivery: Delivery, 
  * has, its old row is closed. Returns when to try that again, if the ledger did not answer.
  */
 async function closeMoved(
-  dependencies: DeliveryDependencies,
+  dependencies: ConsumerDependencies,
   message: Message,
   jobs: readonly Job[],
 ): Promise<number | undefined> {
@@ -68,5 +68,7 @@ async function closeMoved(
   } = message.rerun
   if (id === message.id && jobs.some((job) => job.name === name)) return undefined
   const failed = await dependencies.ledger.letters?.closeMoved({ id, name }, round).catch(unavailable)
-  return failed ? waitForLedger(dependencies, { ...message, claim: { name } }, failed).due : undefined
+  if (!failed) return undefined
+  reportUnavailable(dependencies, failed, { eventId: message.id, handler: name })
+  return dependencies.clock.now() + waitSeconds(message.receiveCount) * 1000
 }

@@ -1,0 +1,116 @@
+import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
+import { REFRESH_MS } from '../ledger/dynamo-pauses.ts'
+import type { ClaimOutcome } from '../ledger/ledger.ts'
+import type { Unavailable } from '../ledger/unavailable.ts'
+import { createHandlerLogger } from './handler-logger.ts'
+import { givingUp } from './jobs.ts'
+import { dropLetter, giveBack, releaseUnchecked, waitForLedger } from './ledger-writes.ts'
+import { lookUnderLongId } from './long-id.ts'
+import { spread } from './retry-later.ts'
+import {
+  type Attempt,
+  type AttemptDependencies,
+  claimRequest,
+  givesUpEarly,
+  type Retry,
+  type Task,
+  type TaskOutcome,
+  waitNumber,
+} from './task.ts'
+import { readBeforeStart } from './tombstone.ts'
+
+const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
+
+/**
+ * Claims the event, unless its handler is paused or its row does not allow a run. Then it returns what to do instead. The
+ * job of an event that must be forgotten becomes one that gives it up.
+ */
+export async function beginAttempt(dependencies: AttemptDependencies, task: Task): Promise<Attempt | TaskOutcome> {
+  const { ledger, telemetry, clock } = dependencies
+  const { name } = task.job
+  const { id, event } = task.arrival
+  const pauses = givesUpEarly(task.job) ? undefined : ledger.pauses
+  const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
+  const pauseFailure = (): Unavailable | undefined => pauses?.failure?.(name)
+  // Unless a pause or a failed read is known, the read runs beside the claim, and takes no time of its own.
+  const askedAt = clock.now()
+  const refreshed = pauses?.refresh([name])
+  if (isPaused() || pauseFailure() !== undefined) await refreshed
+  if (isPaused()) return waitForResume(dependencies, task)
+  const unread = pauseFailure()
+  if (unread !== undefined) return waitForLedger(dependencies, task, unread)
+
+  const request = claimRequest(task)
+  const former = event?.life === undefined ? undefined : await lookUnderLongId(ledger, event, request)
+  if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
+  const [claimed, read] = await Promise.all([ledger.claim(request), readBeforeStart(dependencies, task, id), refreshed])
+  if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)
+  const { claim, takenOver } = claimed
+  if (takenOver !== undefined) telemetry.count('takenOver')
+  if (takenOver === 'crashed') telemetry.count('crashed')
+
+  // If the claim has another id, the first answer was about an event of another source.
+  const tombstone = claim.id === id ? read : await readBeforeStart(dependencies, task, claim.id)
+  if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
+  if (isPaused()) {
+    await giveBack(dependencies, task, claim, 'the handler is paused')
+    return waitForResume(dependencies, task)
+  }
+  const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
+  if (unanswered !== undefined) return releaseUnchecked(dependencies, task, claim, unanswered)
+  const fields = { eventId: claim.id, handler: name, attempt: claim.attempts + 1 }
+  return {
+    ...task,
+    status: 'begun',
+    job: tombstone.status === 'forgotten' ? givingUp(name, FORGOTTEN) : task.job,
+    arrival: { ...task.arrival, id: claim.id },
+    claim,
+    logger: createHandlerLogger(dependencies.logger, fields),
+    knownAs: former?.id ?? claim.id,
+  }
+}
+
+/** Events come back within this time after a pause, in seconds. Not all at once: the other service may still be down. */
+const AFTER_PAUSE_SECONDS = 180
+
+/** The event asks again after the usual wait at the latest, because an operator may end the pause at any time. */
+function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: Task): Retry {
+  telemetry.count('deferred')
+  const left = ((ledger.pauses?.until(task.job.name) ?? 0) - clock.now()) / 1000
+  const number = waitNumber(task)
+  const seconds = Math.min(waitSeconds(number), left + AFTER_PAUSE_SECONDS)
+  return { status: 'retry', due: spread(Math.max(seconds, yieldSeconds(number)), clock), because: 'pause' }
+}
+
+/** Returns what to do with an event whose handler may not run now. */
+async function notClaimed(
+  dependencies: AttemptDependencies,
+  task: Task,
+  outcome: Exclude<ClaimOutcome, { status: 'claimed' }>,
+): Promise<TaskOutcome> {
+  const { telemetry } = dependencies
+  switch (outcome.status) {
+    case 'done':
+      telemetry.count('duplicatesSuppressed')
+      return outcome.letter === undefined ? outcome : dropLetter(dependencies, task, outcome.letter, outcome)
+    case 'dead':
+      telemetry.count('deadSuppressed')
+      return outcome
+    case 'deferred':
+      telemetry.count('deferred')
+      return { status: 'retry', due: outcome.until, because: 'row' }
+    case 'suspect':
+      return outcome
+    case 'exhausted':
+      if (outcome.crashed || outcome.exhausted.status === 'alone') telemetry.count('crashed')
+      return outcome
+    case 'unavailable': {
+      const { claim, reason } = outcome
+      // The claim may have been written, although there was no answer. One to run alone would count as a crash when its
+      // lease ends. And a user's own loop asks again at once.
+      if (claim !== undefined && (claim.status === 'alone' || task.job.kind === 'own-loop'))
+        await giveBack(dependencies, task, claim, reason)
+      return waitForLedger(dependencies, task, outcome)
+    }
+  }
+}

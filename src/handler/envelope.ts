@@ -1,0 +1,46 @@
+import type { SqsAttribute } from '../ledger/letter.ts'
+
+/* The types of `ctx.envelope`. Only a consumer fills them. */
+
+type Members = Readonly<Record<string, unknown>>
+
+/** Everything that came with an event, as its sender wrote it. A part is missing if the event did not come that way. */
+export type Envelope = {
+  /** The message from SQS, with its body and attributes. */
+  readonly sqs: SqsRecord
+  /** The SNS notification. With raw delivery there is none, and its attributes are in `sqs`. */
+  readonly sns?: Members & {
+    readonly TopicArn: string
+    readonly Subject?: string | null
+    readonly MessageAttributes?: Readonly<Record<string, { readonly Type: string; readonly Value: string }>>
+  }
+  /** The EventBridge event. */
+  readonly eventBridge?: Members & {
+    readonly account?: string
+    readonly region?: string
+    readonly resources?: readonly string[]
+  }
+  /** What a subscriber of an EventBridge V2 bus adds with the transformer `WITH_METADATA`. */
+  readonly subscriber?: Members & {
+    readonly Metadata?: Readonly<Record<string, string>>
+    readonly SystemMetadata: Readonly<Record<string, string>>
+  }
+  /** The CloudEvent, with attributes such as `datacontenttype` and `dataschema`. */
+  readonly cloudEvent?: Members
+}
+
+/** One message, as Lambda passes it on. */
+export type SqsRecord = {
+  readonly messageId: string
+  readonly receiptHandle: string
+  readonly body: string
+  readonly attributes: {
+    readonly ApproximateReceiveCount: string
+    /** ms since 1970 */
+    readonly SentTimestamp?: string | undefined
+    readonly MessageGroupId?: string | undefined
+    readonly SequenceNumber?: string | undefined
+  }
+  readonly messageAttributes: Readonly<Record<string, SqsAttribute>>
+  readonly eventSourceARN: string
+}

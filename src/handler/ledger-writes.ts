@@ -1,0 +1,108 @@
+import { jitter, waitSeconds } from '../base/backoff.ts'
+import { failureReason } from '../base/errors.ts'
+import { given } from '../base/options.ts'
+import type { Claim, Exhausted } from '../ledger/decide-claim.ts'
+import type { LedgerWriteOutcome } from '../ledger/ledger.ts'
+import type { LedgerKey } from '../ledger/ledger-row.ts'
+import { isDead, isDone, nextTry } from '../ledger/state.ts'
+import { type Unavailable, unavailable } from '../ledger/unavailable.ts'
+import { type AttemptDependencies, type Retry, type Task, type TaskOutcome, waitNumber } from './task.ts'
+
+/* What both ends of an attempt write, and what they do if the ledger does not answer or refuses a write. */
+
+/** Tries again until the deadline while the ledger does not answer. Running the handler again would cost more. */
+export async function persist<Outcome extends { readonly status: string }>(
+  { clock }: AttemptDependencies,
+  deadline: number,
+  write: () => Promise<Outcome>,
+): Promise<Outcome> {
+  for (let tries = 1; ; tries++) {
+    const outcome = await write()
+    if (outcome.status !== 'unavailable') return outcome
+    const pause = jitter(tries, clock.random, { firstMs: 200, capMs: 5000 })
+    if (clock.now() + pause >= deadline) return outcome
+    await clock.sleep(pause)
+  }
+}
+
+/** Ends a claim whose handler has not run. If that fails, the lease ends it. */
+export async function giveBack(
+  dependencies: AttemptDependencies,
+  { time }: Task,
+  claim: Claim,
+  reason: string,
+): Promise<void> {
+  const { ledger, clock } = dependencies
+  await persist(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason }))
+}
+
+/** The ledger did not say whether the handler is paused, or the event forgotten. So the event waits, and keeps its attempts. */
+export async function releaseUnchecked(
+  dependencies: AttemptDependencies,
+  task: Task,
+  claim: Claim,
+  failure: Unavailable,
+): Promise<Retry> {
+  const reason = failureReason(`waits because of ${failure.reason} (table ${dependencies.ledger.tableName})`)
+  await giveBack(dependencies, task, claim, reason)
+  return waitForLedger(dependencies, task, failure)
+}
+
+/** If the letter of a finished event cannot be emptied, the message comes back, and finds the row done. */
+export async function dropLetter(
+  dependencies: AttemptDependencies,
+  task: Task,
+  { id, name }: LedgerKey,
+  outcome: TaskOutcome,
+): Promise<TaskOutcome> {
+  const failed = await dependencies.ledger.letters?.drop({ id, name }).catch(unavailable)
+  return failed ? waitForLedger(dependencies, task, failed) : outcome
+}
+
+/**
+ * Returns what to do if a result could not be stored. Either the ledger did not answer, or another process has changed
+ * the row.
+ *
+ * If the row is done, the event is finished. This is also the case if our own commit was written and its answer was
+ * lost. Otherwise, the event waits for the process that has it now.
+ */
+export function notWritten(
+  dependencies: AttemptDependencies,
+  task: Task,
+  claim: Claim | (Exhausted & { readonly lease?: number }),
+  outcome: Exclude<LedgerWriteOutcome, { status: 'written' }>,
+): TaskOutcome {
+  const { telemetry, clock } = dependencies
+  if (outcome.status === 'unavailable') {
+    const retry = waitForLedger(dependencies, task, outcome)
+    return { ...retry, due: Math.max(retry.due, claim.lease ?? 0) }
+  }
+  const { entry } = outcome
+  if (isDone(entry) && entry?.token === claim.token) {
+    telemetry.count('handled')
+    return { status: 'handled' }
+  }
+  telemetry.count('claimLost')
+  if (isDone(entry)) return { status: 'done' }
+  if (isDead(entry)) return { status: 'dead' }
+  const soon = clock.now() + waitSeconds(waitNumber(task)) * 1000
+  return { status: 'retry', due: Math.max(soon, nextTry(entry) ?? 0), because: 'row' }
+}
+
+export function waitForLedger(dependencies: AttemptDependencies, task: Task, failure: Unavailable): Retry {
+  reportUnavailable(dependencies, failure, { eventId: task.arrival.id, handler: task.job.name })
+  return { status: 'retry', due: dependencies.clock.now() + waitSeconds(waitNumber(task)) * 1000, because: 'ledger' }
+}
+
+/** Counts and logs that the ledger did not answer. */
+export function reportUnavailable(
+  { telemetry, logger, ledger }: AttemptDependencies,
+  { reason, detail }: Unavailable,
+  about: { readonly eventId?: string; readonly handler?: string },
+): void {
+  telemetry.count('ledgerUnavailable')
+  const hint = reason === 'SyntaxError' && {
+    hint: 'the answer is not JSON; moto, for example, lacks the PartiQL of the ledger',
+  }
+  logger.warn('ledger unavailable', { ...about, table: ledger.tableName, reason, ...given({ detail }), ...hint })
+}

@@ -1,0 +1,104 @@
+import type { Clock } from '../base/clock.ts'
+import type { Logger, Telemetry } from '../base/telemetry.ts'
+import type { Event } from '../event/event.ts'
+import type { Claim, ClaimRequest, Exhausted } from '../ledger/decide-claim.ts'
+import type { Ledger } from '../ledger/ledger.ts'
+import { type LedgerRow, nameEvent } from '../ledger/ledger-row.ts'
+import type { Ordered } from '../ledger/open-index.ts'
+import type { Committer } from '../outbox/commit.ts'
+import type { Invocation } from './invocation.ts'
+import type { Job } from './jobs.ts'
+import type { Reporter } from './local-report.ts'
+
+export type AttemptDependencies = {
+  readonly ledger: Ledger
+  readonly outbox?: Committer | undefined
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly telemetry: Telemetry
+  readonly report?: Reporter | undefined
+  readonly logErrorMessages?: boolean | undefined
+}
+
+/** An event as it has reached this process: in a message, in a row, or from the caller of `processOnce`. */
+export type Arrival = Omit<Ordered, 'event'> & {
+  /** The id in the ledger and in the log. */
+  readonly id: string
+  /** 0, or a higher number after a redrive or replay. */
+  readonly round: number
+  /** Missing if it cannot be read, and in `processOnce`. */
+  readonly event?: Event | undefined
+  /** How often a queue has delivered it. Without a queue, its waits grow with its runs. */
+  readonly receiveCount?: number
+  readonly redriven: boolean
+  /** A handler that has finished the event before writes its events and cancels again. */
+  readonly eventsAgain?: boolean | undefined
+  /** Only for an event at the head of a hold: its row. */
+  readonly parked?: LedgerRow | undefined
+}
+
+/** One job for one event, and the time that this process has for it. */
+export type Task = {
+  readonly job: Job
+  readonly arrival: Arrival
+  readonly time: Pick<Invocation, 'lease' | 'deadline' | 'signal'>
+  /** Whether this process runs nothing else until the handler has ended. */
+  readonly alone: boolean
+  /** Other handlers have used a part of the time. So running out of time is not this one's failure. */
+  readonly late?: boolean
+  /** Called if the handler has used a part of the time. */
+  readonly onTimeUsed?: () => void
+}
+
+/** A task whose row this process has claimed. Whatever happens to it must be stored with `endAttempt`. */
+export type Attempt = Task & {
+  readonly status: 'begun'
+  readonly claim: Claim
+  /** Adds the event, the handler and the number of the attempt to each line. */
+  readonly logger: Logger
+  /** The id of which the idempotency key is made. */
+  readonly knownAs: string
+}
+
+export type Retry = {
+  readonly status: 'retry'
+  /** In ms since 1970. */
+  readonly due: number
+  /** `stored`: this attempt has stored a failure or a wait. `row`: the row did not allow a run. */
+  readonly because: 'stored' | 'row' | 'pause' | 'ledger'
+}
+
+export type TaskOutcome =
+  /** There is nothing left to do. The event was handled now, or was done or dead before. */
+  | { readonly status: 'handled' | 'done' | 'dead' }
+  | Retry
+  /** Its process crashed before, so it may only run alone. */
+  | { readonly status: 'suspect' }
+  /** Make the event a dead letter, then mark the row as dead. */
+  | { readonly status: 'exhausted'; readonly exhausted: Exhausted }
+
+export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest {
+  const { name, maxAttempts, backoff, holds, version, round = arrival.round } = job
+  const { id, event, parked, groupId, sentAt, sequenceNumber } = arrival
+  const about = { event: event && nameEvent(event), groupId, sentAt, sequenceNumber }
+  const rules = { maxAttempts, backoff, holds, version, early: givesUpEarly(job) }
+  return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }
+}
+
+/** Such a job waits for nothing: not for its row to be due, a pause, or the answer whether the event is forgotten. */
+export function givesUpEarly(job: Job): boolean {
+  return job.kind === 'give-up' && job.early === true
+}
+
+/**
+ * One message brings all parked events of a hold, and each wait of any of them is a receive of that message. So a parked
+ * event waits by its own runs, until these receives are used up. The rest of SQS's 1,000 still last for 14 days.
+ */
+const SHARED_RECEIVES = 500
+
+/** The number with which a wait grows that uses up no attempt. `claim`: if the handler has asked for it or caused it. */
+export function waitNumber({ arrival: { receiveCount, parked } }: Task, claim?: Claim): number {
+  if (receiveCount === undefined) return claim?.runs ?? 1
+  if (parked === undefined || claim === undefined) return receiveCount
+  return Math.max(claim.runs, receiveCount - SHARED_RECEIVES)
+}
