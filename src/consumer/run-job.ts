@@ -63,10 +63,11 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
 }
 
 export function taskOf({ message, invocation, alone, soFar, parked }: Omit<Received, 'looked'>, job: Job): Task {
-  const { id, round, receiveCount, groupId, sentAt, content, rerun, envelope } = message
+  const { id, receiveCount, groupId, sentAt, content, rerun, envelope } = message
   const sequenceNumber = envelope.sqs?.attributes?.SequenceNumber
   const arrival = {
-    ...{ id, round, receiveCount, groupId, sentAt, parked },
+    ...{ id, receiveCount, groupId, sentAt, parked },
+    round: job.round ?? message.round,
     event: content.ok ? content.event : undefined,
     sequenceNumber: isText(sequenceNumber) ? sequenceNumber : undefined,
     redriven: rerun !== undefined,

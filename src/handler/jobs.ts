@@ -18,7 +18,7 @@ export type Job = {
   readonly holds?: boolean
   /** The version of the consumer, for a new ledger row. */
   readonly version?: string
-  /** The round to run in, if it is not that of the message. */
+  /** The round in which a consumer runs it, if that is not the round of its message. */
   readonly round?: number
   /** Only if it gives its event up: why. */
   readonly reason?: string

@@ -78,8 +78,8 @@ export type TaskOutcome =
   | { readonly status: 'exhausted'; readonly exhausted: Exhausted }
 
 export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest {
-  const { name, maxAttempts, backoff, holds, version, round = arrival.round } = job
-  const { id, event, parked, groupId, sentAt, sequenceNumber } = arrival
+  const { name, maxAttempts, backoff, holds, version } = job
+  const { id, round, event, parked, groupId, sentAt, sequenceNumber } = arrival
   const about = { event: event && nameEvent(event), groupId, sentAt, sequenceNumber }
   const rules = { maxAttempts, backoff, holds, version, early: givesUpEarly(job) }
   return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }

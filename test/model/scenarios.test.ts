@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/base/clock.ts'
 import { permanentError } from '../../src/base/errors.ts'
-import { type HandlerContext, on, retryLater } from '../../src/consumer/index.ts'
+import { createConsumer, type HandlerContext, type HandlerOptions, on, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
+import { writeTombstone } from '../../src/ledger/change-handling.ts'
 import * as ops from '../../src/ops/index.ts'
-import { count, DAY, MINUTE, nameOf, openSite, RUNNERS, type Runner } from './stage/site.ts'
+import { runWorker } from '../../src/worker/index.ts'
+import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from './stage/site.ts'
 
 const SECRET = 'ann@example.com'
 const by = 'me'
@@ -12,9 +14,10 @@ const by = 'me'
 /** What `mail` does before it commits, until it is fixed. */
 type Trouble = (name: string, context: HandlerContext, clock: Clock) => unknown
 
-function open(runner: Runner, trouble: Trouble, more: { workers?: number }) {
+function open(runner: Runner, trouble: Trouble, { options, ...more }: Pick<Scenario, 'workers' | 'options'>) {
   let isFixed = false
   const attempts: number[] = []
+  const starts: number[] = []
   const types = ['t']
   const site = openSite({
     ...more,
@@ -22,12 +25,13 @@ function open(runner: Runner, trouble: Trouble, more: { workers?: number }) {
     handlers: ({ clock }) => {
       const mail = async (event: Event, context: HandlerContext) => {
         attempts.push(context.attempt)
+        starts.push(clock.now())
         if (!isFixed && (await trouble(nameOf(event), context, clock)) === 'return') return
         await count('mail', event, context)
       }
       return [
         on('t', 'charge', (event, context) => count('charge', event, context)),
-        on(types, 'mail', mail, { maxAttempts: 3 }),
+        on(types, 'mail', mail, { maxAttempts: 3, ...options }),
       ]
     },
   })
@@ -36,7 +40,12 @@ function open(runner: Runner, trouble: Trouble, more: { workers?: number }) {
   }
   return {
     ...site,
+    runner,
     attempts,
+    /** The seconds between the runs of `mail`. */
+    gaps: () => starts.slice(1).map((start, n) => (start - (starts[n] ?? 0)) / 1000),
+    /** A claimer runs only `mail`. */
+    charges: (name: string) => (runner === 'claimer' ? [] : [`charge ${name}`]),
     types,
     fix,
     mails: () => site.effects.flatMap((effect) => (effect.startsWith('mail ') ? [effect.slice(5)] : [])),
@@ -53,6 +62,9 @@ function open(runner: Runner, trouble: Trouble, more: { workers?: number }) {
 type Scenario = {
   readonly trouble?: Trouble
   readonly workers?: number
+  readonly options?: HandlerOptions
+  /** The runners that lack what it needs, and what that is. */
+  readonly not?: Partial<Record<Runner, string>>
   readonly play: (site: ReturnType<typeof open>) => Promise<void>
 }
 
@@ -63,8 +75,13 @@ const throwing =
 const broken = () => new TypeError('fetch failed', { cause: new Error(SECRET) })
 const refused = () => permanentError(SECRET)
 
+const NO_LETTERS = { processOnce: 'its user stores dead letters, and sends them again' }
+const NO_CONTEXT = { claimer: 'it runs no handler, so it has no context, and sees nothing that is thrown' }
+const NO_SCHEDULE = { claimer: 'its user decides what runs when', processOnce: 'its user decides what runs when' }
+
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'lists a retry, keeps causes and frames of each attempt, and logs no text of an error': {
+    not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: throwing(broken, /g1/),
     play: async (site) => {
       const [{ id }] = [site.write('g'), site.write('g')]
@@ -81,6 +98,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'handles other events beside a handler that never returns, and gives that one up': {
+    not: NO_SCHEDULE,
     workers: 3,
     trouble: (name) => name === 'k1' && new Promise(() => {}),
     play: async (site) => {
@@ -95,6 +113,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'does not charge again in a redrive after the ledger has forgotten the charge': {
+    not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: throwing(refused),
     play: async (site) => {
       site.write()
@@ -106,6 +125,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'redrives the events 1 and 3 of 100 groups in order': {
+    not: NO_LETTERS,
     trouble: throwing(refused, /[13]$/),
     play: async (site) => {
       site.calm()
@@ -119,6 +139,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'does not let an event wait for the backlog of ten groups': {
+    not: NO_SCHEDULE,
     trouble: (name, _, clock) => name.startsWith('g') && clock.sleep(2000),
     play: async (site) => {
       for (let n = 0; n < 1000; n += 1) site.write(`g${n % 10}-`)
@@ -129,6 +150,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'waits out an outage with retryLater, in order and without using an attempt': {
+    not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 60, all: true })),
     play: async (site) => {
       for (const group of ['g', 'g', 'g']) site.write(group)
@@ -140,18 +162,73 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(new Set(site.attempts)).toEqual(new Set([1]))
     },
   },
+  'waits twice as long after each retryLater': {
+    not: NO_CONTEXT,
+    trouble: throwing(() => retryLater()),
+    play: async (site) => {
+      site.write()
+      await site.until(() => site.attempts.length === 6, 10 * MINUTE)
+      expect(site.gaps()).toHaveLength(5)
+      // A fifth is random, and an idle worker looks every five seconds.
+      for (const [n, gap] of site.gaps().entries()) expect(gap).toSatisfy((s) => s >= 5 * 2 ** n && s <= 6 * 2 ** n + 6)
+    },
+  },
+  'shortens the delay of a retry at random with `jitter`': {
+    options: { maxAttempts: 9, backoff: { firstSeconds: 100, capSeconds: 100, jitter: true } },
+    trouble: throwing(broken),
+    play: async (site) => {
+      site.write()
+      await site.until(() => site.attempts.length === 9, 20 * MINUTE)
+      expect(Math.min(...site.gaps())).toSatisfy((seconds) => seconds >= 50 && seconds < 85)
+      expect(Math.max(...site.gaps())).toBeLessThan(106)
+    },
+  },
+  'counts what is handled and what fails, and logs each failure': {
+    trouble: throwing(broken, /g1/),
+    play: async (site) => {
+      for (const group of ['g', 'g']) site.write(group)
+      await site.pass(2 * MINUTE)
+      expect(site.mails()).toEqual(['g2'])
+      expect(Object.fromEntries(site.counts)).toMatchObject({ handled: site.effects.length, failed: 3 })
+      expect(site.logs.filter((line) => line.includes('handler failed'))).toHaveLength(3)
+      expect(site.logs.join()).not.toContain(SECRET)
+    },
+  },
+  'stores no reason for an event that was forgotten, and still has to run': {
+    trouble: throwing(broken),
+    play: async (site) => {
+      await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
+      await site.pass(MINUTE)
+      const { id } = site.write()
+      await site.operate((system) =>
+        writeTombstone(
+          { client: system.dynamo, tableName: 'ledger', clock: system.clock as Clock },
+          id,
+          site.scheduler.now(),
+          false,
+        ),
+      )
+      await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
+      await site.until(() => site.counts.has('failed'), 10 * MINUTE)
+      expect(JSON.stringify(site.ledger.items())).toContain('the event is forgotten')
+      expect(JSON.stringify(site.ledger.items())).not.toContain(SECRET)
+    },
+  },
   'runs no paused handler until it is resumed': {
     play: async (site) => {
       await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
+      // It reads the pauses whenever it is asked for events, and keeps the answer for ten seconds.
+      if (site.runner === 'claimer') await site.pass(11_000)
       site.write()
       await site.pass(10 * MINUTE)
-      expect(site.effects).toEqual(['charge k1'])
+      expect(site.effects).toEqual(site.charges('k1'))
       await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
       await site.pass(7 * MINUTE)
-      expect(site.effects).toEqual(['charge k1', 'mail k1'])
+      expect(site.effects).toEqual([...site.charges('k1'), 'mail k1'])
     },
   },
   'does not bring back an event that is forgotten between its retries': {
+    not: { processOnce: 'it knows only the id, which does not lead `forget` to the outbox row' },
     trouble: throwing(broken, /g1/),
     play: async (site) => {
       const [{ id }] = [site.write('g', { data: SECRET }), site.write('g')]
@@ -175,6 +252,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'shows why a handler has paused itself, until that event is forgotten': {
+    not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
     play: async (site) => {
       const { id } = site.write()
@@ -187,6 +265,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'leaves no open failure after a discard': {
+    not: NO_LETTERS,
     trouble: throwing(refused),
     play: async (site) => {
       site.write()
@@ -197,6 +276,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'leaves no open failure after the redrive of an event that had no handler': {
+    not: { claimer: 'it takes every type', ...NO_LETTERS },
     play: async (site) => {
       site.write(undefined, { type: 'new' })
       await site.pass(12 * MINUTE)
@@ -208,6 +288,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'fails the attempt if a commit that was not awaited is refused': {
+    not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: (_, { commit }) => {
       const Item = { pk: { S: 'none' }, sk: { S: '-' } }
       void commit([{ Put: { TableName: 'data', Item, ConditionExpression: 'attribute_exists(pk)' } }])
@@ -221,10 +302,23 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 }
 
-describe.for(RUNNERS)('a %s', { timeout: 120_000 }, (runner) => {
-  it.for(Object.entries(SCENARIOS))('%s', async ([, { trouble = () => {}, play, ...more }]) => {
+describe.for([...RUNNERS, ...OWN_LOOPS])('a %s', { timeout: 120_000 }, (runner) => {
+  const scenarios = Object.entries(SCENARIOS).filter(([, { not }]) => not?.[runner] === undefined)
+  it.for(scenarios)('%s', async ([, { trouble = () => {}, play, not: _, ...more }]) => {
     const site = open(runner, trouble, more)
     await play(site)
     expect(site.breaches).toEqual([])
   })
+})
+
+it.each([
+  ['around', { around: 'span' }],
+  ['logErrorMessages', { logErrorMessages: 'false' }],
+  ['ignore', { ignore: 't' }],
+  ['maxDepth', { maxDepth: 0 }],
+])('consumer and worker refuse a wrong %s at once', async (path, wrong) => {
+  const options = { name: 'c', handlers: [on('t', 'mail', () => {})], ...(wrong as object) }
+  const refusal = expect.objectContaining({ code: 'INVALID_SETTING', details: { path } })
+  expect(() => createConsumer(options)).toThrow(refusal)
+  await expect(runWorker({ ...options, source: 'shop', tableName: 'outbox' })).rejects.toEqual(refusal)
 })

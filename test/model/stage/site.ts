@@ -10,11 +10,14 @@ import { runWorker } from '../../../src/worker/worker.ts'
 import { bodyFor, eventId } from '../../support/identity.ts'
 import { relayedRow, row } from '../../support/outbox-rows.ts'
 import { consume } from './consume.ts'
+import { createOnceLoop, runClaimLoop } from './own-loops.ts'
 import type { Process } from './process.ts'
 import { openStage, REGION, type StageOptions } from './stage.ts'
 
 export const RUNNERS = ['Lambda consumer', 'worker'] as const
-export type Runner = (typeof RUNNERS)[number]
+/** Loops that a user writes. */
+export const OWN_LOOPS = ['claimer', 'processOnce'] as const
+export type Runner = (typeof RUNNERS | typeof OWN_LOOPS)[number]
 
 export const MINUTE = 60_000
 export const DAY = 86_400_000
@@ -32,7 +35,7 @@ type SiteOptions = Partial<StageOptions> & {
 
 export type Site = ReturnType<typeof openSite>
 
-/** The consumer `c` of the source `shop` on a stage: as a Lambda function behind a queue, or as workers. */
+/** The consumer `c` of the source `shop` on a stage: behind a queue, or in processes that read the table. */
 export function openSite(options: SiteOptions) {
   const { runner, handlers, workers = 1, concurrency = 10, batch = 10, isStalled, ...troubles } = options
   const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
@@ -43,6 +46,9 @@ export function openSite(options: SiteOptions) {
   const urls = { queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
   const logs: string[] = []
   const log = (...line: readonly unknown[]) => void logs.push(JSON.stringify(line))
+  const counts = new Map<string, number>()
+  const telemetry = { count: (metric: string, n = 1) => void counts.set(metric, (counts.get(metric) ?? 0) + n) }
+  const hasQueue = runner === 'Lambda consumer' || runner === 'processOnce'
   const optionsOf = (process: Process) => {
     const table = { client: dynamo.clientFor(process), clock: process.clock }
     return {
@@ -50,6 +56,7 @@ export function openSite(options: SiteOptions) {
       clock: process.clock,
       handlers: handlers(process),
       logger: { info: log, warn: log, error: log },
+      telemetry,
       ledger: createLedger({ ...table, tableName: 'ledger' }),
       outbox: createOutbox({ ...table, tableName: 'outbox', region: REGION }),
     }
@@ -62,13 +69,17 @@ export function openSite(options: SiteOptions) {
     employed.add(process)
     process.onEnd(() => void scheduler.in(restartMs, employ))
     const table = { client: dynamo.clientFor(process), tableName: 'outbox', source: 'shop', region: REGION }
-    runWorker({ ...optionsOf(process), ...table, concurrency, leaseSeconds: 30 }).catch((error) =>
+    const run = runner === 'claimer' ? runClaimLoop : runWorker
+    run({ ...optionsOf(process), ...table, concurrency, leaseSeconds: 30 }).catch((error) =>
       stage.breach(`${process.name} threw ${String(error)}`),
     )
   }
   const consumerOf = (process: Process) =>
-    createConsumer({ ...optionsOf(process), queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }) })
-  if (runner === 'worker') for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
+    (runner === 'processOnce' ? createOnceLoop : createConsumer)({
+      ...optionsOf(process),
+      queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }),
+    })
+  if (!hasQueue) for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
   else consume(stage, { queue, consumerOf, batch: () => batch, atOnce: () => (isStalled?.() ? 0 : 2) })
 
   /** Lets time pass until `holds`, for at most `ms`. Returns whether it holds. */
@@ -95,6 +106,7 @@ export function openSite(options: SiteOptions) {
     queue,
     deadLetters,
     logs,
+    counts,
     effects,
     until,
     pass,
@@ -106,10 +118,9 @@ export function openSite(options: SiteOptions) {
       const names = group === undefined ? { source: 'shop', key: `k${sequence}` } : { source: 'shop', group, sequence }
       const [id, key, body, created] = [eventId(names), rowKey(names), bodyFor(names, { type, data }), scheduler.now()]
       const image = row(key, { body, type, shard: workerShard(key), created, due: created, region: REGION })
-      stage.outbox.put((runner === 'worker' ? image : relayedRow(image)) as never)
+      stage.outbox.put((hasQueue ? relayedRow(image) : image) as never)
       const MessageGroupId = group === undefined ? id : `shop/${group}`
-      if (runner !== 'worker')
-        void sqs.put(queue.name, { Id: '0', MessageBody: body, MessageGroupId, MessageDeduplicationId: id })
+      if (hasQueue) void sqs.put(queue.name, { Id: '0', MessageBody: body, MessageGroupId, MessageDeduplicationId: id })
       return { id, key, names, group, sequence, name: nameOf(names) }
     },
     /** Runs one command of an operator to its end. */

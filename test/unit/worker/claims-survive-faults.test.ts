@@ -128,6 +128,23 @@ describe('a loop of your own', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
+  it('stores its reason if its role may not read tombstones', async () => {
+    const kit = openLoop()
+    await kit.write(inGroup('a'))
+    kit.wire.always(asks('BatchGetItem', '! forgotten'), refused('AccessDeniedException'))
+    expect(await kit.answered((await kit.claimOne()).fail('no stock'))).toBe(true)
+    expect(kit.entries.items()).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
+  })
+
+  it('stores no reason, and uses no attempt, while the ledger does not say whether the event is forgotten', async () => {
+    const kit = openLoop()
+    await kit.write(inGroup('a'))
+    kit.wire.always(asks('BatchGetItem', '! forgotten'), refused())
+    expect(await kit.answered((await kit.claimOne()).fail('no stock'))).toBe(false)
+    expect(kit.stored()).not.toContain('no stock')
+    expect(await kit.claimOne()).toMatchObject({ attempt: 1 })
+  })
+
   it('waits for its own backoff, and the group waits too', async () => {
     const kit = openLoop({ backoff: { firstSeconds: 20 } })
     await kit.write(inGroup('a'), inGroup('b'))

@@ -1,0 +1,53 @@
+import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
+import { thrownReason } from '../../../src/base/errors.ts'
+import { type Consumer, type ConsumerOptions, type HandlerContext, processOnce } from '../../../src/consumer/index.ts'
+import { readMessage } from '../../../src/consumer/message.ts'
+import { createClaimer, type WorkerOptions } from '../../../src/worker/index.ts'
+
+/* The loops that users write around `createClaimer` and `processOnce`, so that they can run the same handlers. */
+
+type Parts = Required<
+  Pick<ConsumerOptions, 'name' | 'handlers' | 'clock' | 'ledger' | 'logger' | 'telemetry' | 'outbox'>
+>
+
+/** A claimer has one handler: the last. Its commit is a plain transaction. */
+export async function runClaimLoop(options: WorkerOptions & Parts): Promise<void> {
+  const { name: consumer, handlers, outbox: _outbox, concurrency: _concurrency, ...table } = options
+  const { name: handler, maxAttempts, backoff, run } = handlers.at(-1) as Parts['handlers'][number]
+  const claimer = createClaimer({ ...table, consumer, handler, maxAttempts, backoff })
+  const commit = (TransactItems: never) => options.client?.send(new TransactWriteItemsCommand({ TransactItems }))
+  for (;;) {
+    const claimed = await claimer.claim()
+    for (const { event, attempt, acknowledge, fail } of claimed)
+      await run(event, { attempt, commit } as unknown as HandlerContext).then(acknowledge, (error) =>
+        fail(thrownReason(error)),
+      )
+    await options.clock.sleep(claimed.length > 0 ? 10 : 500)
+  }
+}
+
+/** A Lambda function that takes its messages one after the other. */
+export function createOnceLoop(options: Parts & Required<Pick<ConsumerOptions, 'queue'>>): Consumer {
+  const { name: consumer, handlers, ledger, queue, ...shared } = options
+  return async ({ Records }) => {
+    const dues = new Map<string, number>()
+    const kept: string[] = []
+    for (const record of Records) {
+      const { id: eventId, content, group, receiveCount, receiptHandle, queueArn } = readMessage(record)
+      for (const { name: handler, maxAttempts, backoff, run } of dues.has(group) ? [] : handlers) {
+        const once = { ...shared, consumer, handler, eventId, receiveCount, maxAttempts, backoff, leaseSeconds: 30 }
+        const outcome = await processOnce(ledger, once, (context) =>
+          content.ok ? run(content.event, context) : undefined,
+        )
+        if (outcome.status === 'exhausted') await outcome.markDead()
+        if (outcome.status === 'later') dues.set(group, Math.min(outcome.due, dues.get(group) ?? outcome.due))
+      }
+      const due = dues.get(group)
+      if (due === undefined) continue
+      kept.push(record.messageId)
+      const seconds = Math.max(0, Math.ceil((due - shared.clock.now()) / 1000))
+      await queue.setVisibility(queueArn, [{ receiptHandle, seconds }])
+    }
+    return { batchItemFailures: kept.map((itemIdentifier) => ({ itemIdentifier })) }
+  }
+}
