@@ -39,16 +39,12 @@ const APART: Readonly<Record<string, readonly string[]>> = {
   'src/worker': ['src/relay', 'src/consumer'],
 }
 
-/** Until src/handler has its own types for messages, and the look under a long id stands there. */
-const isPending = ({ from, to }: Import): boolean =>
-  from === 'src/old-formats/long-id.ts' || (/^src\/(handler|worker)\//.test(from) && to.startsWith('src/consumer/'))
-
 /** The files from which the package, its command and the console's page are built. They put the folders together. */
 const isEntry = (file: string): boolean =>
   /^src\/(?:(?:\w+\/)?index|cli\/(?:bin|run-cli)|console\/page\/main)\.tsx?$/.test(file)
 
 const all = await readImports()
-const inner = all.filter((one) => /\.tsx?$/.test(one.to) && !isEntry(one.from) && !isPending(one))
+const inner = all.filter((one) => /\.tsx?$/.test(one.to) && !isEntry(one.from))
 const linesOf = (imports: readonly Import[]) => imports.map(({ from, to }) => `${from} imports ${to}`)
 
 it('src has only its entry, and folders that have a place in the order', async () => {
