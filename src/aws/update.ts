@@ -36,8 +36,14 @@ const PLAIN_NAME = /^[A-Za-z]{1,16}$/
 export function asUpdate<Value = AttributeValue>(
   tableName: string,
   key: Members<NoInfer<Value>>,
+  change: Change<NoInfer<Value>> & ({ readonly expect: object } | { readonly condition: string }),
+): UpdateOf<Value> & { readonly ConditionExpression: string }
+export function asUpdate<Value = AttributeValue>(
+  tableName: string,
+  key: Members<NoInfer<Value>>,
   change: Change<NoInfer<Value>>,
-): UpdateOf<Value> {
+): UpdateOf<Value>
+export function asUpdate<Value>(tableName: string, key: Members<Value>, change: Change<Value>): UpdateOf<Value> {
   const { set = {}, defaults = {}, add = {}, remove = [], condition } = change
   const names: Record<string, string> = {}
   const values: Record<string, Value> = { ...change.values }

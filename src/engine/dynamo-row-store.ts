@@ -2,7 +2,6 @@ import {
   type BatchExecuteStatementCommandInput,
   type BatchStatementResponse,
   type DynamoDBClient,
-  GetItemCommand,
   QueryCommand,
   TransactGetItemsCommand,
   UpdateItemCommand,
@@ -16,13 +15,11 @@ import type { Change } from '../aws/update.ts'
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { type ExpectedRow, guardedUpdate } from '../table/guard.ts'
-import { heartbeatKey, heartbeatUpdate, readHeartbeat } from '../table/heartbeat.ts'
-import { countQuery, groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
+import { groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
 import { restoreUpdate } from '../table/replaced-row.ts'
 import { itemKey } from '../table/row.ts'
 import type { Explain, MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
-import { routesUpdate } from '../table/stored-routes.ts'
 import { fireStatements, markStatements, toDeadLetter, toProgress, toSchedule } from '../table/transitions.ts'
 
 type DynamoRowStoreOptions = {
@@ -90,20 +87,6 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
         abortSignal: signal,
       })
       return { entries: (Items ?? []).flatMap(indexEntry), more: LastEvaluatedKey !== undefined }
-    },
-    countShard: async (shard, signal) => {
-      const { Count } = await client.send(new QueryCommand(countQuery(tableName, shard)), { abortSignal: signal })
-      return Count ?? 0
-    },
-    readHeartbeat: async (region, signal) => {
-      const command = new GetItemCommand({ TableName: tableName, Key: itemKey(heartbeatKey(region)) })
-      return readHeartbeat((await client.send(command, { abortSignal: signal })).Item)
-    },
-    writeHeartbeat: async (region, beat, signal) => {
-      await client.send(new UpdateItemCommand(heartbeatUpdate(tableName, region, beat)), { abortSignal: signal })
-    },
-    writeRoutes: async (routes, signal) => {
-      await client.send(new UpdateItemCommand(routesUpdate(tableName, routes)), { abortSignal: signal })
     },
   }
 }

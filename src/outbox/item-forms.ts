@@ -86,7 +86,7 @@ export type InternalWrite =
       readonly Update: Conditional & {
         readonly Key: InternalItem
         readonly UpdateExpression: string
-        readonly ConditionExpression?: string
+        readonly ConditionExpression: string
       }
     }
   | { readonly Delete: Conditional & { readonly Key: InternalItem; readonly ConditionExpression: string } }

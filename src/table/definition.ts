@@ -26,6 +26,9 @@ export type TableDefinition = {
   }
 }
 
+/** The index of the outbox table that lists the rows that are not relayed. */
+export const PENDING_INDEX = 'pending'
+
 /**
  * The keys, index, stream and time to live of the outbox table, which has one row for each event. Rows leave the index
  * when they are sent, so the cost of reading it does not grow with the table.
@@ -36,7 +39,7 @@ export const OUTBOX_TABLE: TableDefinition = {
   timeToLiveAttribute: 'expires',
   stream: 'NEW_IMAGE',
   index: {
-    name: 'pending',
+    name: PENDING_INDEX,
     partitionKey: { name: 'shard', type: 'S' },
     sortKey: { name: 'due', type: 'N' },
     include: ['id', 'created', 'type'],

@@ -1,5 +1,5 @@
 import type { QueryCommandInput, TransactGetItemsCommandInput } from '@aws-sdk/client-dynamodb'
-import { OUTBOX_TABLE } from './definition.ts'
+import { PENDING_INDEX } from './definition.ts'
 import { itemKey, type RowKey } from './row.ts'
 
 /**
@@ -118,7 +118,7 @@ export function indexQuery(
 export function shardQuery(tableName: string, shard: string): QueryCommandInput {
   return {
     TableName: tableName,
-    IndexName: OUTBOX_TABLE.index?.name,
+    IndexName: PENDING_INDEX,
     KeyConditionExpression: '#shard = :shard',
     ExpressionAttributeNames: { '#shard': 'shard' },
     ExpressionAttributeValues: { ':shard': { S: shard } },

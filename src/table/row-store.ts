@@ -1,14 +1,12 @@
 import type { ExpectedRow } from './guard.ts'
-import type { Heartbeat } from './heartbeat.ts'
 import type { GroupRange, IndexEntry, IndexRange, PairKeys } from './queries.ts'
 import type { RowImage } from './read-row.ts'
 import type { ReplacedRow } from './replaced-row.ts'
 import type { RowKey } from './row.ts'
-import type { RouteOutline } from './stored-routes.ts'
 import type { DeadLetterChange, DestinationProgress, Mark } from './transitions.ts'
 
 /**
- * All requests of relay, sweeper and workers to the outbox table. Each method makes one request, and more only to
+ * All requests of relay, sweeper and workers for the rows of events. Each method makes one request, and more only to
  * complete it. Expected results are return values. A method throws only if the request fails.
  */
 export type RowStore = {
@@ -55,12 +53,6 @@ export type RowStore = {
   readonly restore: (row: ReplacedRow, at: number, signal: AbortSignal) => Promise<WriteResult>
   /** Reads entries of a shard by `due`, the earliest first unless the range says otherwise. Eventually consistent. */
   readonly readIndex: (range: IndexRange, signal: AbortSignal) => Promise<IndexPage>
-  /** Counts the rows in a shard of the index, up to about 1 MB of them. */
-  readonly countShard: (shard: string, signal: AbortSignal) => Promise<number>
-  readonly readHeartbeat: (region: string, signal: AbortSignal) => Promise<Heartbeat | undefined>
-  readonly writeHeartbeat: (region: string, beat: Heartbeat, signal: AbortSignal) => Promise<void>
-  /** Stores routes under their hash, which a heartbeat can then name. */
-  readonly writeRoutes: (routes: readonly RouteOutline[], signal: AbortSignal) => Promise<void>
 }
 
 /** `more`: there may be more rows in the direction of reading. */

@@ -70,7 +70,7 @@ export function createRelayWorld(
       for (const image of images) store.put(image)
       return relayRecords(records(images), given)
     },
-    sweep: ({ remainingMs = 60_000 } = {}) => driven(clock, sweep(beginRun(deps, remainingMs), REGION)),
+    sweep: ({ remainingMs = 60_000 } = {}) => driven(clock, sweep(beginRun(deps, remainingMs), REGION, store)),
   }
 }
 

@@ -1,4 +1,5 @@
 import { createDynamoRowStore } from '../../src/engine/dynamo-row-store.ts'
+import { createHeartbeatStore, type HeartbeatStore } from '../../src/relay/sweep/dynamo-heartbeats.ts'
 import type { RowImage } from '../../src/table/read-row.ts'
 import type { RowKey } from '../../src/table/row.ts'
 import type { RowStore } from '../../src/table/row-store.ts'
@@ -32,6 +33,7 @@ export function createRowTable(clock: ManualClock) {
   const storeWith = (fault: () => PartFault | undefined): RowStore =>
     createDynamoRowStore({ client: fastClient(fake, fault), tableName, clock })
   const store = {
+    ...createHeartbeatStore(fastClient(fake), tableName),
     ...storeWith(() => markFaults.shift()),
     markRelayed: storeWith(() => markFaults.shift() ?? MARK_FAULTS[lasting()]).markRelayed,
   }
@@ -40,7 +42,7 @@ export function createRowTable(clock: ManualClock) {
     return error === undefined ? call() : Promise.reject(error)
   }
   return {
-    ...watchStore<RowStore>(store, meet),
+    ...watchStore<RowStore & HeartbeatStore>(store, meet),
     put: (image: RowImage) => rows.put(image as never),
     get: ({ pk, sk }: RowKey): RowImage | undefined => rows.get(pk, sk),
     onChange: rows.onChange,
@@ -52,7 +54,7 @@ export function createRowTable(clock: ManualClock) {
       rows.put(row ?? {}, ms)
     },
     /** Every call of the method rejects, until it is fixed. */
-    fail: (method: keyof RowStore, error = new Error('the table does not answer')) => broken.set(method, error),
+    fail: (method: keyof typeof store, error = new Error('the table does not answer')) => broken.set(method, error),
     fix: () => broken.clear(),
     /** Decides the fault of each mark from now on. */
     answerMarks: (answer: typeof lasting) => {

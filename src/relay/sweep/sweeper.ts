@@ -1,7 +1,6 @@
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
 import { createPool } from '../../base/pool.ts'
-import { PACKAGE_VERSION } from '../../base/version.ts'
 import { ACTIVE_MS, mayRead, relayGroup } from '../../engine/groups/relay-group.ts'
 import { openLane, relayRows } from '../../engine/relay-rows.ts'
 import {
@@ -16,11 +15,12 @@ import {
 } from '../../engine/sweep-index.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import type { RowImage } from '../../table/read-row.ts'
-import { ALL_DEAD_SHARDS, type RowKey } from '../../table/row.ts'
-import { routesHash } from '../../table/stored-routes.ts'
+import type { RowKey } from '../../table/row.ts'
 import { createRowPages } from '../row-pages.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
 import type { InvocationContext } from '../stream-record.ts'
+import { beat } from './beat.ts'
+import { createHeartbeatStore, type HeartbeatStore } from './dynamo-heartbeats.ts'
 import { sweepTimers } from './sweep-timers.ts'
 
 /**
@@ -41,10 +41,11 @@ export type Sweeper = (event?: unknown, context?: InvocationContext) => Promise<
  */
 export function createSweeper(options: RelayOptions): Sweeper {
   const wire = wireRelay('createSweeper', options)
+  const heartbeats = createHeartbeatStore(options.client, options.tableName)
   return async (_event, context) => {
     const deps = await wire()
     const remaining = context?.getRemainingTimeInMillis() ?? DEFAULT_RUN_MS
-    return sweep(beginRun(deps, remaining), deps.region)
+    return sweep(beginRun(deps, remaining), deps.region, heartbeats)
   }
 }
 
@@ -57,11 +58,6 @@ const CONCURRENT_GROUPS = 100
 const SENDING_MS = 58_000 - ACTIVE_MS
 /** A timer that is less late than this may be about to get its wake-up. ms */
 const OVERDUE_MS = 10_000
-/**
- * Dead rows are counted every 15 minutes, because they change rarely. In ms, and half a minute less, because runs do
- * not start exactly on time.
- */
-const COUNT_DEAD_EVERY_MS = 14.5 * 60_000
 
 /** What one run found and did. At most 500 pending rows are counted in each partition of the index. */
 export type SweepReport = {
@@ -89,7 +85,7 @@ export type SweepReport = {
  * If a part of the index could not be read, it does the rest, and then throws `UNAVAILABLE`. It then reports no numbers
  * and ages, because they might be too low.
  */
-export async function sweep(run: RelayRun, region: string): Promise<SweepReport> {
+export async function sweep(run: RelayRun, region: string, heartbeats: HeartbeatStore): Promise<SweepReport> {
   const sendingEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + SENDING_MS
   run.marker.outlastThrottling()
   const sweptTimers = sweepTimers(run)
@@ -104,7 +100,7 @@ export async function sweep(run: RelayRun, region: string): Promise<SweepReport>
   // So one alarm watches all events that should have been sent.
   if (first.unread === 0) run.telemetry.count('oldestPendingMs', Math.max(gauges.oldestPendingMs, overdueTimerMs ?? 0))
   const unread = first.unread + drained.failed + timers.unread
-  const dead = unread === 0 ? await beat(run, region, gauges) : undefined
+  const dead = unread === 0 ? await beat(run, heartbeats, region, gauges) : undefined
   run.telemetry.count('swept', run.counted('relayed'))
   if (unread > 0) {
     throw new OutboxError(
@@ -193,51 +189,6 @@ async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readon
     run.logger.warn('rows could not be read', { rows: keys.length, reason: errorName(error) })
     return undefined
   }
-}
-
-/**
- * Writes the heartbeat, and counts dead rows if it is time. Returns their number if they were counted. If the heartbeat
- * cannot be written, this is only logged, because its age will show the problem.
- */
-async function beat(
-  run: RelayRun,
-  region: string,
-  gauges: { pending: number; oldestPendingMs: number },
-): Promise<number | undefined> {
-  try {
-    const last = await run.ask((store, signal) => store.readHeartbeat(region, signal))
-    const at = run.clock.now()
-    const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run) : undefined
-    const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
-    const routes = given({ routesHash: await storeRoutes(run, last?.routesHash) })
-    const own = { keepSeconds: run.keepSeconds, packageVersion: PACKAGE_VERSION, ...routes }
-    await run.ask((store, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
-    return dead
-  } catch (error) {
-    run.logger.warn('heartbeat could not be written', { reason: errorName(error) })
-    return undefined
-  }
-}
-
-/** Writes the routes unless the last heartbeat names them. Returns their hash, or undefined if they are not stored. */
-async function storeRoutes({ routes, ask, logger }: RelayRun, stored: string | undefined): Promise<string | undefined> {
-  const hash = routesHash(routes)
-  try {
-    if (hash !== stored) await ask((store, signal) => store.writeRoutes(routes, signal))
-    return hash
-  } catch (error) {
-    logger.warn('routes could not be stored, so the commands do not know them', { reason: errorName(error) })
-    return undefined
-  }
-}
-
-async function countDead(run: RelayRun): Promise<number> {
-  const counts = await Promise.all(
-    ALL_DEAD_SHARDS.map((shard) => run.ask((store, signal) => store.countShard(shard, signal))),
-  )
-  const dead = counts.reduce((sum, count) => sum + count, 0)
-  run.telemetry.count('deadRowsTotal', dead)
-  return dead
 }
 
 /** `entries` are the rows that the index showed. Returns true if the table answered. */

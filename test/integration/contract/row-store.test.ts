@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
+import { createHeartbeatStore, type HeartbeatStore } from '../../../src/relay/sweep/dynamo-heartbeats.ts'
 import { HEARTBEAT_PK } from '../../../src/table/heartbeat.ts'
 import { type RowImage, storedIdOf } from '../../../src/table/read-row.ts'
 import type { RowStore } from '../../../src/table/row-store.ts'
@@ -12,12 +13,15 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   const signal = new AbortController().signal
   const G = 'G#shop/g'
   let { put, get }: OpenTable = {} as OpenTable
-  let store: RowStore
+  let store: RowStore & HeartbeatStore
 
   beforeEach(async () => {
     const table = await open()
     ;({ put, get } = table)
-    store = createDynamoRowStore({ ...table, clock: systemClock })
+    store = {
+      ...createDynamoRowStore({ ...table, clock: systemClock }),
+      ...createHeartbeatStore(table.client, table.tableName),
+    }
   })
 
   const guardOf = (image: RowImage, redrives?: number) => ({

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
+import { createHeartbeatStore } from '../../../src/relay/sweep/dynamo-heartbeats.ts'
 import type { Mark } from '../../../src/table/transitions.ts'
 import { testClock } from '../../support/clock.ts'
 import { awsError } from '../../support/faults.ts'
@@ -19,7 +20,10 @@ function scripted(...answers: readonly unknown[]) {
   }
   const clock = testClock()
   const { signal } = new AbortController()
-  const store = createDynamoRowStore({ client: client as never, tableName: 'outbox', clock })
+  const store = {
+    ...createDynamoRowStore({ client: client as never, tableName: 'outbox', clock }),
+    ...createHeartbeatStore(client as never, 'outbox'),
+  }
   return { store, sent, signal, sleeps: clock.sleeps }
 }
 

@@ -37,7 +37,9 @@ describe('a sweep of very many rows', () => {
     for (; pending(world).length > 0 && sweeps < 20; sweeps += 1) {
       // A queue that answers in 5 ms: some 11,000 entries of one group a minute.
       world.queue.before = () => world.clock.sleep(5)
-      expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION), 5)).toMatchObject({ paused: [] })
+      expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), 5)).toMatchObject({
+        paused: [],
+      })
     }
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 20_000))
     expect(world.queue.accepted).toHaveLength(20_000)

@@ -182,7 +182,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
       killed.resolve()
       await new Promise(() => {})
     }
-    void sweep(beginRun(world.deps, MINUTE), REGION).catch(() => {})
+    void sweep(beginRun(world.deps, MINUTE), REGION, world.store).catch(() => {})
     await killed.promise
     const untouched = events(world).filter((row) => stateOf(row) === 'pending')
     expect(untouched.length).toBeGreaterThan(100)
@@ -235,8 +235,8 @@ describe('the sweeper, with a backlog or an outage,', () => {
       let ticks = 0
       world.queue.before = () => world.clock.sleep((++ticks * 7) % 40)
       await Promise.all([
-        driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION)),
-        driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION)),
+        driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store)),
+        driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store)),
         world.relayRecords(started),
         world.relayRecords([...started].reverse()),
       ])

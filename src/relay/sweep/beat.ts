@@ -1,0 +1,63 @@
+import { errorName } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
+import { PACKAGE_VERSION } from '../../base/version.ts'
+import { ALL_DEAD_SHARDS } from '../../table/row.ts'
+import { routesHash } from '../../table/stored-routes.ts'
+import type { RelayRun } from '../run.ts'
+import type { HeartbeatStore } from './dynamo-heartbeats.ts'
+
+/**
+ * Dead rows are counted every 15 minutes, because they change rarely. In ms, and half a minute less, because runs do
+ * not start exactly on time.
+ */
+const COUNT_DEAD_EVERY_MS = 14.5 * 60_000
+
+/**
+ * Writes the heartbeat, and counts dead rows if it is time. Returns their number if they were counted. If the heartbeat
+ * cannot be written, this is only logged, because its age will show the problem.
+ */
+export async function beat(
+  run: RelayRun,
+  store: HeartbeatStore,
+  region: string,
+  gauges: { pending: number; oldestPendingMs: number },
+): Promise<number | undefined> {
+  try {
+    const last = await run.ask((_, signal) => store.readHeartbeat(region, signal))
+    const at = run.clock.now()
+    const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run, store) : undefined
+    const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
+    const routes = given({ routesHash: await storeRoutes(run, store, last?.routesHash) })
+    const own = { keepSeconds: run.keepSeconds, packageVersion: PACKAGE_VERSION, ...routes }
+    await run.ask((_, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
+    return dead
+  } catch (error) {
+    run.logger.warn('heartbeat could not be written', { reason: errorName(error) })
+    return undefined
+  }
+}
+
+/** Writes the routes unless the last heartbeat names them. Returns their hash, or undefined if they are not stored. */
+async function storeRoutes(
+  { routes, ask, logger }: RelayRun,
+  store: HeartbeatStore,
+  stored: string | undefined,
+): Promise<string | undefined> {
+  const hash = routesHash(routes)
+  try {
+    if (hash !== stored) await ask((_, signal) => store.writeRoutes(routes, signal))
+    return hash
+  } catch (error) {
+    logger.warn('routes could not be stored, so the commands do not know them', { reason: errorName(error) })
+    return undefined
+  }
+}
+
+async function countDead(run: RelayRun, store: HeartbeatStore): Promise<number> {
+  const counts = await Promise.all(
+    ALL_DEAD_SHARDS.map((shard) => run.ask((_, signal) => store.countShard(shard, signal))),
+  )
+  const dead = counts.reduce((sum, count) => sum + count, 0)
+  run.telemetry.count('deadRowsTotal', dead)
+  return dead
+}

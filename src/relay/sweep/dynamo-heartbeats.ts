@@ -1,0 +1,34 @@
+import { type DynamoDBClient, GetItemCommand, QueryCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { type Heartbeat, heartbeatKey, heartbeatUpdate, readHeartbeat } from '../../table/heartbeat.ts'
+import { countQuery } from '../../table/queries.ts'
+import { itemKey } from '../../table/row.ts'
+import { type RouteOutline, routesUpdate } from '../../table/stored-routes.ts'
+
+/** The requests for the heartbeat, which only the sweeper makes. Each throws if it fails. */
+export type HeartbeatStore = {
+  /** Counts the rows in a shard of the index, up to about 1 MB of them. */
+  readonly countShard: (shard: string, signal: AbortSignal) => Promise<number>
+  readonly readHeartbeat: (region: string, signal: AbortSignal) => Promise<Heartbeat | undefined>
+  readonly writeHeartbeat: (region: string, beat: Heartbeat, signal: AbortSignal) => Promise<void>
+  /** Stores routes under their hash, which a heartbeat can then name. */
+  readonly writeRoutes: (routes: readonly RouteOutline[], signal: AbortSignal) => Promise<void>
+}
+
+export function createHeartbeatStore(client: DynamoDBClient, tableName: string): HeartbeatStore {
+  return {
+    countShard: async (shard, signal) => {
+      const { Count } = await client.send(new QueryCommand(countQuery(tableName, shard)), { abortSignal: signal })
+      return Count ?? 0
+    },
+    readHeartbeat: async (region, signal) => {
+      const command = new GetItemCommand({ TableName: tableName, Key: itemKey(heartbeatKey(region)) })
+      return readHeartbeat((await client.send(command, { abortSignal: signal })).Item)
+    },
+    writeHeartbeat: async (region, beat, signal) => {
+      await client.send(new UpdateItemCommand(heartbeatUpdate(tableName, region, beat)), { abortSignal: signal })
+    },
+    writeRoutes: async (routes, signal) => {
+      await client.send(new UpdateItemCommand(routesUpdate(tableName, routes)), { abortSignal: signal })
+    },
+  }
+}
