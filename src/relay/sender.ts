@@ -279,7 +279,9 @@ export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
       // The first timeout may only be a lost connection. Each later one delays the whole batch.
       const hangs = timedOut && silentRequests > 1 && lastAnswer < begun
       const isDown = silentRequests >= PAUSE_AFTER && silent.size >= PAUSE_AFTER
-      if (until > 0 || hangs || isDown) until = now() + PAUSE_MS
+      // A trial that hangs is part of the next pause. So the trials are 30 seconds apart, however the destination fails.
+      if (until > 0) until = Math.max(until, begun + PAUSE_MS)
+      else if (hangs || isDown) until = now() + PAUSE_MS
     },
   }
 }

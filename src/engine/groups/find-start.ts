@@ -13,10 +13,11 @@ import {
 } from './read-group.ts'
 
 /** How many earlier rows the relay searches for the start of the pending rows. After that, the sweeper handles the group. */
-const MOST_BELOW = 100
+const MOST_BELOW = { near: 100, far: 1000 }
 /**
- * While a destination is behind, the relay looks for its first missing row only at every 23rd number. So a busy group
- * soon recovers from a short failure, and a long outage costs few reads. It is a prime, because own numbers are often round.
+ * While a destination is behind, a search without `looksFar` looks for its first missing row only at every 23rd number. So a
+ * busy group soon recovers from a short failure, and a long outage costs few reads. It is a prime, because own numbers
+ * are often round.
  */
 const SEARCH_EVERY = 23
 
@@ -28,6 +29,7 @@ export type Search = GroupLimit & {
   readonly sequences: readonly number[]
   readonly bounded: boolean
   readonly onlyIfNear?: boolean
+  readonly looksFar?: boolean
 }
 
 /** `ahead`: earlier rows are pending, so only these destinations may get the rows. */
@@ -97,15 +99,16 @@ function countAhead(reading: OrderedReading | undefined): number {
 /** `best`: of the rows `seen`, the one after which most destinations can continue. */
 function isFarEnough(
   run: Run,
-  { bounded, sequences }: Search,
+  { bounded, sequences, looksFar }: Search,
   seen: number,
   best: OrderedReading | undefined,
 ): boolean {
-  if (bounded && seen >= MOST_BELOW) return true
+  if (bounded && seen >= MOST_BELOW[looksFar ? 'far' : 'near']) return true
   if (best === undefined) return false
   const behind = [...run.destinations].filter(([name]) => !best.ahead?.has(name))
   if (behind.length > 0 && behind.every(([, { paused }]) => paused())) return true
-  return bounded && seen >= PAGES_DOWNWARD[0] && !sequences.some((sequence) => sequence % SEARCH_EVERY === 0)
+  if (!bounded || looksFar) return false
+  return seen >= PAGES_DOWNWARD[0] && !sequences.some((sequence) => sequence % SEARCH_EVERY === 0)
 }
 
 /**

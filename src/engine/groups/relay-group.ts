@@ -24,6 +24,8 @@ type GroupWork = {
   readonly bounded: boolean
   /** Whether to stop if more than a few rows before these may be pending. */
   readonly onlyIfNear?: boolean
+  /** Whether to search far back for the first row that a destination misses, at every number. */
+  readonly looksFar?: boolean
   /** Whether to stop where another process is sending the group. */
   readonly givesWay?: boolean
 }

@@ -24,6 +24,8 @@ export type Hints = HintQueues & {
   readonly pausedUntil: Record<Hint['kind'], number>
   /** When the table last throttled a mark of this process, in ms. Receivers are slow then. */
   throttledAt?: number
+  /** By partition key: until when (ms) a receiver does not look far back in a group, because its last look was in vain. */
+  readonly nearUntil: Map<string, number>
 }
 
 const QUEUES = { handOver: true, wakeUp: true } satisfies Record<keyof HintQueues, true>
@@ -33,7 +35,7 @@ export function openHints(queues: HintQueues = {}): Hints {
   checkOptions('hints', queues, QUEUES)
   if (Object.values(queues).some((send) => typeof send !== 'function'))
     throw invalidSetting('hints', 'must be made by createSqsHints')
-  return { ...queues, pausedUntil: { 'hand-over': 0, 'wake-up': 0 } }
+  return { ...queues, pausedUntil: { 'hand-over': 0, 'wake-up': 0 }, nearUntil: new Map() }
 }
 
 /** The body of a message, as JSON. It names rows, and never contains their data. */

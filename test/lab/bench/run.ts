@@ -14,6 +14,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   memory: async () => (await import('./memory.ts')).measureMemory,
   cost: async () => (await import('./cost.ts')).measureCost,
   scenarios: async () => (await import('./simulated/scenarios.ts')).measureScenarios,
+  outage: async () => (await import('./simulated/outage.ts')).measureOutage,
   overload: async () => (await import('./simulated/overload.ts')).measureOverload,
   handlers: async () => (await import('./simulated/handlers.ts')).measureHandlers,
   listing: async () => (await import('./listing.ts')).measureListing,

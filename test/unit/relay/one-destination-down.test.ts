@@ -1,14 +1,16 @@
 import { describe, expect, it } from 'vitest'
+import type { HintQueues } from '../../../src/relay/index.ts'
 import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 
-function oneDown() {
+function oneDown(hints: HintQueues = {}) {
   const down = createFakeQueue('down', { now: () => world.clock.now() })
   const third = createFakeQueue('third', { now: () => world.clock.now() })
   const world: ReturnType<typeof createRelayWorld> = createRelayWorld({
+    hints,
     routes: (queue) => [
       { type: ['healthy', 'both', 'all'], to: queue },
       { type: ['down', 'both', 'all'], to: down },
@@ -113,5 +115,61 @@ describe('while one destination is down,', () => {
     for (const n of range(1, 30)) world.store.put(world.row(n, n === 30 ? 'healthy' : 'down', { redrives: 1 }))
     await world.sweepLater()
     expect(arrivals(world.queue, 'shop/g')).toEqual([...range(61, 120), 30])
+  })
+})
+
+describe('the receiver of a hand-over', () => {
+  function receiving() {
+    const sent: { body: string }[] = []
+    const world = oneDown({ handOver: async (message) => sent.push(message) })
+    const write = async (...numbers: number[]) => {
+      await world.relay(numbers.map((n) => world.row(n)))
+      await world.relayRecords(sent.splice(0))
+    }
+    const fallBehind = async (count: number) => {
+      for (let n = 1; n < count; n += 50) await write(...range(n, n + 49))
+      await world.clock.advance(60_000)
+    }
+    return { ...world, write, fallBehind }
+  }
+
+  it('sends all that a destination has missed with the first event after the outage, each once', async () => {
+    const world = receiving()
+    await world.fallBehind(300)
+    world.down.outage = undefined
+    await world.write(301)
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 301))
+    expect([world.down.accepted.length, world.queue.accepted.length]).toEqual([301, 301])
+  })
+
+  it('leaves more than 1,000 missed events to the sweeper', async () => {
+    const world = receiving()
+    await world.fallBehind(1050)
+    world.down.outage = undefined
+    await world.write(1051)
+    expect([world.down.accepted.length, world.queue.accepted.length]).toEqual([0, 1051])
+    expect(await world.sweepLater()).toMatchObject({ relayed: 1051 })
+  })
+
+  it('reads few rows for each event while the destination denies, and still catches up soon', async () => {
+    const world = receiving()
+    await world.fallBehind(300)
+    const before = world.reads()
+    for (const n of range(301, 450)) await world.clock.advance(100).then(() => world.write(n))
+    // With a look back for each event, it would be about 400.
+    expect((world.reads() - before) / 150).toBeLessThan(22)
+    world.down.outage = undefined
+    await world.clock.advance(25_000)
+    await world.write(451)
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 451))
+  })
+
+  it('does not look back for a destination that is paused', async () => {
+    const world = receiving()
+    await world.fallBehind(300)
+    await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))
+    const before = world.reads()
+    await world.write(301)
+    expect(world.reads() - before).toBeLessThan(14)
   })
 })

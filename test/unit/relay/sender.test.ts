@@ -147,6 +147,24 @@ describe('createSender', () => {
     expect(pause.paused()).toBe(false)
   })
 
+  it('tries a destination that hangs 30 seconds after the last trial began', () => {
+    let now = 0
+    const pause = createPause({ now: () => now })
+    const hang = (from: number) => {
+      now = from + 5000
+      pause.note({ ids: ['a'], outcomes: [{ status: 'failed', reason: 'TimeoutError' }], begun: from })
+    }
+    const pausedAt = (...times: number[]) =>
+      times.map((time) => {
+        now = time
+        return pause.paused()
+      })
+    for (const from of [1, 5000, 5000]) hang(from)
+    expect(pausedAt(39_999, 40_000)).toEqual([true, false])
+    hang(40_000)
+    expect(pausedAt(69_999, 70_000)).toEqual([true, false])
+  })
+
   it('does not pause for one message that keeps failing', async () => {
     const { queue, sendAll, sender } = setUp()
     queue.fails = ({ deduplicationId }) => (deduplicationId === 'dbad' ? 'SomethingNew' : undefined)

@@ -30,10 +30,10 @@ type Sent = {
   readonly isNew: boolean
 }
 
-/** DynamoDB and SQS in virtual time. Every run gives the same figures. */
-export function createCloud(wiring: Wiring, throttling?: Throttling) {
+/** DynamoDB and SQS in virtual time. Every run with the same seed gives the same figures. */
+export function createCloud(wiring: Wiring, throttling?: Throttling, seed = 'bench') {
   const scheduler = createScheduler(START)
-  const random = randomFor('bench')
+  const random = randomFor(seed)
   const ignore = (): void => {}
   const { clock } = createProcess({
     scheduler,

@@ -3,24 +3,15 @@ import type { Figure, Part } from '../figure.ts'
 import type { Throttling } from './dynamo.ts'
 import { p99, quantile } from './speed.ts'
 import { type Setup, type System, simulate } from './system.ts'
-import { consumerQueues, readWiring, withConsumers } from './wiring.ts'
+import { consumerQueues, readWiring } from './wiring.ts'
 
 /** One stream shard, functions that need CPU time, and mappings that have to grow. */
-const LOADED = { shards: 1, requestCpuMs: 0.5, cpuMs: 0.04, scaling: true }
+export const LOADED = { shards: 1, requestCpuMs: 0.5, cpuMs: 0.04, scaling: true }
 const THROTTLINGS: readonly Throttling[] = ['even', 'strict']
 
-/** Bad days of relay and sweeper, in virtual time. A case throws if an event is missing or out of order. */
+/** Relay and sweeper on a throttled table, in virtual time. A case throws if an event is missing or out of order. */
 export const measureOverload: Part = async (say) => {
-  say('a destination hangs for 15 seconds')
-  const reserved = withConsumers(readWiring({ reservedConcurrency: 10 }), 2)
-  const figures: Figure[] = [
-    {
-      key: 'outageRecoverySeconds',
-      label: 'a destination hangs for 15 s, reservedConcurrency 10: seconds to recover',
-      value: await outage({ ...LOADED, wiring: reserved }),
-      bound: { atMost: 60 },
-    },
-  ]
+  const figures: Figure[] = []
   const wiring = readWiring()
   for (const throttling of THROTTLINGS) {
     say(`a throttled table, ${throttling}`)
@@ -63,22 +54,6 @@ async function importInto({ writer }: System, groups: number, count: number): Pr
   await Promise.all(Array.from({ length: groups }, fill))
 }
 
-/** Seconds from the end of the outage until the last event arrived that took more than two seconds. */
-function outage(setup: Setup): Promise<number> {
-  return simulate(setup, async (system) => {
-    const { hanging, scheduler } = system
-    const [down = ''] = consumerQueues(setup.wiring)
-    const end = scheduler.now() + 15_000
-    hanging.add(down)
-    scheduler.at(end, () => hanging.clear())
-    system.start('relay', 'sweeper')
-    await traffic(system, 'customer', { rate: 60, seconds: 120, groups: 50 })
-    const [arrivals = []] = await allSent(system)
-    const late = arrivals.filter(({ waitMs }) => waitMs > 2000)
-    return (late.reduce((last, { at }) => Math.max(last, at), end) - end) / 1000
-  })
-}
-
 /** `write` writes `count` events beyond the limit of the table. Five other events a second go to 20 other groups. */
 function throttled(setup: Setup, count: number, write: (system: System) => Promise<void>) {
   return simulate(setup, async (system) => {
@@ -98,7 +73,7 @@ function throttled(setup: Setup, count: number, write: (system: System) => Promi
 type Arrival = { readonly group: string | undefined; readonly at: number; readonly waitMs: number }
 
 /** Waits until every row is marked. Returns for each consumer when each event first reached its queue. */
-async function allSent({ tables, clock, events, sent, wiring }: System): Promise<Arrival[][]> {
+export async function allSent({ tables, clock, events, sent, wiring }: System): Promise<Arrival[][]> {
   const rows = tables.table(tables.outboxTable)
   while (rows.items().some(({ shard }) => shard?.S?.startsWith('p#'))) await clock.sleep(5000)
   return consumerQueues(wiring).map((name) => {

@@ -10,6 +10,8 @@ export type Setup = LambdaOptions &
   ConsumerSetup & {
     readonly wiring: Wiring
     readonly peer?: boolean
+    /** Decides the round trips, and the random numbers of the package. */
+    readonly seed?: string
     /** Of the stream. Default: 4, like a new on-demand table. */
     readonly shards?: number
     /** Default: the table takes every write. */
@@ -40,7 +42,7 @@ export async function simulate<Result>(setup: Setup, scenario: (system: System) 
 
 function createSystem(setup: Setup) {
   const { wiring, peer = false, shards = 4, handlers = 1, throttling, handlerMs } = setup
-  const cloud = createCloud(wiring, throttling)
+  const cloud = createCloud(wiring, throttling, setup.seed)
   const { scheduler, clock } = cloud
   const events: Times[] = []
   const runs = new Set<string>()
