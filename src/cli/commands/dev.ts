@@ -7,7 +7,11 @@ import { explainError } from '../explain-error.ts'
 import { type Io, usageError } from '../io.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
-type DevFlags = ServeFlags & { readonly table?: readonly string[]; readonly index?: readonly string[] }
+type DevFlags = ServeFlags & {
+  readonly table?: readonly string[]
+  readonly index?: readonly string[]
+  readonly localIndex?: readonly string[]
+}
 
 export function devCommand(io: Io): Command {
   const about = {
@@ -38,6 +42,7 @@ export function devCommand(io: Io): Command {
     .argument('[command...]', 'after --: the command that starts your app, with the same environment')
     .option('--table <name=key...>', 'a table of your app: orders=orderId, or prices=item,version:N for a number')
     .option('--index <table/name=key...>', 'a global secondary index: orders/byCustomer=customerId')
+    .option('--local-index <table/name=key...>', 'a local secondary index, with its sort key: orders/byTotal=total:N')
   return addServeOptions(dev)
 }
 
@@ -59,7 +64,7 @@ export function splitArguments(
   return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }
 }
 
-function parseTables({ table = [], index = [] }: DevFlags): AppTables {
+function parseTables({ table = [], index = [], localIndex = [] }: DevFlags): AppTables {
   const tables = new Map<string, AppTable>()
   for (const text of table) {
     const [, name = '', keys = ''] = /^([\w.-]{3,255})=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
@@ -69,14 +74,14 @@ function parseTables({ table = [], index = [] }: DevFlags): AppTables {
       )
     tables.set(name, { keys: keys.split(',') })
   }
-  for (const text of index) {
+  const addIndex = (text: string, kind: 'indexes' | 'localIndexes', rule: string): void => {
     const [, owner = '', name = '', keys = ''] = /^([\w.-]+)\/([\w.-]{3,255})=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
     const known = tables.get(owner)
-    if (known === undefined)
-      throw usageError(
-        '--index must be table/name=partitionKey, or table/name=partitionKey,sortKey, for a table of --table.',
-      )
-    tables.set(owner, { ...known, indexes: { ...known.indexes, [name]: keys.split(',') } })
+    if (known === undefined) throw usageError(`${rule}, for a table of --table.`)
+    tables.set(owner, { ...known, [kind]: { ...known[kind], [name]: keys.split(',') } })
   }
+  for (const text of index)
+    addIndex(text, 'indexes', '--index must be table/name=partitionKey, or table/name=partitionKey,sortKey')
+  for (const text of localIndex) addIndex(text, 'localIndexes', '--local-index must be table/name=sortKey')
   return Object.fromEntries(tables)
 }

@@ -10,10 +10,11 @@ import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
 import { runnerOf } from '../../testing/lambda/connect-sources.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
 import { loaderOf } from '../../testing/lambda/loader.ts'
-import { processFunction } from '../../testing/lambda/process-function.ts'
+import { createProcessFunction } from '../../testing/lambda/process-function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { TypeRouter } from '../../testing/type-router.ts'
 import type { DevFile } from '../views/api.ts'
+import { AT_ONCE, isolateSuspects, PER_PROCESS } from './dev-function.ts'
 import { withHint } from './hints.ts'
 import { createJournal, type Journal } from './journal.ts'
 import { reloadingRunner } from './reloading-runner.ts'
@@ -36,13 +37,15 @@ type Entry = {
   readonly ledgerTable: string
   /** Whether another file has a consumer of this name. */
   readonly isTaken: (name: string) => boolean
+  /** Gets the path of each file that its code loads. */
+  readonly onLoad: (file: string) => void
 }
 
 /** Gives one module a queue, and runs its handler in child processes. */
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
-  { file, name, ledgerTable, isTaken }: Entry,
+  { file, name, ledgerTable, isTaken, onLoad }: Entry,
   print: (text: string) => void,
 ): Promise<DevConsumer> {
   const queue = await aws.createQueue(name, { deadLetter: true })
@@ -51,12 +54,17 @@ export async function startDevConsumer(
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
   const journal = createJournal(ledger, print)
   const nodeArgs = loaderOf(file)
-  const code = processFunction({ module: resolve(file), env, nodeArgs, onOutput: journal.addOutput })
-  const runner = reloadingRunner(() => runnerOf<SqsEvent>(code, aws))
-  const observed = { ...runner, prepare: async () => journal.observe(await runner.prepare()) }
+  const options = { module: resolve(file), env, nodeArgs, onOutput: journal.addOutput }
+  const code = createProcessFunction(options, { perProcess: PER_PROCESS, onLoad })
+  const reloading = () => reloadingRunner(() => runnerOf<SqsEvent>(code, aws))
+  const [runner, alone] = [reloading(), reloading()]
+  const observe = (one: Runner<SqsEvent>): Runner<SqsEvent> => ({
+    ...one,
+    prepare: async () => journal.observe(await one.prepare()),
+  })
+  const observed = isolateSuspects(observe(runner), observe(alone))
   const consumer = { ...code, createRunner: <Event>() => observed as Runner<Event> }
-  // With one event in each invocation, all output belongs to that event.
-  aws.startConsumer({ queue, consumer, mapping: { name, batchSize: 1 } })
+  aws.startConsumer({ queue, consumer, mapping: { name, batchSize: 1, maxConcurrency: AT_ONCE } })
   const setTakes = router.add(createSqsPublisher({ client: aws.sqs, queueUrl: queue.url }))
 
   const retry = async (id: string): Promise<void> => {
@@ -72,6 +80,7 @@ export async function startDevConsumer(
   const load = async (): Promise<void> => {
     const own = ++loads
     runner.reload()
+    alone.reload()
     try {
       const takes = await askConsumer(runner, aws.clock)
       if (own !== loads) return

@@ -39,9 +39,14 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   const print = (text: string): void => {
     if (ending.length > 0) options.print(text)
   }
+  const consumers: DevConsumer[] = []
+  /** The kit knows a function by the name of its queue. */
+  const shownName = (name: string): string =>
+    consumers.find((_, n) => nameOf(files[n] ?? '', files) === name)?.resources.name ?? name
   const aws = await startLocalAws({
     tables,
-    onFunctionError: (name, error) => print(`${name}: ${withHint(String((error as Error)?.message ?? error))}\n`),
+    onFunctionError: (name, error) =>
+      print(`${shownName(name)}: ${withHint(String((error as Error)?.message ?? error))}\n`),
   })
   ending.push(() => aws.stop())
   const stop = async (): Promise<void> => {
@@ -49,7 +54,12 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   }
   try {
     const router = createTypeRouter((notice) => print(`${notice}\n`))
-    const consumers: DevConsumer[] = []
+    const load = (): Promise<unknown> => Promise.all(consumers.map((consumer) => consumer.load()))
+    const watcher = watchSources(process.cwd(), aws.clock, () => {
+      void load()
+      print('dev: the code has changed. New attempts run the new code.\n')
+    })
+    ending.push(watcher.stop)
     for (const [n, file] of files.entries()) {
       // Each consumer has its own ledger, as in a deployment.
       const ledgerTable = n === 0 ? aws.ledgerTable : `${aws.ledgerTable}-${n + 1}`
@@ -59,16 +69,15 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
           (other, at) => at !== n && other.describe().outline?.name === name && other.resources.name === name,
         )
       consumers.push(
-        await startDevConsumer(aws, router, { file, name: nameOf(file, files), ledgerTable, isTaken }, print),
+        await startDevConsumer(
+          aws,
+          router,
+          { file, name: nameOf(file, files), ledgerTable, isTaken, onLoad: watcher.add },
+          print,
+        ),
       )
     }
-    const load = (): Promise<unknown> => Promise.all(consumers.map((consumer) => consumer.load()))
-    const reload = (): void => {
-      void load()
-      print('dev: the code has changed. New attempts run the new code.\n')
-    }
     const loaded = load()
-    ending.push(watchSources(process.cwd(), aws.clock, reload))
     const routes = router.routes()
     await aws.startRelay({ routes, logger: QUIET })
     aws.startSweeper({ routes, logger: QUIET })

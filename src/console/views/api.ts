@@ -129,16 +129,16 @@ export type MapConsumer = {
 
 export type SystemMap = MaybeUnchecked & {
   /**
-   * The sources that the routes name. An empty `name` stands for any source, and empty `types` for all. In `dev`: the
+   * The sources that the routes name. An empty `name` stands for any source, and empty `types` for all. Also the
    * sources whose events no known handler has written.
    */
   readonly sources: readonly { readonly name: string; readonly types: readonly string[] }[]
   readonly consumers: readonly MapConsumer[]
-  /** Events go from this source or handler to that handler. Only `dev` knows the links between handlers. */
+  /** Events go from this source or handler to that handler. */
   readonly links: readonly { readonly kind: 'source' | 'handler'; readonly from: string; readonly to: string }[]
   /** Destinations that are not the queue of a known consumer, with their routes. */
   readonly others: readonly { readonly name: string; readonly detail: string }[]
-  /** @deprecated Always false: the map does not come from a sample. */
+  /** Some ledger rows were not read, so `writes` and the links between handlers may lack something. */
   readonly sampled: boolean
 }
 

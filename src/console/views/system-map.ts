@@ -2,14 +2,20 @@ import { errorName } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
 import { type ConsumerOutline, handlerNames } from '../../deployment/declaration.ts'
 import { readRelaySettings } from '../../deployment/settings.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import type { Deployment } from '../../ops/doctor/deployment.ts'
-import type { CheckedSystem } from '../../ops/system.ts'
+import { scanLedger } from '../../ops/store/open-lists.ts'
+import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import type { Unchecked } from '../../ops/unchecked.ts'
+import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
+import { consumerPart } from '../../ops/wiring/handler-names.ts'
 import { findUnrouted } from '../../ops/wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../../ops/wiring/wiring.ts'
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { MapConsumer, MapHandler, SystemMap } from './api.ts'
+import { distinct, handlersSeen, linksOf, withWrites } from './ways-taken.ts'
 
 type ReadDeployment = (() => Promise<Deployment>) | undefined
 type Destination = RouteOutline['to'][number]
@@ -17,36 +23,73 @@ type Destination = RouteOutline['to'][number]
 /** The source of a route that takes all. No real source has this name. */
 const ANY_SOURCE = ''
 
-/** The map of a deployed system: its routes, and the handlers that are declared or have stored a manifest. It scans nothing. */
+/**
+ * The map of a deployed system: its routes, and the handlers that are declared or have stored a manifest. A sample of
+ * each ledger adds what handlers write, and the handlers of versions without a manifest.
+ */
 export async function readMap(system: CheckedSystem, deployment: ReadDeployment): Promise<SystemMap> {
   const unchecked: Unchecked = new Set()
-  const stored = await readWiring(system, unchecked)
+  const [stored, { rows, sampled }] = await Promise.all([
+    readWiring(system, unchecked),
+    sampleLedgers(system, unchecked),
+  ])
   const wiring = { ...stored, routes: stored.routes ?? (await readRelayRoutes(deployment, unchecked)) }
   const { routes = [] } = wiring
   const unrouted = findUnrouted(wiring)
+  const rowsOf = Map.groupBy(rows, (row) => ownerOf(wiring, row))
   const wired = wiring.consumers.map((consumer) => {
     const ways = routes.filter(({ to }) => to.some((one) => isQueueOf(consumer, one)))
     const { types: lacking = [] } = unrouted.find((one) => one.consumer === consumer.name) ?? {}
-    const handlers = handlersOf(consumer).map((handler) => {
+    const handlers = handlersOf(consumer, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
       const types = handler.takes.filter((type) => lacking.includes(type))
       return types.length === 0 ? handler : { ...handler, unrouted: types }
     })
-    const note = given({ note: noteOn(consumer, wiring.routes !== undefined && ways.length === 0) })
+    const note = given({ note: noteOn(consumer, handlers, wiring.routes !== undefined && ways.length === 0) })
     const shown: MapConsumer = { name: consumer.name, detail: describeRoutes(ways), handlers, ...note }
     return { shown, links: handlers.flatMap((handler) => linksTo(handler, ways, consumer)) }
   })
   const foreign = routes.flatMap(({ to }) => to).filter((to) => !wiring.consumers.some((one) => isQueueOf(one, to)))
+  const consumers = [...wired.map(({ shown }) => shown), ...workersOf(wiring, rowsOf.get(undefined) ?? [])].map(
+    (one) => ({ ...one, handlers: one.handlers.map((handler) => withWrites(rows, handler)) }),
+  )
+  const names = new Set(consumers.flatMap(({ handlers }) => handlers.map(({ name }) => name)))
+  const taken = linksOf(rows.filter(({ name }) => names.has(name)))
+  const routed = sourcesOf(routes)
+  const further = taken.sources.filter(({ name }) => !routed.some((one) => one.name === name))
   return {
-    sources: sourcesOf(routes),
-    consumers: [...wired.map(({ shown }) => shown), ...workersOf(wiring)],
-    links: distinct(wired.flatMap(({ links }) => links)),
+    sources: [...routed, ...further].sort((a, b) => a.name.localeCompare(b.name)),
+    consumers,
+    links: distinct([...wired.flatMap(({ links }) => links), ...taken.links]),
     others: distinct(foreign.map(({ name }) => name)).map((name) => ({
       name,
       detail: describeRoutes(routes.filter(({ to }) => to.some((one) => one.name === name))),
     })),
-    sampled: false,
+    sampled,
     unchecked: [...unchecked],
   }
+}
+
+type SampledRow = LedgerRow & { readonly ledger: LedgerTable }
+
+/** Reads the first 1 MB of each ledger, so its cost does not grow with the table. `sampled`: some rows were not read. */
+async function sampleLedgers(
+  system: CheckedSystem,
+  unchecked: Unchecked,
+): Promise<{ readonly rows: readonly SampledRow[]; readonly sampled: boolean }> {
+  const rows: SampledRow[] = []
+  const read = (ledger: LedgerTable): Promise<boolean> =>
+    scanLedger(ledger, (row) => rows.push({ ...row, ledger })).catch((error: unknown) => {
+      unchecked.add(`what the handlers in table ${ledger.tableName} write (${errorName(error)})`)
+      return false
+    })
+  const whole = await Promise.all(ledgers(system).map(read))
+  return { rows, sampled: whole.includes(false) }
+}
+
+/** Undefined for a row of a worker, or of a consumer that the system does not name. */
+function ownerOf({ consumers, others }: Wiring, row: SampledRow): WiredConsumer | undefined {
+  if (others.some(({ name }) => name === consumerPart(row.name))) return undefined
+  return matchConsumer(consumers, row).consumers[0]
 }
 
 /** An older sweeper stores no routes, but the relay has them in its settings. */
@@ -79,21 +122,28 @@ export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
   })
 }
 
-/** The deployment decides which handlers there are. Only a manifest has their types. */
-function handlersOf({ current, manifests = [], handlers: declared }: WiredConsumer): readonly MapHandler[] {
-  if (declared === undefined) return current === undefined ? [] : handlersIn(current)
-  const known = [current ?? [], manifests].flat().flatMap(handlersIn)
+/** The deployment decides which handlers there are, or else the manifest, or else the rows. */
+function handlersOf(consumer: WiredConsumer, seen: readonly MapHandler[]): readonly MapHandler[] {
+  const { current, manifests = [], handlers: declared } = consumer
+  if (declared === undefined) return current === undefined ? seen : handlersIn(current)
+  const known = [...[current ?? [], manifests].flat().flatMap(handlersIn), ...seen]
   return distinct(declared).map((name) => known.find((one) => one.name === name) ?? { name, takes: [], writes: [] })
 }
 
-function noteOn({ manifests, current, handlers }: WiredConsumer, hasNoRoute: boolean): string | undefined {
+function noteOn(
+  { manifests, current, handlers }: WiredConsumer,
+  shown: readonly MapHandler[],
+  hasNoRoute: boolean,
+): string | undefined {
   const unknown = handlers === undefined ? 'Its handlers are not known' : 'The types of its handlers are not known'
   const why =
     manifests === undefined
       ? 'you may not read its ledger'
       : 'it has had no event yet, or runs an older version of this package'
+  const isOpen = current === undefined && (shown.length === 0 || shown.some(({ takes }) => takes.length === 0))
+  const isSample = current === undefined && handlers === undefined && shown.length > 0
   const notes = [
-    current === undefined && `${unknown}: ${why}.`,
+    isSample ? 'These are the handlers in a sample of its ledger. It may have more.' : isOpen && `${unknown}: ${why}.`,
     hasNoRoute && 'No route leads straight to its queue. Its events may come through a bus, or from another outbox.',
   ]
   return notes.filter(Boolean).join(' ') || undefined
@@ -121,21 +171,20 @@ function sourcesOf(routes: readonly RouteOutline[]): SystemMap['sources'] {
   ).sort((a, b) => a.name.localeCompare(b.name))
 }
 
-/** A worker is in no list of consumers, but it stores a manifest without a queue. */
-function workersOf({ others }: Wiring): readonly MapConsumer[] {
+/** A worker is in no list of consumers, but it stores a manifest without a queue. An older one has only its rows. */
+function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly MapConsumer[] {
   const newestFirst = others.filter(({ queueUrl }) => queueUrl === undefined).sort((a, b) => b.lastSeen - a.lastSeen)
-  return newestFirst
+  const known = newestFirst
     .filter((manifest) => newestFirst.find(({ name }) => name === manifest.name) === manifest)
     .map((manifest) => ({ name: manifest.name, detail: 'a worker', handlers: handlersIn(manifest) }))
-    .sort((a, b) => a.name.localeCompare(b.name))
+  const older = [...Map.groupBy(rows, ({ name }) => consumerPart(name))]
+    .filter(([name]) => !others.some((one) => one.name === name))
+    .map(([name, own]) => ({ name, detail: '', handlers: handlersSeen(own) }))
+  return [...known, ...older].sort((a, b) => a.name.localeCompare(b.name))
 }
 
 function describeRoutes(routes: readonly RouteOutline[]): string {
   const describe = ({ source = ['any source'], type = ['all types'] }: RouteOutline): string =>
     `${type.join(', ')} from ${source.join(', ')}`
   return distinct(routes.map(describe)).join('; ')
-}
-
-export function distinct<Value>(values: readonly Value[]): Value[] {
-  return [...new Map(values.map((value) => [JSON.stringify(value), value])).values()]
 }

@@ -3,10 +3,10 @@ import { pathToFileURL } from 'node:url'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { invalidSetting, isText } from '../../base/options.ts'
-import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
-import { REPORT, type Report } from '../../handler/local-report.ts'
+import type { Report } from '../../handler/local-report.ts'
 import type { TimeScale } from '../clocks.ts'
 import type { Invocation, Runner } from './function.ts'
+import { processRunner } from './process-runner.ts'
 
 export type ProcessFunctionOptions = {
   /** The path or `file:` URL of the module that exports the handler. */
@@ -38,10 +38,24 @@ export type ProcessFunction = {
   readonly running: () => readonly number[]
 }
 
+/** What `dev` needs beyond Lambda. */
+type DevSettings = {
+  /** How many invocations share a process. */
+  readonly perProcess: number
+  /** Gets the path of each file that a process loads, except those in `node_modules`. */
+  readonly onLoad: (file: string) => void
+}
+
 type Sandbox = {
   readonly child: ChildProcess
   /** The latest request. It stays after the response, because some output comes later. */
   requestId?: string
+  /** How many invocations it runs, or is about to run. */
+  taken: number
+  /** Resolves when the process has tried to import the module. If that failed, the first invocation reports the error. */
+  readonly loaded: Promise<void>
+  /** Who waits for an answer, by the id of the request. */
+  readonly waiting: Map<string, (answer: Answer) => void>
   /** Resolves with the reason when the process has ended. */
   readonly gone: Promise<string>
 }
@@ -55,38 +69,43 @@ export function processFunction(options: ProcessFunctionOptions): ProcessFunctio
   checkOptionsLeniently('processFunction', options, OPTIONS)
   if (!isText(options.module) && !(options.module instanceof URL))
     throw invalidSetting('module', 'must be a path or a URL')
-  const busy = new Set<Sandbox>()
+  return createProcessFunction(options)
+}
+
+export function createProcessFunction(options: ProcessFunctionOptions, dev?: DevSettings): ProcessFunction {
+  const all = new Set<Sandbox>()
+  const busy = (): ChildProcess[] => [...all].flatMap(({ child, waiting }) => (waiting.size > 0 ? child : []))
 
   const createRunner = <Event>(scale: TimeScale, sourceEnv: Readonly<Record<string, string>>): Runner<Event> => {
-    const idle: Sandbox[] = []
     const alive = new Set<Sandbox>()
 
+    const start = (): Sandbox => {
+      const sandbox = startSandbox(options, { ...sourceEnv, ...options.env }, dev)
+      for (const set of [all, alive]) {
+        set.add(sandbox)
+        void sandbox.gone.then(() => set.delete(sandbox))
+      }
+      return sandbox
+    }
+
     const take = async (): Promise<Sandbox> => {
-      const warm = idle.pop()
-      if (warm !== undefined) return warm
-      const sandbox = startSandbox(options, { ...sourceEnv, ...options.env })
-      alive.add(sandbox)
-      void sandbox.gone.then(() => {
-        alive.delete(sandbox)
-        const at = idle.indexOf(sandbox)
-        if (at >= 0) idle.splice(at, 1)
-      })
-      await Promise.race([loaded(sandbox), diedEarly(sandbox)])
+      const hasRoom = ({ child, taken }: Sandbox): boolean => !child.killed && taken < (dev?.perProcess ?? 1)
+      const sandbox = [...alive].find(hasRoom) ?? start()
+      sandbox.taken += 1
+      await Promise.race([sandbox.loaded, diedEarly(sandbox)])
       return sandbox
     }
 
     const runIn = async <Event>(sandbox: Sandbox, invocation: Invocation<Event>): Promise<unknown> => {
-      busy.add(sandbox)
       sandbox.requestId = invocation.requestId
       const kill = (): boolean => sandbox.child.kill('SIGKILL')
       invocation.ended.addEventListener('abort', kill, { once: true })
       try {
-        const answer = await invokeIn(sandbox, invocation, scale)
-        idle.push(sandbox)
-        return answer
+        return await invokeIn(sandbox, invocation, scale)
       } finally {
         invocation.ended.removeEventListener('abort', kill)
-        busy.delete(sandbox)
+        sandbox.waiting.delete(invocation.requestId)
+        sandbox.taken -= 1
       }
     }
 
@@ -105,18 +124,22 @@ export function processFunction(options: ProcessFunctionOptions): ProcessFunctio
 
   return {
     createRunner,
-    kill: () => [...busy].filter(({ child }) => child.kill('SIGKILL')).length,
-    running: () => [...busy].flatMap(({ child }) => (child.pid === undefined ? [] : [child.pid])),
+    kill: () => busy().filter((child) => child.kill('SIGKILL')).length,
+    running: () => busy().flatMap(({ pid }) => pid ?? []),
   }
 }
 
-function startSandbox(options: ProcessFunctionOptions, env: Readonly<Record<string, string>>): Sandbox {
+function startSandbox(
+  options: ProcessFunctionOptions,
+  env: Readonly<Record<string, string>>,
+  dev: DevSettings | undefined,
+): Sandbox {
   const { module, export: name = 'handler', nodeArgs = [], onOutput } = options
   const output = onOutput === undefined ? 'inherit' : 'pipe'
   const url = typeof module === 'string' && !module.startsWith('file:') ? pathToFileURL(module) : module
   const child = spawn(
     process.execPath,
-    [...nodeArgs, '--input-type=commonjs', '-e', PROCESS_RUNNER, String(url), name],
+    [...nodeArgs, '--input-type=commonjs', '-e', processRunner(dev !== undefined), String(url), name],
     {
       env: { ...process.env, AWS_LAMBDA_INITIALIZATION_TYPE: 'on-demand', ...env },
       stdio: ['ignore', output, output, 'ipc'],
@@ -126,7 +149,14 @@ function startSandbox(options: ProcessFunctionOptions, env: Readonly<Record<stri
     child.once('exit', (code, signal) => resolve(signal ?? `exit code ${code}`))
     child.once('error', (error) => resolve(error.message))
   })
-  const sandbox: Sandbox = { child, gone }
+  const { promise: loaded, resolve: ready } = Promise.withResolvers<void>()
+  const sandbox: Sandbox = { child, gone, loaded, taken: 0, waiting: new Map() }
+  child.on('message', (message: Message) => {
+    if (message.ready) ready()
+    else if (message.file !== undefined) dev?.onLoad(message.file)
+    else if (message.output !== undefined) onOutput?.(message.output, message.requestId)
+    else sandbox.waiting.get(message.requestId ?? '')?.(message)
+  })
   for (const stream of [child.stdout, child.stderr])
     stream?.setEncoding('utf8').on('data', (text: string) => onOutput?.(text, sandbox.requestId))
   return sandbox
@@ -138,29 +168,24 @@ type Answer = {
   readonly error?: { readonly name: string; readonly message: string }
 }
 
-/** A process runs one invocation at a time, so the next message is its answer. */
-async function invokeIn<Event>(
-  { child, gone }: Sandbox,
-  invocation: Invocation<Event>,
-  scale: TimeScale,
-): Promise<unknown> {
+/** What a child process sends. */
+type Message = Answer & {
+  readonly ready?: true
+  readonly file?: string
+  readonly output?: string
+  readonly requestId?: string
+}
+
+async function invokeIn<Event>(sandbox: Sandbox, invocation: Invocation<Event>, scale: TimeScale): Promise<unknown> {
   const { event, functionName, requestId, deadline, report } = invocation
-  const answered = new Promise<Answer>((resolve) => {
-    child.once('message', (message) => resolve(message as Answer))
-  })
-  const died = diedEarly({ child, gone })
+  const { child, waiting } = sandbox
+  const answered = new Promise<Answer>((resolve) => waiting.set(requestId, resolve))
+  const died = diedEarly(sandbox)
   child.send({ event, functionName, requestId, deadline, scale, reporting: report !== undefined }, () => {})
   const { response, error, reports = [] } = await Promise.race([answered, died])
   for (const said of reports) report?.(said)
   if (error !== undefined) throw Object.assign(new Error(error.message), { name: error.name })
   return response
-}
-
-/** Resolves when the process has tried to import the module. If that failed, the first invocation reports the error. */
-function loaded({ child }: Sandbox): Promise<void> {
-  return new Promise((resolve) => {
-    child.once('message', () => resolve())
-  })
 }
 
 async function diedEarly({ gone }: Sandbox): Promise<never> {
@@ -169,47 +194,3 @@ async function diedEarly({ gone }: Sandbox): Promise<never> {
     details: { reason },
   })
 }
-
-/**
- * The code of a child process. It is text for `node -e`, because a bundle has no other files. The process ends when its
- * parent ends.
- */
-const PROCESS_RUNNER = `
-const [url, name] = process.argv.slice(1)
-process.on('disconnect', () => process.exit(1))
-process.on('uncaughtExceptionMonitor', () => console.error('Nothing has caught this error. Is an await missing in your handler?'))
-const imported = import(url)
-// Prints the stack, like Lambda's log.
-imported.catch(console.error)
-const loaded = imported.then((module) => {
-  const handler = module[name] ?? module.default?.[name]
-  if (typeof handler !== 'function')
-    throw new TypeError('The module does not export a function ' + name + ', such as: export const ' + name + ' = createConsumer({ … })')
-  if (process.env.${DEV_VARIABLE} && !globalThis[Symbol.for('${CONSUMER_MARK}')])
-    throw new TypeError('This file creates no consumer, so its handler is not called. Name the file that calls createConsumer, and put the command that starts your app after it: npx dynamodb-outbox dev ship-order.ts -- npm start')
-  return handler
-})
-const asJson = (_, value) => {
-  if (value instanceof Set) return [...value]
-  if (value instanceof Map) return Object.fromEntries(value)
-  return typeof value === 'bigint' ? String(value) : value
-}
-const ready = () => process.send({ ready: true })
-loaded.then(ready, ready)
-process.on('message', async ({ event, functionName, requestId, deadline, scale, reporting }) => {
-  const now = () => scale.origin + (Date.now() - scale.origin) * scale.speed
-  const context = {
-    functionName,
-    awsRequestId: requestId,
-    getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - now())),
-  }
-  const reports = []
-  if (reporting) context[Symbol.for('${REPORT}')] = (report) => reports.push(JSON.parse(JSON.stringify(report, asJson)))
-  try {
-    const handler = await loaded
-    process.send({ response: await handler(event, context), reports })
-  } catch (error) {
-    process.send({ error: { name: error?.name ?? 'Error', message: String(error?.message ?? error) } })
-  }
-})
-`

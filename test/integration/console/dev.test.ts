@@ -65,7 +65,7 @@ it.each([
 
 it('does not load changed code after the end', async () => {
   const clock = createManualClock()
-  const stop = watchSources(folder, clock, () => {})
+  const { stop } = watchSources(folder, clock, () => {})
   await waitFor(() => clock.sleepers() > 0 || writeFileSync(entry, ''))
   await stop()
   expect(clock.sleepers()).toBe(0)
@@ -73,7 +73,7 @@ it('does not load changed code after the end', async () => {
 
 it.each([
   ['src/base/pool.ts src/base/pages.ts', ['src/base/pool.ts', 'src/base/pages.ts'], []],
-  ['src/base/pool.ts ./src/pool.ts', ['./src/pool.ts'], []],
+  ['src/base/pool.ts ./src/base/pool.ts', ['./src/base/pool.ts'], []],
   ['src/base/pool.ts -- src/base/pages.ts', ['src/base/pool.ts'], ['src/base/pages.ts']],
   ['src/base/pool.ts src/base/pages.ts node app.js', ['src/base/pool.ts', 'src/base/pages.ts'], ['node', 'app.js']],
   ['src/base/pool.ts -- npm start -- x.ts', ['src/base/pool.ts'], ['npm', 'start', '--', 'x.ts']],

@@ -26,7 +26,7 @@ async function openShop() {
 const arrows = ({ links }: Awaited<ReturnType<typeof readMap>>): readonly string[] =>
   links.map(({ from, to }) => `${from} > ${to}`).sort()
 
-it('the map shows the declared wiring and a forgotten route, without a scan', async () => {
+it('the map shows the declared wiring and a forgotten route, and what handlers write', async () => {
   const world = await openShop()
   const { dynamo: client, sqs, outboxTable: tableName, consumers } = world.system
   const [payment, shipping, mail] = consumers.map(({ queueUrl }) => createSqsPublisher({ client: sqs, queueUrl }))
@@ -45,7 +45,7 @@ it('the map shows the declared wiring and a forgotten route, without a scan', as
   const declared = { shipping: ['shipping/ship', 'shipping/track'], mail: ['mail/notify'] } as Record<string, string[]>
   const system = {
     ...world.system,
-    dynamo: world.dynamoWith((name) => expect(name).toBe('Query')),
+    dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/)),
     consumers: consumers.map((one) => ({ ...one, ...(declared[one.name] && { handlers: declared[one.name] }) })),
   }
   const map = await readMap(system as never, () => Promise.reject(new Error('not needed')))
@@ -60,7 +60,7 @@ it('the map shows the declared wiring and a forgotten route, without a scan', as
         name: 'payment',
         detail: 'order.placed, order.returned from shop',
         handlers: [
-          { name: 'payment/charge', takes: ['order.placed'], writes: [] },
+          { name: 'payment/charge', takes: ['order.placed'], writes: ['order.paid'] },
           { name: 'payment/refund', takes: ['order.lost', 'order.returned'], writes: [], unrouted: ['order.lost'] },
         ],
       },
@@ -85,7 +85,12 @@ it('the map shows the declared wiring and a forgotten route, without a scan', as
     sampled: false,
     unchecked: [],
   })
-  expect(arrows(map)).toEqual([' > shipping/ship', 'shop > payment/charge', 'shop > payment/refund'])
+  expect(arrows(map)).toEqual([
+    ' > shipping/ship',
+    'payment/charge > shipping/ship',
+    'shop > payment/charge',
+    'shop > payment/refund',
+  ])
 })
 
 it('the map says what it does not know, and takes the routes of an older relay from its settings', async () => {
@@ -100,13 +105,29 @@ it('the map says what it does not know, and takes the routes of an older relay f
   ])
 
   const unrouted = await readMap(system, () => Promise.reject(new Error('down')))
-  expect(unrouted).toMatchObject({ unchecked: ['the routes of the relay (Error)'], links: [] })
+  expect(unrouted).toMatchObject({ unchecked: ['the routes of the relay (Error)'] })
+  expect(arrows(unrouted)).toEqual(['payment/charge > shipping/ship', 'shop > payment/charge'])
   expect(JSON.stringify(unrouted)).not.toMatch(/unrouted|No route/)
 
   const dynamo = world.dynamoWith(() => Promise.reject(Object.assign(new Error(), { name: 'AccessDeniedException' })))
   const denied = await readMap({ ...system, dynamo }, undefined)
   expect(denied.consumers[0]?.note).toBe('Its handlers are not known: you may not read its ledger.')
   expect(denied.unchecked).toContainEqual(expect.stringMatching(/^the routes: /))
+})
+
+it('a consumer that stores no manifest has the handlers of its rows', async () => {
+  const world = await openShop()
+  const dynamo = {
+    ...world.system.dynamo,
+    send: async (command: object) =>
+      command.constructor.name === 'QueryCommand' ? { Items: [] } : world.system.dynamo.send(command as never),
+  }
+  const map = await readMap({ ...world.system, dynamo } as never, undefined)
+  expect(map.sources).toEqual([{ name: 'shop', types: ['order.placed'] }])
+  expect(map.consumers[0]).toMatchObject({
+    handlers: [{ name: 'payment/charge', takes: ['order.placed'], writes: ['order.paid'] }],
+    note: expect.stringContaining('sample'),
+  })
 })
 
 it('the map of dev has the ways that events took', async () => {

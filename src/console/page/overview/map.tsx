@@ -12,7 +12,7 @@ type Row = {
   readonly content: ComponentChildren
 }
 
-/** Shows sources, consumers and handlers, with an arrow for each route. In `dev`: wherever events have gone. */
+/** Shows sources, consumers and handlers, with an arrow for each route, and wherever events have gone. */
 export function MapView({ map }: { readonly map: SystemMap }) {
   const { isDev } = useAbout()
   const pulse = useAnswer('pulse', { every: isDev ? 2000 : 5000 }).data.value
@@ -73,7 +73,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
       <p class="note">
         {isDev
           ? 'Arrows show where events have gone.'
-          : 'Arrows show the routes to each handler whose types are known.'}
+          : `Arrows show the routes, and where events have gone${map.sampled ? ' in a sample of the ledgers' : ''}.`}
       </p>
       <Unchecked parts={unchecked} />
     </>
@@ -122,10 +122,9 @@ function HandlerRow({
   links,
 }: { readonly handler: MapHandler } & Pick<SystemMap, 'links'>) {
   const { status } = useContext(StatusContext)
-  const { isDev } = useAbout()
   const open = status?.handlers.find((one) => one.name === name)
   const from = links
-    .filter(({ to }) => to === name)
+    .filter((link) => link.to === name && link.from !== '')
     .map((link) => link.from)
     .sort()
   return (
@@ -141,7 +140,7 @@ function HandlerRow({
       </div>
       <small>
         {takes.length > 0 ? `takes ${takes.join(', ')}` : 'its types are not known'}
-        {isDev && from.length > 0 && ` · fed by ${from.join(', ')}`}
+        {from.length > 0 && ` · fed by ${from.join(', ')}`}
         {writes.length > 0 && ` · writes ${writes.join(', ')}`}
       </small>
     </>

@@ -1,0 +1,51 @@
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import type { MapHandler, SystemMap } from './api.ts'
+
+/* What ledger rows say about the map. Only the code knows what a handler may write, so these are the ways that events have taken. */
+
+export function distinct<Value>(values: readonly Value[]): Value[] {
+  return [...new Map(values.map((value) => [JSON.stringify(value), value])).values()]
+}
+
+export function withWrites(rows: readonly LedgerRow[], handler: MapHandler): MapHandler {
+  const wrote = rows.flatMap((row) => (row.name === handler.name && row.wrote) || [])
+  return { ...handler, writes: distinct(wrote.map(({ type }) => type)).sort() }
+}
+
+/** The handlers of these rows, with the types that they have got. */
+export function handlersSeen(rows: readonly LedgerRow[]): readonly MapHandler[] {
+  return Array.from(
+    Map.groupBy(rows, ({ name }) => name),
+    ([name, some]) => ({ name, takes: distinct(some.flatMap(({ event }) => event?.type ?? [])).sort(), writes: [] }),
+  ).sort((a, b) => a.name.localeCompare(b.name))
+}
+
+/** An event comes from the handlers that write its source and type. Without a cause or such a handler, from its source. */
+export function linksOf(rows: readonly LedgerRow[]): Pick<SystemMap, 'sources' | 'links'> {
+  const writers = distinct(
+    rows.flatMap(({ name, wrote = [] }) => wrote.map(({ source, type }) => ({ name, source, type }))),
+  )
+  const arrivals = distinct(
+    rows.flatMap(({ name, event }) =>
+      event === undefined
+        ? []
+        : [{ to: name, source: event.source, type: event.type, isCaused: event.cause !== undefined }],
+    ),
+  )
+  const links = arrivals.flatMap(
+    ({ to, source, type, isCaused }): (SystemMap['links'][number] & { type: string })[] => {
+      const from = isCaused ? writers.filter((writer) => writer.source === source && writer.type === type) : []
+      if (from.length === 0) return [{ kind: 'source', from: source, to, type }]
+      return from.map(({ name }) => ({ kind: 'handler', from: name, to, type }))
+    },
+  )
+  const bySource = Map.groupBy(
+    links.filter(({ kind }) => kind === 'source'),
+    ({ from }) => from,
+  )
+  const sources = Array.from(bySource, ([name, own]) => ({ name, types: distinct(own.map(({ type }) => type)).sort() }))
+  return {
+    sources: sources.sort((a, b) => a.name.localeCompare(b.name)),
+    links: distinct(links.map(({ type: _, ...link }) => link)),
+  }
+}

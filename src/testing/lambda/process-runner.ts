@@ -1,0 +1,77 @@
+import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
+import { REPORT } from '../../handler/local-report.ts'
+
+/**
+ * Only for `dev`. It names each file before it is loaded, and says which invocation has printed a text. Node before 22.15
+ * has no hooks, and knows only the files of CommonJS.
+ */
+const FOR_DEV = `
+const tell = (file) => /[\\\\/]node_modules[\\\\/]/.test(file) || process.send({ file })
+require('node:module').registerHooks?.({
+  resolve: (specifier, context, next) => {
+    const resolved = next(specifier, context)
+    if (resolved.url.startsWith('file:')) tell(require('node:url').fileURLToPath(resolved.url))
+    return resolved
+  },
+})
+afterLoad = () => Object.keys(require.cache).forEach(tell)
+for (const stream of [process.stdout, process.stderr]) {
+  const write = stream.write.bind(stream)
+  stream.write = (chunk, ...more) => {
+    const requestId = request.getStore()
+    if (requestId === undefined) return write(chunk, ...more)
+    process.send({ requestId, output: Buffer.from(chunk).toString() }, more.find((one) => typeof one === 'function'))
+    return true
+  }
+}
+`
+
+/**
+ * The code of a child process. It is text for `node -e`, because a bundle has no other files. The process ends when its
+ * parent ends.
+ */
+export const processRunner = (isDev: boolean): string => `
+const [url, name] = process.argv.slice(1)
+const request = new (require('node:async_hooks').AsyncLocalStorage)()
+let afterLoad
+${isDev ? FOR_DEV : ''}
+process.on('disconnect', () => process.exit(1))
+process.on('uncaughtExceptionMonitor', () => request.exit(() => console.error('Nothing has caught this error. Is an await missing in your handler?')))
+const imported = import(url)
+// Prints the stack, like Lambda's log.
+imported.catch(console.error)
+const loaded = imported.then((module) => {
+  const handler = module[name] ?? module.default?.[name]
+  if (typeof handler !== 'function')
+    throw new TypeError('The module does not export a function ' + name + ', such as: export const ' + name + ' = createConsumer({ … })')
+  if (process.env.${DEV_VARIABLE} && !globalThis[Symbol.for('${CONSUMER_MARK}')])
+    throw new TypeError('This file creates no consumer, so its handler is not called. Name the file that calls createConsumer, and put the command that starts your app after it: npx dynamodb-outbox dev ship-order.ts -- npm start')
+  return handler
+})
+const asJson = (_, value) => {
+  if (value instanceof Set) return [...value]
+  if (value instanceof Map) return Object.fromEntries(value)
+  return typeof value === 'bigint' ? String(value) : value
+}
+const ready = () => {
+  afterLoad?.()
+  process.send({ ready: true })
+}
+loaded.then(ready, ready)
+process.on('message', async ({ event, functionName, requestId, deadline, scale, reporting }) => {
+  const now = () => scale.origin + (Date.now() - scale.origin) * scale.speed
+  const context = {
+    functionName,
+    awsRequestId: requestId,
+    getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - now())),
+  }
+  const reports = []
+  if (reporting) context[Symbol.for('${REPORT}')] = (report) => reports.push(JSON.parse(JSON.stringify(report, asJson)))
+  try {
+    const handler = await loaded
+    process.send({ requestId, response: await request.run(requestId, handler, event, context), reports })
+  } catch (error) {
+    process.send({ requestId, error: { name: error?.name ?? 'Error', message: String(error?.message ?? error) } })
+  }
+})
+`

@@ -1,0 +1,88 @@
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { startDev } from '../../../src/console/dev/start-dev.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+
+const source = (path: string): string => JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).pathname)
+const IMPORTS = `import { createConsumer, on } from ${source('consumer/index.ts')}`
+const SLOW = { timeout: 90_000 }
+
+function openFolder() {
+  const folder = mkdtempSync(join(tmpdir(), 'dev-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const write = (path: string, text: string): string => {
+    mkdirSync(join(folder, path, '..'), { recursive: true })
+    writeFileSync(join(folder, path), text)
+    return join(folder, path)
+  }
+  return { folder, write }
+}
+
+async function start(file: string, command: readonly string[] = []) {
+  let printed = ''
+  const print = (text: string): void => {
+    printed += text
+  }
+  const dev = await startDev({
+    files: [file],
+    tables: {},
+    port: 0,
+    command,
+    print,
+    page: new URL('file:///'),
+    explain: String,
+  })
+  onTestFinished(dev.stop)
+  const until = (isThere: (text: string) => boolean) =>
+    waitFor(() => isThere(printed) && printed, { timeoutMs: 60_000, describe: () => printed })
+  return { dev, until }
+}
+
+it('dev loads a package of the workspace again, also after a build has deleted its folder', SLOW, async () => {
+  const { folder, write } = openFolder()
+  write('packages/rules/package.json', '{ "name": "rules", "type": "module", "exports": "./dist/index.js" }')
+  write('packages/rules/dist/index.js', 'export const limit = }')
+  const handler = `${IMPORTS}
+    import { limit } from 'rules'
+    console.log('limit', limit)
+    export const handler = createConsumer({ name: 'desk', handlers: [on('t', 'h', () => {})] })`
+  const file = write('apps/desk/handler.mjs', handler)
+  mkdirSync(join(folder, 'node_modules'))
+  symlinkSync(join(folder, 'packages/rules'), join(folder, 'node_modules/rules'))
+  const { until } = await start(file)
+  await until((text) => text.includes('handler: Unexpected token'))
+  write('packages/rules/dist/index.js', 'export const limit = 1')
+  await until((text) => text.includes('limit 1'))
+  rmSync(join(folder, 'packages/rules/dist'), { recursive: true })
+  await until((text) => text.includes(': Cannot find module'))
+  write('packages/rules/dist/index.js', 'export const limit = 2')
+  await until((text) => text.includes('limit 2'))
+})
+
+it('dev runs 50 of 120 events at once, in five processes, and each keeps its own output', SLOW, async () => {
+  const { folder, write } = openFolder()
+  const handler = `${IMPORTS}
+    import { appendFileSync, readFileSync } from 'node:fs'
+    import { setTimeout } from 'node:timers/promises'
+    const calls = ${JSON.stringify(join(folder, 'calls'))}
+    const send = on('t', 'send', async ({ id }) => {
+      appendFileSync(calls, '.')
+      while (readFileSync(calls).length < 50) await setTimeout(100)
+      console.log('sent', id, process.pid)
+    })
+    export const handler = createConsumer({ name: 'mail', handlers: [send] })`
+  const app = `import { createOutbox } from ${source('index.ts')}
+    for (const _ of [1, 2]) await createOutbox().transact({ events: Array(60).fill({ source: 's', type: 't', data: 1 }) })`
+  const { dev, until } = await start(write('mail.mjs', handler), [process.execPath, write('app.mjs', app)])
+  const printed = await until((text) => text.match(/: done$/gm)?.length === 120)
+  const sent = [...printed.matchAll(/^sent (\S+) (\d+)$/gm)]
+  expect(new Set(sent.map(([, , pid]) => pid)).size).toBe(5)
+  for (const [line, id] of sent.slice(0, 3)) {
+    const [address = '', token] = dev.url(`/api/event?id=${id}`).split('#')
+    const answer = await fetch(address, { headers: { authorization: `Bearer ${token}` } })
+    const outputs = JSON.stringify(await answer.json()).match(/"output":"[^"]*"/g)
+    expect(new Set(outputs)).toEqual(new Set([`"output":"${line}\\n"`]))
+  }
+})

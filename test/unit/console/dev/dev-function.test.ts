@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest'
+import { OutboxError } from '../../../../src/base/errors.ts'
+import { isolateSuspects } from '../../../../src/console/dev/dev-function.ts'
+
+it('after a crash, each of its messages runs alone, and other messages do not', async () => {
+  const steps: string[] = []
+  const runner = (run: (id: string) => Promise<void>) => ({
+    prepare: async () => (invocation: { event: { Records: readonly { messageId: string }[] } }) =>
+      run(invocation.event.Records[0]?.messageId ?? ''),
+    stop: async () => {},
+  })
+  const shared = runner(async (id) => {
+    throw id === 'c' ? new Error('cannot load') : new OutboxError('UNAVAILABLE', 'the process ended')
+  })
+  const alone = runner(async (id) => {
+    steps.push(`start ${id}`)
+    await new Promise(setImmediate)
+    steps.push(`end ${id}`)
+  })
+  const run = await isolateSuspects(shared, alone).prepare()
+  const invoke = (messageId: string) =>
+    run({ event: { Records: [{ messageId }] }, ended: new AbortController().signal } as never)
+  for (const _ of ['crash', 'retry']) await Promise.allSettled(['a', 'b', 'c'].map(invoke))
+  expect(steps).toEqual(['start a', 'end a', 'start b', 'end b'])
+})
