@@ -14,13 +14,13 @@ import {
 import { Construct, DependencyGroup, type IConstruct } from 'constructs'
 
 /** IAM's limits for all inline policies of one identity together, in characters. */
-const INLINE_LIMITS = { role: 10_240, group: 5_120, user: 2_048 }
+export const INLINE_LIMITS = { role: 10_240, group: 5_120, user: 2_048 }
 /** The rest stays free for the identity's other policies. */
 const INLINE_SHARE = 0.6
 /** IAM allows 6,144 characters. The rest is a margin, because the lengths of most ARNs are estimated. */
-const MANAGED_CHARACTERS = 5_600
+export const MANAGED_CHARACTERS = 5_600
 /** So many managed policies can be attached to one identity. For a group, AWS cannot raise this quota. */
-const MAX_MANAGED = 10
+export const MAX_MANAGED = 10
 /** `{"Effect":"Allow","Action":[],"Resource":[]},` */
 const STATEMENT_CHARACTERS = 46
 /** For an ARN or name that is known only at deployment. The ARN of a queue with the longest name has about 125. */
@@ -130,10 +130,14 @@ function createManagedPolicy(identity: IIdentity, kind: Kind, count: number): Fi
   }
 }
 
-function estimatedLength(resolved: unknown): number {
+type Intrinsic = { Ref?: string; 'Fn::GetAtt'?: [string, string]; 'Fn::Join'?: [string, unknown[]] }
+
+/** The length of a value of a template. `arnLength` estimates an attribute of a resource from its logical id. */
+export function estimatedLength(resolved: unknown, arnLength = (_id: string): number => REFERENCE_CHARACTERS): number {
   if (typeof resolved === 'string') return resolved.length
-  const { Ref = '', 'Fn::Join': join } = resolved as { Ref?: string; 'Fn::Join'?: [string, unknown[]] }
-  if (join !== undefined) return join[1].reduce((sum: number, part) => sum + estimatedLength(part), 0)
+  const { Ref = '', 'Fn::GetAtt': attribute, 'Fn::Join': join } = resolved as Intrinsic
+  if (join !== undefined) return join[1].reduce((sum: number, part) => sum + estimatedLength(part, arnLength), 0)
+  if (attribute !== undefined) return arnLength(attribute[0])
   return Ref.startsWith('AWS::') ? PSEUDO_CHARACTERS : REFERENCE_CHARACTERS
 }
 

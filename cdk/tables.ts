@@ -79,9 +79,11 @@ function warnIfKeptUnprotected(table: TableV2): string[] {
 
 /**
  * Keeps queues and logs, except after a failed deployment. Otherwise the next deployment would find their names taken.
+ * CloudFormation takes no snapshot of them.
  */
 export function keepOnceCreated(policy: RemovalPolicy): RemovalPolicy {
-  return policy === RemovalPolicy.RETAIN ? RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE : policy
+  const keeps = policy === RemovalPolicy.RETAIN || policy === RemovalPolicy.SNAPSHOT
+  return keeps ? RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE : policy
 }
 
 /** CloudFormation cannot change what an index contains. So a table whose index has no `id` keeps that index. */

@@ -1,4 +1,5 @@
 import { Annotations, Resource, Stack } from 'aws-cdk-lib'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import { invalidSetting } from '../../src/base/options.ts'
@@ -6,17 +7,21 @@ import {
   type ConsumerDeclaration,
   type ConsumerOutline,
   checkDeclaration,
+  describeShortTimeout,
   handledTypes,
+  longestTimeLimit,
   outlineOf,
   type Selection,
 } from '../../src/deployment/declaration.ts'
 import { describePattern, patternsInHandlers } from '../../src/deployment/patterns.ts'
 import type { RouteSetting } from '../../src/deployment/settings.ts'
 import { deployedStack, usesStackOf } from '../stacks.ts'
+import { timeoutOf } from './consumer-function.ts'
 
 /* What the constructs check if they know the options of `createConsumer`. */
 
 type DeclaredProps = {
+  readonly handler: IFunction
   readonly consumer?: ConsumerDeclaration
   readonly consumerName?: string
   readonly fifo?: boolean
@@ -45,6 +50,9 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
       "has onDeadLetter: 'hold', which needs a FIFO queue. Each of its events would become a dead letter. Use a FIFO queue, or remove that option",
     )
   warnOfPatterns(scope, patternsInHandlers(consumer))
+  const timeoutSeconds = timeoutOf(props.handler)?.toSeconds() ?? Number.POSITIVE_INFINITY
+  const tooShort = describeShortTimeout(longestTimeLimit(consumer), timeoutSeconds)
+  if (tooShort !== undefined) warn(scope, 'short-timeout', tooShort)
   return outlineOf(consumer)
 }
 

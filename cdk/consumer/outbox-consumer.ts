@@ -1,4 +1,4 @@
-import { type Duration, RemovalPolicy, Stack } from 'aws-cdk-lib'
+import { Annotations, type Duration, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import type { Metric, MetricOptions } from 'aws-cdk-lib/aws-cloudwatch'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
@@ -13,6 +13,7 @@ import {
   type ConsumerOutline,
   handledTypes,
   handlerNames,
+  longestTimeLimit,
 } from '../../src/deployment/declaration.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
@@ -71,7 +72,8 @@ export type OutboxConsumerProps = {
    */
   readonly deadLetterQueue?: IQueue
   /**
-   * An existing table with the keys of `LEDGER_TABLE`, in this account and Region.
+   * An existing table with the keys of `LEDGER_TABLE`, in this account and Region. No other code may read it with
+   * `TransactGetItems`: the alarm `NewDeadLetters` counts that request, and would stay on.
    * @default - a table is created, with point-in-time recovery and deletion protection
    */
   readonly ledgerTable?: ITable
@@ -137,6 +139,9 @@ const OPTIONS = {
   alarms: true,
 } satisfies Record<keyof OutboxConsumerProps, true>
 
+const SHARED_LEDGER =
+  'The alarm NewDeadLetters counts each TransactGetItems on `ledgerTable`. If other code sends that request to this table, the alarm stays on, and hides new dead letters. Give the consumer a table of its own then.'
+
 /**
  * Connects your function to a queue. Creates the queue, its dead-letter queue, a ledger table and alarms. It can be in
  * another stack or account than the outbox. Throws `INVALID_SETTING` if settings do not fit together.
@@ -187,10 +192,13 @@ export class OutboxConsumer extends Construct {
       queueUrl: queue.queueUrl,
       deadLetterQueueUrl: deadLetterQueue.queueUrl,
       ...given({ outboxTable: outbox?.table.tableName, handlers: this.outline && handlerNames(this.outline) }),
+      ...given({ timeLimit: props.consumer && longestTimeLimit(props.consumer) }),
     })
     this.node.addValidation({ validate: () => [...sharedProcess(handler)] })
     const { alarms = {} } = props
     if (alarms === false) return
+    // A warning of the CDK would fail `cdk synth --strict` for a table that nothing else reads.
+    if (props.ledgerTable !== undefined) Annotations.of(this).addInfo(SHARED_LEDGER)
     // Only where the reference to the topic cannot close a cycle of stacks.
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
     const topic = alarms.topic ?? (inherits ? outbox.alarmTopic : undefined)
@@ -233,8 +241,8 @@ export class OutboxConsumer extends Construct {
   }
 
   /**
-   * Lets the role of a verifier read the ledger: `dynamodb:BatchGetItem` and `Query`, and `Query` on its index. An outbox
-   * does this itself for the consumers of its app that it sends to.
+   * Lets the role of a verifier read the ledger: `dynamodb:BatchGetItem`, `DescribeTable` and `Query`, and `Query` on its
+   * index. An outbox does this itself for the consumers of its app that it sends to.
    */
   grantVerify(grantee: IGrantable): Grant {
     const use = { actions: ACTIONS.verifyLedger, index: LEDGER_TABLE.index, key: ACTIONS.receiveKey }

@@ -68,13 +68,13 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
         'The sweeper has not run successfully for 10 minutes. Events that the relay misses are not delivered, and the alarm OldestPending does not work.',
       next: `dynamodb-outbox doctor; aws scheduler get-schedule --name ${scheduleName} --query State; ${tailLogs(sweeper)}`,
     },
-    ...(watched.verifier ? verifierAlarms(outbox, watched.verifier) : []),
+    ...(watched.verifier ? verifierAlarms(watched, watched.verifier) : []),
   ]
   return { effects, causes: outboxCauses(watched) }
 }
 
-/** Both watch one metric: the verifier stops sending it after two days without a whole pass. */
-function verifierAlarms(outbox: OutboxBase, { handler, schedule }: Verifier): readonly AlarmSpec[] {
+/** The first two watch one metric: the verifier stops sending it after two days without a whole pass. */
+function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }: Verifier): readonly AlarmSpec[] {
   return [
     {
       id: 'Unverified',
@@ -96,6 +96,15 @@ function verifierAlarms(outbox: OutboxBase, { handler, schedule }: Verifier): re
       meaning:
         'The verifier has had no whole pass for two days, or no successful run for two hours. You are not told about lost events.',
       next: `dynamodb-outbox status; aws scheduler get-schedule --name ${schedule.scheduleName} --query State; ${tailLogs(handler)}`,
+    },
+    {
+      id: 'UntracedRows',
+      metric: outbox.metric('untraced', { period: Duration.hours(1) }),
+      threshold: 1,
+      missing: TreatMissingData.NOT_BREACHING,
+      meaning:
+        'DynamoDB refuses to store where events were sent. They are delivered, but the verifier cannot tell if one of them is lost.',
+      next: tailLogs(relay),
     },
   ]
 }

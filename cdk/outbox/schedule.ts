@@ -24,7 +24,7 @@ export function createSchedule(
     description: roleDescription,
   })
   role.addToPolicy(new PolicyStatement({ actions: ['lambda:InvokeFunction'], resources: [target.functionArn] }))
-  return new Schedule(scope, id, {
+  const schedule = new Schedule(scope, id, {
     description,
     schedule: ScheduleExpression.rate(Duration.minutes(minutes)),
     // The target class of the CDK would also allow all versions and aliases (`:*`).
@@ -36,4 +36,7 @@ export function createSchedule(
       }),
     },
   })
+  // A schedule fires as soon as it exists. By then, its role needs its policy, and the function its retry settings.
+  schedule.node.addDependency(role, target)
+  return schedule
 }

@@ -26,6 +26,7 @@ import { OutboxDashboard } from '../monitoring/outbox-dashboard.ts'
 import { warnIfMappingMoves } from '../moved-construct.ts'
 import { withFunctions } from '../operator-grants.ts'
 import { withinPolicyLimits } from '../operator-policies.ts'
+import { warnIfRoleIsFull } from '../role-policies.ts'
 import { brokenRules, ROUTES_RULES } from '../rules.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable, outboxDefinition } from '../tables.ts'
@@ -103,13 +104,17 @@ export class TransactionalOutbox extends OutboxBase {
     if (alarms !== false) createAlarms(this, outboxAlarms(watched, alarms), alarms)
     if (props.dashboard !== false)
       this.dashboard = new OutboxDashboard(this, 'Dashboard', { outbox: this, relay, sweeper, mapping: this.mapping })
-    writeSystemParameter(this, {
+    const parameter = writeSystemParameter(this, {
       kind: 'outbox',
       outboxTable: table.tableName,
       relay: relay.functionName,
       sweeper: sweeper.functionName,
       queues: Lazy.list({ produce: () => this.queueUrls() }),
     })
+    // The first run reads it.
+    verifier?.schedule.node.addDependency(parameter)
+    const crowded = props.role ?? this.verifier?.role
+    if (crowded !== undefined) this.node.addValidation({ validate: () => warnIfRoleIsFull(this, crowded) })
     for (const route of props.routes ?? []) this.addRoute(route)
     this.node.addValidation({ validate: () => this.brokenRules() })
   }

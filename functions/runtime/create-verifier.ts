@@ -4,9 +4,11 @@ import type { Context } from 'aws-lambda'
 import { systemClock } from '../../src/base/clock.ts'
 import { OutboxError } from '../../src/base/errors.ts'
 import { OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
-import { queuesOf, readDeployedOutboxes, SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
+import { operatedNames, queuesOf, readDeployedOutboxes, SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
+import { RESERVE_SECONDS } from '../../src/deployment/verifier-pace.ts'
 import type { OutboxSystem } from '../../src/ops/system.ts'
 import { runVerifier, type VerifierReport } from '../../src/ops/verify/verifier.ts'
+import { pacedReads } from './paced-reads.ts'
 import { createPowertools } from './powertools.ts'
 import { readSystemParameters } from './system-parameters.ts'
 
@@ -14,9 +16,6 @@ type VerifierOptions = Pick<OutboxSystem, 'dynamo' | 'sqs' | 'clock'> & {
   readonly outboxTable: string
   readonly ssm: SSMClient
 }
-
-/** Time for the last step, and for storing the result, in ms. */
-const RESERVE_MS = 60_000
 
 /** The function of `verify: true`. It reads the consumers anew each time, because other stacks add them. */
 export function createVerifier({
@@ -26,7 +25,7 @@ export function createVerifier({
   const { outboxTable, clock = systemClock } = system
   const { logger, telemetry, middleware } = createPowertools(OUTBOX_SERVICE, outboxTable)
   const run = async (_: unknown, context: Context): Promise<VerifierReport> => {
-    const until = clock.now() + context.getRemainingTimeInMillis() - RESERVE_MS
+    const until = clock.now() + context.getRemainingTimeInMillis() - RESERVE_SECONDS * 1000
     const parameters = await readSystemParameters(ssm)
     const outbox = readDeployedOutboxes(parameters).find((one) => one.outboxTable === outboxTable)
     // Without consumers, every pass would be `ok`.
@@ -35,8 +34,13 @@ export function createVerifier({
         'INVALID_SETTING',
         `No SSM parameter under ${SYSTEMS_PATH} names table ${outboxTable}. Deploy the stack of the outbox again.`,
       )
-    const consumers = outbox.consumers.map(({ handler: _, untied: __, ...consumer }) => consumer)
-    const report = await runVerifier({ ...system, consumers }, { until, queueUrls: queuesOf(parameters, outbox) })
+    const consumers = outbox.consumers.map(operatedNames)
+    const ledgerTables = consumers.map(({ ledgerTable }) => ledgerTable)
+    const dynamo = await pacedReads(system.dynamo, { outboxTable, ledgerTables, clock, until })
+    const report = await runVerifier(
+      { ...system, dynamo, consumers },
+      { until, queueUrls: queuesOf(parameters, outbox) },
+    )
     const findings = report.unaccounted + report.unchecked.length
     // The alarm VerifierLate goes off when this metric stops.
     if (!report.isLate) telemetry.count('unverified', findings)

@@ -49,6 +49,8 @@ export const METRICS = {
   sendFailed: { name: 'SendFailed', unit: 'Count' },
   /** Rows whose new state could not be written. They are sent again. */
   markFailed: { name: 'MarkFailed', unit: 'Count' },
+  /** Rows that were marked without their destinations, because DynamoDB refused that. `verify` cannot check them. */
+  untraced: { name: 'UntracedRows', unit: 'Count' },
   /** Rows that became dead. */
   deadRows: { name: 'RowsDeadLettered', unit: 'Count' },
   /** Rows and stream records that cannot be read. Other rows are not affected. */

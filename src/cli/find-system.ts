@@ -3,7 +3,7 @@ import { GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SSMClient } from '@aws-sdk/client-ssm'
 import { readSystemParameters } from '../../functions/runtime/system-parameters.ts'
 import { given } from '../base/options.ts'
-import { type DeployedOutbox, readDeployedOutboxes } from '../deployment/deployed-names.ts'
+import { type DeployedOutbox, operatedNames, readDeployedOutboxes } from '../deployment/deployed-names.ts'
 import { CONSUMERS_VARIABLE } from '../deployment/settings.ts'
 import { asFlags } from '../ops/command-line.ts'
 import { covers, type OutboxSystem } from '../ops/system.ts'
@@ -79,7 +79,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     consumers: whole.consumers.filter((consumer) => !left.includes(consumer)),
   }
   const { outboxTable } = entry
-  const consumers = entry.consumers.map(({ handler: _, untied: __, ...one }) => one)
+  const consumers = entry.consumers.map(operatedNames)
   // A shell with the environment of a worker knows its ledger.
   const { OUTBOX_TABLE, LEDGER_TABLE } = io.env
   const ledgerTables =

@@ -7,6 +7,7 @@ export type ConsumerDeclaration = {
     readonly name: string
     readonly types: readonly string[]
     readonly onDeadLetter?: 'continue' | 'hold'
+    readonly timeoutSeconds?: number | undefined
   }[]
   readonly ignore?: readonly string[]
   readonly decodeFirst?: boolean
@@ -75,6 +76,26 @@ export function handlerNames({ name, handlers }: ConsumerOutline): string[] {
 /** Whether this could be a result of {@link handlerNames}. */
 export function isHandlerList(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((name) => typeof name === 'string' && HANDLER.test(name))
+}
+
+/** The `timeoutSeconds` of a handler. It is not part of an outline, whose hash is the version of a consumer. */
+export type TimeLimit = { readonly handler: string; readonly seconds: number }
+
+/** Undefined if no handler has a time limit. */
+export function longestTimeLimit({ name, handlers }: ConsumerDeclaration): TimeLimit | undefined {
+  const limits = handlers.map((one) => ({ handler: `${name}/${one.name}`, seconds: one.timeoutSeconds }))
+  return limits.filter(isTimeLimit).sort((a, b) => b.seconds - a.seconds)[0]
+}
+
+export function isTimeLimit(value: unknown): value is TimeLimit {
+  const { handler, seconds } = Object(value)
+  return isHandlerList([handler]) && Number.isFinite(seconds)
+}
+
+/** Says what to do if Lambda would end the function before this limit is reached. Otherwise undefined. */
+export function describeShortTimeout(limit: TimeLimit | undefined, timeoutSeconds: number): string | undefined {
+  if (limit === undefined || timeoutSeconds > limit.seconds) return undefined
+  return `The handler ${limit.handler} has timeoutSeconds: ${limit.seconds}, but its function ends after ${timeoutSeconds} seconds. So that limit never applies. Give the function a longer timeout, or lower the limit.`
 }
 
 /** The types that must reach the consumer. Undefined if they are not known. Sorted, so that only a new type changes a stack. */

@@ -1,4 +1,4 @@
-import { isHandlerList } from './declaration.ts'
+import { isHandlerList, isTimeLimit, type TimeLimit } from './declaration.ts'
 
 /** The constructs write the names of what they have created to parameters under this path, one for each construct. */
 export const SYSTEMS_PATH = '/dynamodb-outbox/'
@@ -16,10 +16,16 @@ export type OutboxParameter = {
 /** What a consumer writes about itself. Without `outboxTable`, its handlers write no events. */
 export type ConsumerParameter = ConsumerNames & {
   readonly kind: 'consumer'
-  /** Name of the function that runs its handlers. */
+  /** Name of the function that runs its handlers. It is always text, because released commands drop the consumer otherwise. */
   readonly handler: string
+  /** Another tool deploys the function, so `handler` is only a placeholder. */
+  readonly ownFunction?: true
+  readonly timeLimit?: TimeLimit
   readonly outboxTable?: string
 }
+
+/** What a consumer's parameter says if another tool deploys its function. */
+export const OWN_FUNCTION = { handler: 'deployed-by-another-tool', ownFunction: true } as const
 
 type ConsumerNames = {
   readonly name: string
@@ -39,6 +45,10 @@ export type DeployedOutbox = {
   readonly sweeper?: string
   readonly consumers: readonly (ConsumerNames & {
     readonly handler?: string
+    /** Another tool deploys its function. Only the mappings of its queue know the name. */
+    readonly ownFunction?: true
+    /** The longest `timeoutSeconds` of its handlers. */
+    readonly timeLimit?: TimeLimit
     /** Set if it may belong to another outbox of the account instead: its `<stack>/<path of the construct>`. */
     readonly untied?: string
   })[]
@@ -101,9 +111,25 @@ export function queuesOf(parameters: readonly Parameter[], outbox: DeployedOutbo
   return content?.kind === 'outbox' ? (content.queues ?? []) : []
 }
 
-function namesOf({ name, ledgerTable, queueUrl, deadLetterQueueUrl, handler, handlers }: ConsumerParameter) {
+function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number] {
+  const { handler, ownFunction, timeLimit } = content
+  return {
+    ...operatedNames(content),
+    ...(ownFunction === true ? { ownFunction } : { handler }),
+    ...(isTimeLimit(timeLimit) && { timeLimit }),
+  }
+}
+
+/** What the operations need of a consumer. The rest is for `doctor`. */
+export function operatedNames({
+  name,
+  ledgerTable,
+  queueUrl,
+  deadLetterQueueUrl,
+  handlers,
+}: ConsumerNames): ConsumerNames {
   // A list that cannot be read must not hide the consumer.
-  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, handler, ...(isHandlerList(handlers) && { handlers }) }
+  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...(isHandlerList(handlers) && { handlers }) }
 }
 
 function stackOf(path: string): string {

@@ -58,7 +58,7 @@ export function joinRoutes(variable: string, setting: unknown, readFile: ReadFil
     const { code, name } = error as NodeJS.ErrnoException
     throw invalidSetting(
       variable,
-      `needs the file ${file}, which is missing or does not fit its values (${code ?? name}). Deploy the variable and the layer with the routes together`,
+      `needs the file ${file}, which is missing or does not fit its values (${code ?? name}). Deploy the variable and the layer with the routes together: \`cdk deploy\` without \`--hotswap\`, which publishes no layer. Events wait in the table until then`,
     )
   }
 }

@@ -25,6 +25,10 @@ export const VARIABLES = {
   queueRetentionSeconds: 'QUEUE_RETENTION_SECONDS',
   /** URL of its dead-letter queue. */
   deadLetterQueueUrl: 'DEAD_LETTER_QUEUE_URL',
+  /** The variables of a consumer as one JSON object, for a function that another tool deploys. Optional. */
+  consumer: 'OUTBOX_CONSUMER',
+  /** `true` if the mapping of that function has `ReportBatchItemFailures`. Optional. */
+  batchItemFailures: 'OUTBOX_BATCH_ITEM_FAILURES',
 } as const
 
 /** Set in every process that the command `dev` starts, so that messages can say how to start it. */
@@ -37,8 +41,8 @@ export const CONSUMERS_VARIABLE = 'DYNAMODB_OUTBOX_CONSUMERS'
 export const ADDRESS_VARIABLE = 'LOCAL_AWS'
 
 /** Whether this process has the environment of the test kit or of `dev`. An app may use the variable for something else. */
-export function isLocal(): boolean {
-  return process.env[ADDRESS_VARIABLE]?.includes('"sqsEndpoint"') === true
+export function isLocal(env: Environment = process.env): boolean {
+  return env[ADDRESS_VARIABLE]?.includes('"sqsEndpoint"') === true
 }
 
 /** Present on the global object once a process handles events. So `dev` never calls another function by mistake. */
@@ -115,6 +119,37 @@ export function consumerEnvironment(settings: ConsumerSettings): Record<string, 
   }
 }
 
+/** The variables in `OUTBOX_CONSUMER`. Undefined if it has none: an app may use that name for something else. */
+export function consumerSettingsIn(env: Environment): Environment | undefined {
+  try {
+    const settings = readJson(env, VARIABLES.consumer) as Environment | undefined
+    return isText(settings?.[VARIABLES.ledgerTable]) ? settings : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Returns the environment with the variables in `OUTBOX_CONSUMER`. They come first, because the function may use a name
+ * such as `LEDGER_TABLE` for something else. Only `OUTBOX_TABLE`, `dev` and the test kit override them.
+ */
+export function expandSettings(env: Environment): Environment {
+  const settings = consumerSettingsIn(env)
+  if (settings === undefined) return env
+  if (isLocal(env)) return { ...settings, ...env }
+  return { ...env, ...settings, [VARIABLES.outboxTable]: env[VARIABLES.outboxTable] || settings[VARIABLES.outboxTable] }
+}
+
+/** A variable of this process, also from `OUTBOX_CONSUMER`. */
+export function readVariable(variable: string): string | undefined {
+  return expandSettings(process.env)[variable]
+}
+
+/** Whether a consumer can rely on Lambda to keep the messages that it names as failed. */
+export function trustsMapping(env: Environment): boolean {
+  return env[VARIABLES.batchItemFailures]?.toLowerCase() === 'true' || consumerSettingsIn(env) === undefined
+}
+
 /** The text of a variable. Throws `INVALID_SETTING` if it is not set. */
 export function required(env: Environment, variable: string): string {
   const text = env[variable]
@@ -124,7 +159,12 @@ export function required(env: Environment, variable: string): string {
 
 /** The value of an option that was left out. Throws `INVALID_SETTING` if the variable is not set either. */
 export function fromEnvironment(option: string, variable: string): string {
-  const text = process.env[variable]
+  const text = readVariable(variable)
+  if (!text && process.env[VARIABLES.consumer] && consumerSettingsIn(process.env) === undefined)
+    throw invalidSetting(
+      VARIABLES.consumer,
+      'must be the JSON that the stack outputs for this consumer, such as ShippingSettings',
+    )
   if (!text)
     throw invalidSetting(
       option,

@@ -90,8 +90,10 @@ export function createMarker(options: MarkerOptions): Marker {
         ),
       )
       for (const [k, { n }] of refused.entries()) answers[n] = again[k] ?? 'failed'
-      if (again.includes('written'))
+      if (again.includes('written')) {
+        telemetry.count('untraced', again.filter((answer) => answer === 'written').length)
         logger.warn(WITHOUT_SENT, { marks: refused.length, reason: reasons.get(refused[0]?.n ?? 0) })
+      }
     }
     for (const [n, reason] of reasons) if (answers[n] !== 'written' && answers[n] !== 'stale') explain(n, reason)
     return answers

@@ -105,7 +105,7 @@ async function readRow(client: DynamoDBClient, { TableName, Key }: Pick<Prepared
   return (await client.send(new GetItemCommand({ TableName, Key, ConsistentRead: true }))).Item
 }
 
-/** A transaction that is repeated with its token is applied once. */
+/** A transaction that is repeated with its token is applied once. If it was canceled, it runs anew. */
 export async function checkRepeatedTransaction({ client, outboxTable: TableName }: Tables): Promise<void> {
   const Key = { pk: { S: randomUUID() }, sk: { S: '-' } }
   const Update = {
@@ -117,4 +117,13 @@ export async function checkRepeatedTransaction({ client, outboxTable: TableName 
   const transaction = { ClientRequestToken: randomUUID(), TransactItems: [{ Update }] }
   for (const _time of [1, 2]) await client.send(new TransactWriteItemsCommand(transaction))
   assert.deepEqual((await readRow(client, { TableName, Key }))?.['runs'], { N: '1' })
+
+  const guarded = { ...Update, ConditionExpression: 'runs > :one' }
+  const canceled = { ClientRequestToken: randomUUID(), TransactItems: [{ Update: guarded }] }
+  const sendCanceled = () => client.send(new TransactWriteItemsCommand(canceled))
+  for (const _time of [1, 2]) await assert.rejects(sendCanceled, { name: 'TransactionCanceledException' })
+  await client.send(new TransactWriteItemsCommand({ TransactItems: [{ Update }] }))
+  for (const _time of [1, 2]) await sendCanceled()
+  const { runs } = (await readRow(client, { TableName, Key })) ?? {}
+  assert.deepEqual(runs, { N: '3' }, 'A canceled transaction was not applied once when its condition held')
 }

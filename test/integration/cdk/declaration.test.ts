@@ -45,6 +45,23 @@ describe('addConsumer with `consumer`', () => {
     expect(warningsOf(stack)).toEqual([])
   })
 
+  it('warns if the function ends before the time limit of a handler, and stores only the longest limit', () => {
+    const { stack, add } = openStack()
+    const limited = (name: string, ...limits: number[]) => ({
+      name,
+      handlers: limits.map((timeoutSeconds, n) => ({ name: `h${n}`, types: ['a'], timeoutSeconds })),
+    })
+    add('Quick', { consumer: limited('quick', 2) })
+    const { outline } = add('Slow', { consumer: limited('slow', 1, 3) })
+    expect(warningsOf(stack)).toEqual([
+      expect.stringMatching(/slow\/h1 has timeoutSeconds: 3, .* ends after 3 seconds/),
+    ])
+    expect(parameterOf(resourcesIn(stack), 'OutboxSlow')).toMatchObject({
+      timeLimit: { handler: 'slow/h1', seconds: 3 },
+    })
+    expect(JSON.stringify(outline)).not.toMatch(/seconds/i)
+  })
+
   it('derives no types with decodeFirst', () => {
     const { stack, add } = openStack()
     const consumer = { ...shipping, decodeFirst: true, ignore: ['order.viewed'] }

@@ -112,7 +112,9 @@ it('functions that cannot read all routes do not start', () => {
   const { resources, layer = '' } = withConsumers(2, 100).synthesize()
   const variables = variablesOf(resources, 'OutboxRelay')
   expect(() => readRelaySettings(variables)).toThrow('names a file in a layer')
-  expect(() => deployedRoutes(resources, join(layer, 'other'))).toThrow(/OUTBOX_ROUTES needs the file \/opt\/.*ENOENT/)
+  expect(() => deployedRoutes(resources, join(layer, 'other'))).toThrow(
+    /OUTBOX_ROUTES needs the file \/opt\/.*ENOENT.*without `--hotswap`/,
+  )
   const { file } = JSON.parse(variables['OUTBOX_ROUTES'] ?? '')
   const fewer = { ...variables, OUTBOX_ROUTES: JSON.stringify({ file, values: ['a'] }) }
   const route = '[{"to":[{"kind":"sqs","name":"a","queueUrl":{"join":[0,1]}}]}]'

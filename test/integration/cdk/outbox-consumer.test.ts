@@ -1,4 +1,4 @@
-import { Duration, Stack } from 'aws-cdk-lib'
+import { Duration, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
 import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { type IFunction, Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
@@ -115,6 +115,27 @@ describe('OutboxConsumer', () => {
       },
     })
     expect(ledger.Properties).not.toHaveProperty('StreamSpecification')
+  })
+
+  it('says that the alarm counts other reads of a ledger that you give it, without failing --strict', () => {
+    const stack = new Stack(createApp(), 'Stack')
+    const ledgerTable = TableV2.fromTableName(stack, 'Shared', 'shared') as OutboxConsumerProps['ledgerTable'] & object
+    new OutboxConsumer(stack, 'Given', { handler: someFunction(stack, 'A'), ledgerTable })
+    new OutboxConsumer(stack, 'Created', { handler: someFunction(stack, 'B') })
+    const annotations = Annotations.fromStack(stack)
+    const about = Match.stringLikeRegexp('TransactGetItems')
+    expect(annotations.findInfo('*', about).map(({ id }) => id)).toEqual(['/Stack/Given'])
+    annotations.hasNoWarning('*', about)
+  })
+
+  it('keeps tables, queues and logs with SNAPSHOT, which none of them takes', () => {
+    const template = synthesise((stack) => {
+      const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.SNAPSHOT, verify: true })
+      outbox.addConsumer('Orders', { handler: someFunction(stack) })
+    })
+    expect(JSON.stringify(template.toJSON())).not.toContain('Snapshot')
+    expect(resourceOf(template, 'AWS::SQS::Queue', 'OrdersQueue').DeletionPolicy).toBe('RetainExceptOnCreate')
+    expect(resourceOf(template, 'AWS::Logs::LogGroup', 'RelayLogs').DeletionPolicy).toBe('RetainExceptOnCreate')
   })
 
   it('uses your own queues and ledger as they are', () => {

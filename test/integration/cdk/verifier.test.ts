@@ -34,13 +34,14 @@ const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
 describe('the construct', () => {
-  it('adds a function, its schedule and two alarms, and changes no other resource', () => {
+  it('adds a function, its schedule and three alarms, and changes no other resource', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
     expect(after).toMatchObject(before)
     const added = Object.keys(after).filter((id) => !(id in before))
     expect(added.filter((id) => !id.startsWith('OutboxVerifier')).map((id) => id.slice(0, -8))).toEqual([
       'OutboxAlarmsUnverified',
       'OutboxAlarmsVerifierLate',
+      'OutboxAlarmsUntracedRows',
     ])
     expect(JSON.stringify(before)).not.toMatch(/verif/i)
     const { ScheduleExpression, Target } = resourceOf(
@@ -53,6 +54,14 @@ describe('the construct', () => {
     template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName, Threshold: 1, TreatMissingData: 'ignore' })
     const late = { MetricName, ComparisonOperator: 'LessThanThreshold', TreatMissingData: 'breaching' }
     template.hasResourceProperties('AWS::CloudWatch::Alarm', late)
+  })
+
+  it('creates a schedule only after all that its first run needs', () => {
+    const needs = (name: string): string => `${resourceOf(template, 'AWS::Scheduler::Schedule', name).DependsOn}`
+    for (const name of ['Sweeper', 'Verifier'])
+      for (const part of ['ScheduleRoleDefaultPolicy', 'EventInvokeConfig'])
+        expect(needs(`${name}Schedule`)).toContain(`Outbox${name}${part}`)
+    expect(needs('VerifierSchedule')).toContain('OutboxParameter')
   })
 
   it('needs rows that are kept for four days', () => {
@@ -79,16 +88,15 @@ describe('the construct', () => {
     outbox.grantOperate(new User(shop, 'Operator'))
 
     const own = permissionsOf(Template.fromStack(shop), 'OutboxVerifierRoleDefaultPolicy').join('\n')
-    expect(own).toMatch(/BatchGetItem, dynamodb:Query on .*StatsLedger/)
-    expect(own).toMatch(/BatchGetItem, dynamodb:Query on .*NestedLedger/)
+    expect(own).toMatch(/DescribeTable, dynamodb:Query on .*StatsLedger/)
+    expect(own).toMatch(/DescribeTable, dynamodb:Query on .*NestedLedger/)
     expect(own).not.toMatch(/Mail|Stranger/)
     const [id = '', policy] =
       Object.entries(resourcesOf(Template.fromStack(later), 'AWS::IAM::Policy')).find(([id]) => /Verifier/.test(id)) ??
       []
     expect(textOf(policy?.Properties['Roles'])).toContain('VerifierRole')
     expect(permissionsOf(Template.fromStack(later), id)).toEqual([
-      'Allow dynamodb:BatchGetItem, dynamodb:Query on OutboxConsumersMailLedger.Arn',
-      'Allow dynamodb:Query on OutboxConsumersMailLedger.Arn/index/open',
+      'Allow dynamodb:BatchGetItem, dynamodb:DescribeTable, dynamodb:Query on OutboxConsumersMailLedger.Arn, OutboxConsumersMailLedger.Arn/index/open',
       'Allow kms:Decrypt on Key.Arn',
     ])
     const operator = JSON.stringify(
@@ -110,7 +118,7 @@ describe('the function', () => {
   )
 
   /** Its clients refuse each request that the synthesized policy does not allow. */
-  async function openFunction() {
+  async function openFunction(around: Parameters<typeof through>[1] = (_, send) => send()) {
     const world = await openWatched()
     const { outboxTable, consumers, sqs, clock } = world.system
     const ids = { [outboxTable]: 'OutboxTable', [world.ledger.tableName]: 'OutboxShopLedger' }
@@ -125,7 +133,7 @@ describe('the function', () => {
     }
     const dynamo = through(world.system.dynamo, async ({ name, input }, send) => {
       authorize(`dynamodb:${name}`, input)
-      return send()
+      return around({ name, input }, send)
     })
     const parameters = [
       { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [world.queue.url] },
@@ -148,7 +156,8 @@ describe('the function', () => {
     })
     const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
     vi.spyOn(process.stderr, 'write').mockReturnValue(true)
-    const handler = createVerifier({ outboxTable, dynamo, sqs, ssm, clock })
+    const sleep = async (ms: number) => void world.skip(ms)
+    const handler = createVerifier({ outboxTable, dynamo, sqs, ssm, clock: { ...clock, sleep } })
     /** Returns the value of the metric. */
     const invoke = async (ms = VERIFIER.timeoutSeconds * 1000): Promise<string | undefined> => {
       written.mockClear()
@@ -172,6 +181,29 @@ describe('the function', () => {
     expect([...used].sort()).toEqual(all.sort())
     const writes = granted.filter(({ permission }) => permission.includes('UpdateItem'))
     expect(writes).toEqual([{ permission: 'dynamodb:UpdateItem on OutboxTable', keys: ['H#verifier'] }])
+  })
+
+  it.each([
+    ['outbox', 'Scan'],
+    ['ledger', 'BatchGetItem'],
+  ])('takes a quarter of the capacity of a provisioned %s, and still finds a loss', async (kind, request) => {
+    const reads: { at: number; limit: unknown }[] = []
+    const { world, invoke } = await openFunction(async ({ name, input }, send) => {
+      const table = kind === 'outbox' ? world.system.outboxTable : world.ledger.tableName
+      const output = Object(await send())
+      if (!JSON.stringify(input).includes(`"${table}"`)) return output
+      if (name === 'DescribeTable') return { Table: { ProvisionedThroughput: { ReadCapacityUnits: 1 } } }
+      if (name !== request || input['ReturnConsumedCapacity'] !== 'TOTAL') return output
+      reads.push({ at: world.clock.now(), limit: input['Limit'] })
+      return { ...output, ConsumedCapacity: { CapacityUnits: 2 } }
+    })
+    for (const key of 'abcde') await world.deliver({ key })
+    await world.lose({ key: 'lost' })
+    world.skip(LATER)
+    expect(await invoke()).toBe('1')
+    expect(reads.length).toBeGreaterThan(2)
+    for (const [n, { at }] of reads.slice(1).entries()) expect(at - Number(reads[n]?.at)).toBeGreaterThanOrEqual(8000)
+    if (kind === 'outbox') expect(reads[0]?.limit).toBe(2)
   })
 
   it('sends no metric after two days without a whole pass', async () => {

@@ -46,12 +46,13 @@ describe('the mark of a relayed row', () => {
   it.each(['invalid', 'denied'] as const)(
     'is stored without that if it is %s, and the relay says so',
     async (fault) => {
-      const { relay, store, log } = setUp()
+      const { relay, store, log, counts } = setUp()
       // What DynamoDB cannot parse is first tried in the form of the local engine.
       store.disturbMarks(...(fault === 'invalid' ? [fault, fault] : [fault]))
       const row = await relay('placed')
       expect([stateOf(row), readSent(row)]).toEqual(['relayed', undefined])
       expect(log.map(({ message }) => message)).toEqual([expect.stringContaining('`verify` cannot follow them')])
+      expect(counts.get('untraced')).toBe(1)
       expect(JSON.stringify(log)).not.toContain('secret')
     },
   )

@@ -1,0 +1,76 @@
+import { Annotations, FeatureFlags, Stack, Token } from 'aws-cdk-lib'
+import type { IRole, PolicyDocument, PolicyStatement } from 'aws-cdk-lib/aws-iam'
+import type { IConstruct } from 'constructs'
+import { estimatedLength, INLINE_LIMITS, MAX_MANAGED } from './operator-policies.ts'
+
+/*
+ * How much of IAM's limits a role uses. IAM adds up the policies of all stacks, but the CDK counts only the default policy
+ * of a role that it creates. It has no public way to list a role's policies, or the statements of a document.
+ */
+
+/** `{"Statement":[],"Version":"2012-10-17"}` */
+const DOCUMENT_CHARACTERS = 39
+/** The ARN of a table without its stack's name and logical id, in the Region with the longest name. */
+const GENERATED_ARN_CHARACTERS = 66
+/** CloudFormation generates the name of a nested stack. */
+const NESTED_NAME_CHARACTERS = 100
+
+/** The estimated length of a policy with these statements, in the stack of `scope`. */
+export function policyLength(scope: IConstruct, statements: readonly PolicyStatement[]): number {
+  const stack = Stack.of(scope)
+  const nameLength = Token.isUnresolved(stack.stackName) ? NESTED_NAME_CHARACTERS : stack.stackName.length
+  const arnLength = (id: string): number => GENERATED_ARN_CHARACTERS + nameLength + id.length
+  const merges = FeatureFlags.of(scope).isEnabled('@aws-cdk/aws-iam:minimizePolicies')
+  const lengths = new Map<string, number>()
+  for (const statement of statements) {
+    const { Resource = [], ...rest } = stack.resolve(statement.toStatementJson())
+    const frame = JSON.stringify({ ...rest, Resource: [] })
+    const key = merges ? frame : frame + JSON.stringify(Resource)
+    lengths.set(key, frame.length + ','.length)
+    for (const arn of [Resource].flat())
+      lengths.set(key + JSON.stringify(arn), estimatedLength(arn, arnLength) + '"",'.length)
+  }
+  return [...lengths.values()].reduce((sum, length) => sum + length, DOCUMENT_CHARACTERS)
+}
+
+export function statementsOf(document: PolicyDocument): readonly PolicyStatement[] {
+  return Reflect.get(document, 'statements') ?? []
+}
+
+type AttachedPolicy = IConstruct & { readonly document: PolicyDocument }
+
+/** The characters of the role's inline policies, and the number of its managed ones, as far as this app knows them. */
+export function policyUse(role: IRole): { readonly inline: number; readonly managed: number } {
+  const attached = role.node.root.node
+    .findAll()
+    .filter((one): one is AttachedPolicy => 'document' in one && Reflect.get(one, 'roles')?.includes(role))
+  const isManaged = (policy: AttachedPolicy): boolean => 'managedPolicyArn' in policy
+  const own = Object.values<PolicyDocument>(Reflect.get(role, 'inlinePolicies') ?? {})
+  const lengths = [
+    ...own.map((document) => policyLength(role, statementsOf(document))),
+    ...attached.filter((one) => !isManaged(one)).map((one) => policyLength(one, statementsOf(one.document))),
+  ]
+  return {
+    inline: lengths.reduce((sum, length) => sum + length, 0),
+    managed: new Set([...attached.filter(isManaged), ...(Reflect.get(role, 'managedPolicies') ?? [])]).size,
+  }
+}
+
+/** Only warns, because the lengths are estimated, and an account can have a higher quota. Returns no errors. */
+export function warnIfRoleIsFull(outbox: IConstruct, role: IRole): string[] {
+  const { inline, managed } = policyUse(role)
+  const warn = (what: string): void =>
+    Annotations.of(outbox).addWarningV2(
+      'dynamodb-outbox:role-policies',
+      `The role ${role.node.path} needs ${what}, or create a second outbox. Otherwise the deployment may fail.`,
+    )
+  if (managed > MAX_MANAGED)
+    warn(
+      `${managed} managed policies, but IAM allows ${MAX_MANAGED} by default. Raise that quota, put several consumers into one stack`,
+    )
+  else if (inline > INLINE_LIMITS.role)
+    warn(
+      `about ${inline} characters of inline policies, but IAM allows ${INLINE_LIMITS.role}. Leave out \`role\`, use one key for all queues`,
+    )
+  return []
+}

@@ -1,0 +1,90 @@
+import { Stack } from 'aws-cdk-lib'
+import { Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
+import { Key } from 'aws-cdk-lib/aws-kms'
+import { expect, it } from 'vitest'
+import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
+
+const env = { account: '111111111111', region: 'ap-southeast-2' }
+const PSEUDO: Record<string, string> = { 'AWS::Partition': 'aws', 'AWS::URLSuffix': 'amazonaws.com' }
+
+/** A policy as IAM gets it, with the names that CloudFormation generates. */
+function deployed(stackName: string, document: unknown): string {
+  return JSON.stringify(document, function text(_: string, value: unknown): unknown {
+    const { Ref, 'Fn::GetAtt': attribute, 'Fn::Join': join, ...others } = Object(value)
+    if (join) return join[1].map((part: unknown) => text('', part)).join('')
+    if (Ref) return PSEUDO[Ref] ?? `${stackName}-${Ref}-ABCDEFGHIJKLM`
+    const [id] = attribute ?? (Object.keys(others)[0]?.startsWith('Fn::') ? ['Key of another stack'] : [])
+    if (id === undefined) return value
+    if (id.startsWith('Key')) return `arn:aws:kms:${env.region}:${env.account}:key/${'0'.repeat(36)}`
+    return `arn:aws:dynamodb:${env.region}:${env.account}:table/${stackName}-${id}-ABCDEFGHIJKLM`
+  })
+}
+
+type Plan = {
+  /** So many consumers have a stack of their own, and so many are in that of the outbox. */
+  readonly apart?: number
+  readonly near?: number
+  readonly keys?: 'own' | 'shared'
+  readonly role?: 'created' | 'imported' | 'immutable'
+}
+
+function synthesize({ apart = 0, near = 0, keys, role: kind }: Plan) {
+  const app = createApp()
+  const shop = new Stack(app, 'shop-production', { env })
+  const role =
+    kind === 'created'
+      ? new Role(shop, 'SharedRole', { assumedBy: new ServicePrincipal('lambda.amazonaws.com') })
+      : kind && Role.fromRoleName(shop, 'Shared', 'SharedRole', { mutable: kind === 'imported' })
+  const outbox = new TransactionalOutbox(shop, 'Outbox', {
+    verify: true,
+    alarms: false,
+    dashboard: false,
+    ...(role && { role }),
+    ...(keys === 'shared' && { encryptionKey: new Key(shop, 'Key') }),
+  })
+  const names = Array.from({ length: apart + near }, (_, n) => `Team${n}`)
+  for (const [n, name] of names.entries()) {
+    const stack = n < near ? shop : new Stack(app, `${name}-production`, { env })
+    const handler = someFunction(stack, `Handler${n}`)
+    outbox.addConsumer(name, { handler, ...(keys === 'own' && { encryptionKey: new Key(stack, `Key${n}`) }) })
+  }
+  const { stacks } = app.synth()
+  const documents = (type: string): string[] =>
+    stacks.flatMap(({ stackName, template }) =>
+      Object.values<Resource>(template.Resources)
+        .filter(
+          ({ Type, Properties }) =>
+            Type === type && /VerifierRole|SharedRole/.test(`${JSON.stringify(Properties['Roles'])}`),
+        )
+        .map(({ Properties }) => deployed(stackName, Properties['PolicyDocument'])),
+    )
+  const warnings = stacks.flatMap(({ messages }) => messages.map(({ entry }) => String(entry.data)))
+  return {
+    names,
+    inline: documents('AWS::IAM::Policy').join(''),
+    managed: documents('AWS::IAM::ManagedPolicy'),
+    warnings: warnings.filter((text) => text.includes('role-policies')),
+  }
+}
+
+it.each<Plan>([
+  { apart: 25, keys: 'own' },
+  { apart: 13, near: 12, keys: 'shared' },
+  { near: 25, role: 'created' },
+  { near: 25, role: 'imported', keys: 'shared' },
+])('the role of the verifier fits the limits of IAM with %j', { timeout: 120_000 }, (plan) => {
+  const { names, inline, managed, warnings } = synthesize(plan)
+  expect(warnings).toEqual([])
+  expect(inline.length).toBeLessThanOrEqual(10_240)
+  expect(managed.length).toBeLessThanOrEqual(10)
+  expect(managed.filter(({ length }) => length > 6144)).toEqual([])
+  for (const name of names) expect(inline + managed).toMatch(new RegExp(`${name}Ledger[\\w-]+/index/open`))
+})
+
+it('warns past these limits, and gives an immutable role no policy', { timeout: 120_000 }, () => {
+  const crowded = synthesize({ apart: 22, keys: 'own', role: 'imported' })
+  expect(crowded.managed.length).toBeGreaterThan(10)
+  expect(crowded.warnings).toEqual([expect.stringMatching(/needs \d+ managed policies.*Raise that quota/)])
+  expect(synthesize({ apart: 1, near: 1, role: 'immutable' })).toMatchObject({ inline: '', managed: [], warnings: [] })
+})
