@@ -3,7 +3,7 @@ import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers } from '../deployment/patterns.ts'
-import { isLocal, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
+import { isLocal, markConsumer, optionalNumber, readVariable, VARIABLES } from '../deployment/settings.ts'
 import { warnOfText } from '../event/number-warning.ts'
 import { currentParts } from '../handler/former-options.ts'
 import type { Around, Handler } from '../handler/handler.ts'
@@ -20,6 +20,7 @@ import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
 import { createSqsQueue } from './sqs-queue.ts'
+import { createMappingGuard } from './untrusted-mapping.ts'
 
 export type ConsumerOptions = ReadingOptions & {
   /**
@@ -100,8 +101,8 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  * `ReportBatchItemFailures`.
  *
  * You can import its file without the function's environment variables: a missing one fails the invocation, with its name.
- * Otherwise it throws only for events that do not come from SQS. If the queue or the ledger is down, the messages stay in the
- * queue, and no attempt is used up.
+ * It also throws for events that do not come from SQS, and for a retry if it has `OUTBOX_CONSUMER` without
+ * `OUTBOX_BATCH_ITEM_FAILURES`. If the queue or the ledger is down, the messages stay in the queue, and no attempt is used up.
  */
 export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()
@@ -112,6 +113,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
   logPatterns(unfailing(options).logger, patternsInHandlers(options))
   const writeManifest = createManifestWriter(options)
+  const guardMapping = createMappingGuard()
 
   // Lambda would take a declared third parameter for a callback.
   return async (event, context, ...[fromMiddy]: unknown[]) => {
@@ -136,6 +138,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const kept = await runBatch({ ...parts, ...instruments, report }, messages, invocation)
     if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
     invocation.end()
+    await guardMapping(queue, instruments.logger, { messages, kept })
     return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
   }
 }
@@ -144,7 +147,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }) } = options
   // A ledger that the caller passes may use another kind of client.
-  const outboxTable = options.ledger === undefined && process.env[VARIABLES.outboxTable]
+  const outboxTable = options.ledger === undefined && readVariable(VARIABLES.outboxTable)
   const { outbox = outboxTable ? createEventCommitter(outboxTable, clock) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   const { logErrorMessages = isLocal() } = options

@@ -1,15 +1,17 @@
+import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { zipSync } from 'fflate'
 import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
-import type { ConsumerOutline } from '../../deployment/declaration.ts'
+import { describeShortTimeout } from '../../deployment/declaration.ts'
 import { describePattern, patternsInHandlers } from '../../deployment/patterns.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { type Io, usageError } from '../io.ts'
 import { exact } from '../report.ts'
-import { nameConsumers, type TemplateConsumer } from '../template/consumer-part.ts'
+import { type DeclaredConsumer, nameConsumers, outputKey, type TemplateConsumer } from '../template/consumer-part.ts'
+import { withoutFunction } from '../template/own-functions.ts'
 import { readConsumers } from '../template/read-consumers.ts'
 import { archiveOf, repeatConsumer, type Template } from '../template/repeat-consumer.ts'
 
@@ -17,85 +19,124 @@ type Options = {
   readonly out: string
   readonly keep?: string
   readonly verify?: boolean
+  readonly ownFunctions?: boolean
   readonly yes?: boolean
   readonly json?: boolean
 }
 
 const WITHOUT_VERIFIER = 'The new template lacks the verifier and its alarms. To keep them, add --verify.'
+const WITH_FUNCTIONS =
+  'The new template deploys a function for each consumer, and lacks the outputs for your own. To keep them, add --own-functions.'
+const WITHOUT_FUNCTIONS =
+  'The new template deletes the functions of your consumers. Their events wait in the queues until you have deployed your own.'
 
 /** Writes the template and the code that the build has created from the constructs. */
 export function templateCommand(io: Io): Command {
   const about = {
     name: 'template',
     summary: 'write a CloudFormation template for an outbox and its consumers',
-    examples: ['template payment.ts shipping.ts --out infra/', 'template --out infra/'],
+    examples: [
+      'template shipping.ts --own-functions --out infra/',
+      'template payment.ts shipping.ts --out infra/',
+      'template --out infra/',
+    ],
   }
-  return createCommand<Options>(about, io, async ({ out, keep, verify = false, yes, json }, sources) => {
-    const path = join(out, 'template.json')
-    if (existsSync(path) && !yes)
-      throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
-    const consumers = nameConsumers(await readAll(sources, io), keep)
-    const contents = await render(consumers, verify)
-    const template = String(contents['template.json'])
-    const before = await readFile(path, 'utf8').catch(() => '')
-    const warnings = [
-      ...describeLostStores(before, template),
-      ...(!verify && before.includes('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
-      ...describe(consumers, template),
-    ]
-    await mkdir(out, { recursive: true })
-    for (const [name, content] of Object.entries(contents)) await writeFile(join(out, name), content)
+  return createCommand<Options>(
+    about,
+    io,
+    async ({ out, keep, verify = false, ownFunctions = false, yes, json }, sources) => {
+      const path = join(out, 'template.json')
+      if (existsSync(path) && !yes)
+        throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
+      const consumers = nameConsumers(await readAll(sources, io), keep)
+      const contents = await render(consumers, { verify, ownFunctions })
+      const template = String(contents['template.json'])
+      const before = await readFile(path, 'utf8').catch(() => '')
+      const warnings = [
+        ...describeLostStores(before, template),
+        ...(!verify && before.includes('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
+        ...(ownFunctions && before.includes('"Runs your handlers"') ? [WITHOUT_FUNCTIONS] : []),
+        ...(!ownFunctions && before.includes('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),
+        ...describe(consumers, template),
+      ]
+      await mkdir(out, { recursive: true })
+      for (const [name, content] of Object.entries(contents)) await writeFile(join(out, name), content)
 
-    const files = Object.keys(contents).map((name) => join(out, name))
-    const code = consumers.map(({ outline, archive }) => ({ name: outline.name, code: join(out, archive) }))
-    for (const warning of warnings) io.err(`warning: ${warning}\n`)
-    const missing = `Add the code of your consumers: ${code.map(({ code }) => code).join(', ')}`
-    return {
-      json: { files, ...(code.length > 0 && { consumers: code }) },
-      text: files.map(exact),
-      remarks: !json && code.length > 0 && exact(missing),
-      ok: true,
-    }
-  })
+      const files = Object.keys(contents).map((name) => join(out, name))
+      for (const warning of warnings) io.err(`warning: ${warning}\n`)
+      const needs = consumers.map((one) => ({
+        name: one.outline.name,
+        ...(ownFunctions ? { outputs: outputsOf(one) } : { code: join(out, one.archive) }),
+      }))
+      const next = ownFunctions
+        ? consumers.map((one) => `Give the function of ${one.outline.name} these outputs: ${outputsOf(one).join(', ')}`)
+        : [`Add the code of your consumers: ${consumers.map(({ archive }) => join(out, archive)).join(', ')}`]
+      return {
+        json: { files, hash: hashOf(contents), ...(needs.length > 0 && { consumers: needs }) },
+        text: files.map(exact),
+        remarks: !json && needs.length > 0 && next.map(exact),
+        ok: true,
+      }
+    },
+  )
     .argument('[file...]', 'modules that export the options of createConsumer; default: one consumer for all events')
     .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')
+    .option('--own-functions', 'leave out the functions of the consumers, because your own tool deploys them')
     .option('--keep <consumer>', 'the consumer that keeps the queue and ledger of a template without files')
     .option('--verify', 'add a function that runs verify once a day, and its alarms')
     .option('--yes', 'replace an existing template')
     .option('--json', JSON_HELP)
 }
 
-async function readAll(files: readonly string[], { signal }: Io): Promise<readonly ConsumerOutline[]> {
-  const outlines: ConsumerOutline[] = []
+async function readAll(files: readonly string[], { signal }: Io): Promise<readonly DeclaredConsumer[]> {
+  const declared: DeclaredConsumer[] = []
   for (const file of new Map(files.map((one) => [resolve(one), one])).values())
-    outlines.push(...(await readConsumers(file, signal)))
-  return outlines
+    declared.push(...(await readConsumers(file, signal)))
+  return declared
+}
+
+function outputsOf(consumer: TemplateConsumer): readonly string[] {
+  return ['ConsumerQueueArn', 'ConsumerPolicy', 'ConsumerSettings'].map((key) => outputKey(consumer, key))
+}
+
+/** The same files give the same hash. So it can name their folder in a bucket. */
+function hashOf(contents: Readonly<Record<string, string | Uint8Array>>): string {
+  const hash = createHash('sha256')
+  for (const [name, content] of Object.entries(contents)) hash.update(name).update(content)
+  return hash.digest('hex').slice(0, 16)
 }
 
 /** The files to write, by their names. */
 async function render(
   consumers: readonly TemplateConsumer[],
-  verify: boolean,
+  { verify, ownFunctions }: Required<Pick<Options, 'verify' | 'ownFunctions'>>,
 ): Promise<Record<string, string | Uint8Array>> {
   const folder = builtFolder()
-  const built = await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8')
+  const whole: Template = JSON.parse(
+    await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8'),
+  )
+  const built = ownFunctions ? withoutFunction(whole) : whole
   const codeOf = async (name: string) => zip('index.mjs', await readFile(join(folder, name, 'index.mjs')))
   const code = {
     'relay.zip': await codeOf('relay'),
     'sweeper.zip': await codeOf('sweeper'),
     ...(verify && { 'verifier.zip': await codeOf('verifier') }),
   }
-  if (consumers.length === 0) return { 'template.json': built, ...code }
-  const { template, routesFile } = repeatConsumer(JSON.parse(built), consumers)
+  if (consumers.length === 0) return { 'template.json': formatTemplate(built), ...code }
+  const { template, routesFile } = repeatConsumer(built, consumers)
   const layer = routesFile && { [archiveOf(routesFile)]: zip(routesFile.name, Buffer.from(routesFile.text)) }
   return { 'template.json': formatTemplate(template), ...code, ...layer }
 }
 
 function describe(consumers: readonly TemplateConsumer[], template: string): readonly string[] {
   const warnings = consumers.flatMap(({ outline }) => patternsInHandlers(outline).map(describePattern))
-  const policies = Object.keys((JSON.parse(template) as Template).Outputs).filter((key) =>
-    key.startsWith('OperatorPolicy'),
-  )
+  const { Resources, Outputs } = JSON.parse(template) as Template
+  for (const { id, timeLimit } of consumers) {
+    const [, own] = Object.entries(Resources).find(([key]) => key.slice(0, -8) === `${id}Function`) ?? []
+    const tooShort = own && describeShortTimeout(timeLimit, Number(own.Properties['Timeout']))
+    if (tooShort !== undefined) warnings.push(`${tooShort} With --own-functions, you set the timeout yourself.`)
+  }
+  const policies = Object.keys(Outputs).filter((key) => /^OperatorPolicy\d*$/.test(key))
   if (policies.length > 1)
     warnings.push(`One policy of IAM is too small for all consumers. Operators need ${policies.join(', ')}.`)
   if (Buffer.byteLength(template) > MAX_BODY_BYTES)

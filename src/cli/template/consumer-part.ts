@@ -1,8 +1,11 @@
-import type { ConsumerOutline } from '../../deployment/declaration.ts'
+import type { ConsumerOutline, TimeLimit } from '../../deployment/declaration.ts'
 import { usageError } from '../io.ts'
 
+/** What a file says about a consumer. */
+export type DeclaredConsumer = { readonly outline: ConsumerOutline; readonly timeLimit: TimeLimit | undefined }
+
 /** One consumer of a template. `id` stands in its logical ids where the built template has `Consumer`. */
-export type TemplateConsumer = { readonly outline: ConsumerOutline; readonly id: string; readonly archive: string }
+export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonly archive: string }
 
 /** The id of the only consumer in the built template. */
 export const BUILT_ID = 'Consumer'
@@ -13,14 +16,14 @@ const BUILT_IDS = /\b(Outbox)?Consumer(?=[A-Z]\w*[0-9A-F]{8}\b|: )/g
  * Names the consumers' resources after them, so that the order of the files does not matter. `keep`: the consumer that
  * keeps the ids of the built template, and with them its deployed queue and ledger.
  */
-export function nameConsumers(outlines: readonly ConsumerOutline[], keep: string | undefined): TemplateConsumer[] {
-  const names = outlines.map(({ name }) => name)
+export function nameConsumers(declared: readonly DeclaredConsumer[], keep: string | undefined): TemplateConsumer[] {
+  const names = declared.map(({ outline }) => outline.name)
   if (keep !== undefined && !names.includes(keep))
     throw usageError(`--keep must be the name of a consumer in your files: ${names.join(', ') || 'name them first'}.`)
-  const consumers = outlines.map((outline) => {
-    const { name } = outline
+  const consumers = declared.map((one) => {
+    const { name } = one.outline
     const id = name === keep ? BUILT_ID : name.replace(/(?:^|[._-]+)(.?)/g, (_, first: string) => first.toUpperCase())
-    return { outline, id, archive: /^(relay|sweeper|verifier)$/i.test(name) ? `${name}.consumer.zip` : `${name}.zip` }
+    return { ...one, id, archive: /^(relay|sweeper|verifier)$/i.test(name) ? `${name}.consumer.zip` : `${name}.zip` }
   })
   for (const same of Map.groupBy(consumers, ({ id }) => id.toLowerCase()).values()) {
     if (same.length === 1) continue
@@ -28,6 +31,12 @@ export function nameConsumers(outlines: readonly ConsumerOutline[], keep: string
     throw usageError(`The consumers ${both} would share their resources. Their names must differ in a letter or digit.`)
   }
   return consumers
+}
+
+/** The key of a consumer's output, for that of the built template. The outbox has `WriterPolicy` and `OperatorPolicy`. */
+export function outputKey({ id }: Pick<TemplateConsumer, 'id'>, builtKey: string): string {
+  const key = builtKey.replace(BUILT_ID, id)
+  return /^(Writer|Operator)Policy$/.test(key) ? id + builtKey : key
 }
 
 /** Whether a part of the built template belongs to its consumer, or refers to it. */

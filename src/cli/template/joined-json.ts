@@ -16,10 +16,10 @@ export function parseJoined<Content>(joined: unknown): Content {
   return JSON.parse(parts.map((part) => (typeof part === 'string' ? part : placeholder(part))).join(''))
 }
 
-/** The `Fn::Join` of a text with placeholders. */
+/** The `Fn::Join` of a text with placeholders. A text without any stays as it is. */
 export function joinText(text: string): unknown {
   const parts = text
     .split(PLACEHOLDER)
     .map((part, n) => (n % 2 === 0 ? part : JSON.parse(part.slice(1, -1).replaceAll("'", '"'))))
-  return { 'Fn::Join': ['', parts] }
+  return parts.length === 1 ? text : { 'Fn::Join': ['', parts] }
 }

@@ -4,12 +4,13 @@ import { devNull } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import {
   type ConsumerDeclaration,
-  type ConsumerOutline,
   checkDeclaration,
+  longestTimeLimit,
   outlineOf,
 } from '../../deployment/declaration.ts'
 import { loaderOf } from '../../testing/lambda/loader.ts'
 import { usageError } from '../io.ts'
+import type { DeclaredConsumer } from './consumer-part.ts'
 
 const LOAD_MS = 60_000
 
@@ -21,7 +22,8 @@ import(process.argv[1]).then((module) => {
   const exported = new Set([...Object.values(module), ...Object.values(Object(module.default))])
   const options = [...exported].filter((one) => typeof one === 'object' && Array.isArray(one?.handlers))
   answer({ declarations: options.map(({ name, handlers, ignore, decodeFirst }) => ({
-    name, ignore, decodeFirst, handlers: handlers.map((one) => ({ name: one?.name, types: one?.types })),
+    name, ignore, decodeFirst,
+    handlers: handlers.map((one) => ({ name: one?.name, types: one?.types, timeoutSeconds: one?.timeoutSeconds })),
   })) })
 }).catch((error) => answer({ error: String(error?.message ?? error) }))
 `
@@ -29,7 +31,7 @@ import(process.argv[1]).then((module) => {
 type Answer = { readonly declarations?: readonly ConsumerDeclaration[]; readonly error?: string }
 
 /** The consumers whose options a file exports. Throws a usage error if it has none, or cannot be loaded. */
-export async function readConsumers(file: string, signal: AbortSignal): Promise<readonly ConsumerOutline[]> {
+export async function readConsumers(file: string, signal: AbortSignal): Promise<readonly DeclaredConsumer[]> {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${file}. Name the modules that export the options of your consumers.`)
   const loader = loaderOf(file)
@@ -45,7 +47,7 @@ export async function readConsumers(file: string, signal: AbortSignal): Promise<
       `${file} does not export the options of createConsumer. Add: export const shipping = { name: 'shipping', handlers: [ship] }`,
     )
   for (const declaration of declarations) checkDeclaration(`${file}: consumer`, declaration)
-  return declarations.map(outlineOf)
+  return declarations.map((one) => ({ outline: outlineOf(one), timeLimit: longestTimeLimit(one) }))
 }
 
 /** In a process of its own, so that the file's output and timers do not reach this one. */

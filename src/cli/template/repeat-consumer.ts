@@ -3,12 +3,12 @@ import { describeLargeParameter, environmentBytes, MAX_ENVIRONMENT_BYTES } from 
 import { type RoutesFile, splitRoutes } from '../../deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
 import { usageError } from '../io.ts'
-import { BUILT_ID, copyFor, isAboutConsumer, repeatIn, type TemplateConsumer } from './consumer-part.ts'
+import { BUILT_ID, copyFor, isAboutConsumer, outputKey, repeatIn, type TemplateConsumer } from './consumer-part.ts'
 import { joinText, PLACEHOLDER, parseJoined, placeholder } from './joined-json.ts'
 import { type PolicyDocument, repeatInPolicy, splitPolicy } from './repeat-policies.ts'
 
-type Resource = { Type: string; Properties: Record<string, unknown>; DependsOn?: readonly string[] }
-type Output = { readonly Description: string }
+export type Resource = { Type: string; Properties: Record<string, unknown>; DependsOn?: readonly string[] }
+type Output = { readonly Description: string; readonly Value: unknown; readonly Export?: unknown }
 
 export type Template = {
   Description: string
@@ -49,8 +49,7 @@ export function repeatConsumer(
         consumer,
         senders.map(([id]) => id),
       )
-    for (const [key, output] of outputs)
-      addOutput(template, key, key.replace(BUILT_ID, consumer.id), copyFor(consumer, output))
+    for (const [key, output] of outputs) addOutput(template, key, outputKey(consumer, key), copyFor(consumer, output))
   }
   template.Description = template.Description.replace('one consumer', 'its consumers')
   template.Parameters['CodeBucket'] = {
@@ -78,12 +77,17 @@ function addOutput({ Outputs }: Template, formerKey: string, key: string, output
 }
 
 /** Adds to a consumer's resource what `addConsumer` does with `consumer`. */
-function declare(resource: Resource, { outline }: TemplateConsumer, senders: readonly string[]): Resource {
+function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, senders: readonly string[]): Resource {
   const { Type, Properties, DependsOn = [] } = resource
   // Its handlers may write events, so it is deployed after the routes.
   if (Type === 'AWS::Lambda::Function') return { ...resource, DependsOn: [...DependsOn, ...senders] }
   if (Type !== 'AWS::SSM::Parameter') return resource
-  const content = { ...parseJoined<object>(Properties['Value']), name: outline.name, handlers: handlerNames(outline) }
+  const content = {
+    ...parseJoined<object>(Properties['Value']),
+    name: outline.name,
+    handlers: handlerNames(outline),
+    timeLimit,
+  }
   return { ...resource, Properties: { ...Properties, Value: parameterValue('consumer', content) } }
 }
 

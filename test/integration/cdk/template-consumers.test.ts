@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { afterEach, beforeAll, expect, inject, it, vi } from 'vitest'
-import { ensureBundles, statementsIn } from '../../support/cdk.ts'
+import { ensureBundles, statementsIn, textOf } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 import {
   deployedRoutes,
@@ -174,6 +174,49 @@ it.each<[string, string | undefined, string, ...string[]]>([
   const ran = await runCommand(['template', file, '--out', out, ...flags])
   expect(ran).toEqual({ code: 2, out: '', err: expect.stringContaining(message) })
   expect(existsSync(out)).toBe(false)
+})
+
+it('with --own-functions, has outputs instead of functions, and keeps every table and queue', async () => {
+  const files = [...SERVICES, await source('writer.mjs', `export default ${options('writer')}`)]
+  const { target, resources: before } = await write(files)
+  const { resources, outputs, err } = await write([...files, '--own-functions'], target)
+  expect(err).toContain('deletes the functions of your consumers')
+  expect(err).toContain('writer these outputs: WriterQueueArn, WriterConsumerPolicy, WriterSettings')
+  const named = (ids: string[]): string[] => ids.filter((id) => id.includes('Mail')).map((id) => id.slice(0, -8))
+  expect(named(Object.keys(before).filter((id) => !(id in resources))).sort()).toEqual(
+    'MailFunction MailLogs MailRole MailRoleDefaultPolicy OutboxMailMapping'.split(' '),
+  )
+  expect(named(Object.keys(resources).filter((id) => !(id in before)))).toEqual(['MailPolicy'])
+  for (const [id, resource] of Object.entries(before))
+    if (/Queue|Table|Function/.test(resource.Type) && id.startsWith('Outbox')) expect(resources[id]).toEqual(resource)
+
+  const outputOf = (key: string): string => deployedText(Object(outputs[key]).Value)
+  expect(JSON.parse(outputOf('MailSettings'))).toEqual(variablesOf(before, 'MailFunction'))
+  expect(outputOf('MailQueueArn')).toBe(`${resourceNamed(resources, 'OutboxMailQueue').id}.Arn`)
+  expect(JSON.stringify(outputs['MailPolicy'])).toContain('"-MailPolicy"')
+  expect(outputOf('WriterPolicy')).not.toBe(outputOf('WriterConsumerPolicy'))
+  const allowed = (all: Resources, name: string): string[] =>
+    statementsIn(resourceNamed(all, name)).map(({ Action, Resource }) => `${Action} ${textOf(Resource)}`)
+  expect(allowed(resources, 'MailPolicy')).toEqual(
+    allowed(before, 'MailRoleDefaultPolicy').filter((line) => !line.startsWith('logs:')),
+  )
+  const parameter = { name: 'shipping', handler: expect.any(String), ownFunction: true, handlers: ['shipping/ship'] }
+  expect(parameterOf(resources, 'OutboxShipping')).toMatchObject(parameter)
+  expect((await write(files, target)).err).toContain('add --own-functions')
+})
+
+it('--json has a hash that changes only with the files, and a time limit beyond the function is named', async () => {
+  const slow = JSON.stringify({ name: 'slow', handlers: [{ name: 'all', types: ['a'], timeoutSeconds: 30 }] })
+  const file = await source('slow.mjs', `export default ${slow}`)
+  const runs = []
+  for (const args of [[file], [file], []]) runs.push(await write([...args, '--own-functions', '--json']))
+  const [first, again, other] = runs.map(({ out }) => JSON.parse(out).hash)
+  expect([again, other]).toEqual([first, expect.stringMatching(`^(?!${first})[0-9a-f]{16}$`)])
+  expect(runs.map(({ err }) => err)).toEqual(['', '', ''])
+  expect(Object.keys(runs[2]?.outputs ?? {})).toContain('ConsumerSettings')
+  const { err, resources } = await write([file])
+  expect(err).toContain('slow/all has timeoutSeconds: 30, but its function ends after 30 seconds')
+  expect(parameterOf(resources, 'OutboxSlow')).toMatchObject({ timeLimit: { handler: 'slow/all', seconds: 30 } })
 })
 
 it('with --verify, has a verifier that may read each ledger, and warns if a later template lacks it', async () => {

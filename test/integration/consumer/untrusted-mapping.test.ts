@@ -1,0 +1,80 @@
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { type Consumer, createConsumer, on } from '../../../src/consumer/index.ts'
+import { consumerEnvironment, expandSettings } from '../../../src/deployment/settings.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { createConsumerKit } from '../../support/consumer-kit.ts'
+
+const SETTINGS = { LEDGER_TABLE: 'ledger', DEAD_LETTER_QUEUE_URL: 'https://sqs.invalid/0/dead', OUTBOX_TABLE: 'outbox' }
+const OUTBOX_CONSUMER = JSON.stringify(SETTINGS)
+afterEach(() => vi.unstubAllEnvs())
+
+describe.each(['queue.fifo', 'queue'])('with OUTBOX_CONSUMER on %s', (queueName) => {
+  /** The second event fails once. In a FIFO queue, the third one waits behind it. */
+  async function openKit() {
+    vi.stubEnv('OUTBOX_CONSUMER', OUTBOX_CONSUMER)
+    const runs: number[] = []
+    const handler = on('order.placed', 'ship', ({ data }) => {
+      const { n } = Object(data)
+      runs.push(n)
+      if (n === 2 && runs.indexOf(2) === runs.length - 1) throw new Error('not yet')
+    })
+    const kit = createConsumerKit({ handlers: [handler], sqs: { queueName } })
+    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 }, { group: 'a', n: 3 }, { group: 'b', n: 4 })
+    return { kit, runs }
+  }
+
+  it('a mapping that ignores the answer loses no event, and the consumer warns once', async () => {
+    const { kit, runs } = await openKit()
+    const consumer = createConsumer(kit.options)
+    const ignoring: Consumer = (...given) => consumer(...given).then(() => ({ batchItemFailures: [] }))
+    const staying = queueName === 'queue' ? 1 : 2
+    await expect(kit.invoke(10, ignoring)).rejects.toThrow(new RegExp(`^${staying} of 4 messages must stay.*=true`))
+    await kit.clock.advance(120_000)
+    expect(await kit.invoke(10, ignoring)).toMatchObject({ received: staying })
+    expect(runs.toSorted()).toEqual([1, 2, 2, 3, 4])
+    expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
+  })
+
+  it('the second variable lets it answer with the messages that stay', async () => {
+    const { kit } = await openKit()
+    vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', 'true')
+    expect((await kit.invoke()).kept).toBe(queueName === 'queue' ? 1 : 2)
+    expect(JSON.stringify(kit.lines)).not.toContain('ReportBatchItemFailures')
+  })
+})
+
+it('OUTBOX_CONSUMER alone gives a consumer its ledger, its dead-letter queue and its outbox', async () => {
+  const aws = await startLocalAws()
+  onTestFinished(() => aws.stop())
+  const { LEDGER_TABLE = '', DEAD_LETTER_QUEUE_URL = '', OUTBOX_TABLE = '', ...others } = aws.env
+  const names = { ledgerTable: LEDGER_TABLE, deadLetterQueueUrl: DEAD_LETTER_QUEUE_URL, outboxTable: OUTBOX_TABLE }
+  for (const [name, value] of Object.entries(others)) vi.stubEnv(name, value)
+  vi.stubEnv('OUTBOX_CONSUMER', JSON.stringify(consumerEnvironment({ ...names, queueUrl: '' })))
+  const shipped = { source: 'shop', type: 'order.shipped', data: {} }
+  const ship = on('order.placed', 'ship', (_, ctx) => ctx.commit([], { events: [shipped] }))
+  const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+  await aws.deliverTo(createConsumer({ name: 'shipping', handlers: [ship], ignore: [shipped.type], logger }))
+  await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+  await aws.idle()
+  expect((await aws.events()).map(({ type }) => type).sort()).toEqual(['order.placed', 'order.shipped'])
+})
+
+it('its names come before those of the app, but not before OUTBOX_TABLE or a local AWS', () => {
+  const own = { LEDGER_TABLE: 'accounts', OUTBOX_TABLE: 'other' }
+  expect(expandSettings({ ...own, OUTBOX_CONSUMER })).toMatchObject({ ...SETTINGS, OUTBOX_TABLE: 'other' })
+  expect(expandSettings({ ...own, OUTBOX_CONSUMER, LOCAL_AWS: '{"sqsEndpoint":""}' })).toMatchObject(own)
+})
+
+it.each(['shipping', 'true', 'null', '[]', '{}'])(
+  'OUTBOX_CONSUMER=%s is named only if a variable is missing',
+  async (value) => {
+    vi.stubEnv('OUTBOX_CONSUMER', value)
+    const handlers = [on('order.placed', 'ship', () => Promise.reject(new Error('no')))]
+    const kit = createConsumerKit({ handlers })
+    await kit.send({ n: 1 })
+    expect((await kit.invoke()).kept).toBe(1)
+    const alone = createConsumer({ name: 'shipping', handlers })
+    await expect(kit.invoke(10, alone)).rejects.toThrow(/OUTBOX_CONSUMER must be the JSON .* ShippingSettings/)
+  },
+)
