@@ -3,6 +3,7 @@ import {
   type EventSourceMappingConfiguration,
   GetFunctionConfigurationCommand,
   type LambdaClient,
+  type ListEventSourceMappingsRequest,
   paginateListEventSourceMappings,
 } from '@aws-sdk/client-lambda'
 import { GetQueueAttributesCommand, type SQSClient } from '@aws-sdk/client-sqs'
@@ -10,7 +11,9 @@ import { systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { pagesOf } from '../../base/pages.ts'
 import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
-import { VARIABLES } from '../../deployment/settings.ts'
+import { expandSettings, VARIABLES } from '../../deployment/settings.ts'
+import { loadOf } from '../../deployment/verifier-pace.ts'
+import { isEnabled } from '../../ops/doctor/check-mappings.ts'
 import type {
   ConsumerFacts,
   Deployment,
@@ -21,7 +24,10 @@ import type {
   Unchecked,
 } from '../../ops/doctor/deployment.ts'
 import { readPulse } from '../../ops/status/status.ts'
-import type { OutboxSystem } from '../../ops/system.ts'
+import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
+import { isDenied } from '../../ops/unchecked.ts'
+import { readVerifierState } from '../../ops/verify/dynamo-verifier-state.ts'
+import { isLate } from '../../ops/verify/verifier.ts'
 import { describeIndex, describeKeys } from '../../table/definition.ts'
 import { createLambdaClient } from './lambda-client.ts'
 import { readAlarms, readTopics } from './read-alarms.ts'
@@ -49,10 +55,11 @@ export async function readDeployment(system: OutboxSystem, names: DeployedOutbox
     relayMappings,
     hintQueues: await readHintQueues(system.sqs, relay),
     sweptAt: sweepers.find((beat) => beat.region === region)?.at,
+    verifier: outboxTable && (await readVerifier(system)),
     consumers,
     alarms,
     topics: await readTopics(region, alarms),
-    unchecked: unnamedParts(names, system),
+    unchecked: [...unnamedParts(names, system), ...deniedFunctions(consumers)],
   }
 }
 
@@ -75,7 +82,7 @@ function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSyste
         advice: `add --${part} <function>, or --worker-source if you use workers`,
       })),
     ...names.consumers
-      .filter(({ handler }) => handler === undefined)
+      .filter(({ handler, ownFunction }) => handler === undefined && !ownFunction)
       .map(({ name }) => ({
         resource: `function of consumer ${name}`,
         reason,
@@ -101,27 +108,68 @@ async function readConsumers(
 async function readConsumer(
   { dynamo, sqs }: OutboxSystem,
   lambda: LambdaClient,
-  { name, handler: handlerName, queueUrl, deadLetterQueueUrl, ledgerTable }: DeployedOutbox['consumers'][number],
+  names: DeployedOutbox['consumers'][number],
 ): Promise<ConsumerFacts> {
-  const [queue, deadLetterQueue, handler, ledger, mappings] = await Promise.all([
+  const { name, ownFunction, timeLimit, queueUrl, deadLetterQueueUrl, ledgerTable: ledgerName } = names
+  const [queue, deadLetterQueue, ledger] = await Promise.all([
     readQueue(sqs, queueUrl),
     readQueue(sqs, deadLetterQueueUrl),
-    readFunction(lambda, handlerName),
-    readTable(dynamo, ledgerTable),
-    readMappings(lambda, handlerName),
+    readTable(dynamo, ledgerName),
   ])
+  const found = await (ownFunction ? findFunction(lambda, queue) : readNamedFunction(lambda, names.handler))
   return {
     name,
-    handlerName,
+    ownFunction,
+    timeLimit,
     queueUrl,
     deadLetterQueueUrl,
-    ledgerName: ledgerTable,
+    ledgerName,
     queue,
     deadLetterQueue,
-    handler,
     ledger,
-    mappings,
+    ...found,
   }
+}
+
+type Reader = Pick<ConsumerFacts, 'handlerName' | 'handler' | 'mappings'>
+
+async function readNamedFunction(lambda: LambdaClient, FunctionName: string | undefined): Promise<Reader> {
+  const [handler, mappings] = await Promise.all([
+    readFunction(lambda, FunctionName),
+    readMappings(lambda, FunctionName),
+  ])
+  return { handlerName: FunctionName, handler, mappings }
+}
+
+/** The stack cannot allow its operators to read a function that it does not know. Then only the mappings are checked. */
+async function findFunction(lambda: LambdaClient, queue: QueueFacts | undefined): Promise<Reader> {
+  const all = queue === undefined ? [] : await listMappings(lambda, { EventSourceArn: queue.arn })
+  const mappings = all.toSorted((a, b) => Number(isEnabled(b)) - Number(isEnabled(a)))
+  const handlerName = mappings[0]?.functionName
+  try {
+    return { handlerName, handler: await readFunction(lambda, handlerName), mappings }
+  } catch (error) {
+    if (!isDenied(error)) throw error
+    return { handlerName: undefined, handler: undefined, mappings }
+  }
+}
+
+function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly Unchecked[] {
+  return consumers
+    .filter(({ ownFunction, handlerName, mappings }) => ownFunction && handlerName === undefined && mappings.length > 0)
+    .map(({ name, mappings }) => ({
+      resource: `function of consumer ${name} (${mappings[0]?.functionName})`,
+      reason: 'you may not read it',
+      advice: 'allow lambda:GetFunctionConfiguration on it, then try again',
+    }))
+}
+
+/** Undefined if no verifier has run here. `status` reports a result that cannot be read. */
+async function readVerifier(system: OutboxSystem): Promise<Deployment['verifier']> {
+  const { state } = (await readVerifierState(checkSystem('doctor', system)).catch(() => undefined)) ?? {}
+  if (state === undefined) return undefined
+  const { last } = state
+  return { passDays: last && !isLate(state, systemClock.now()) ? (last.ended - last.began) / 86_400_000 : undefined }
 }
 
 /** Undefined if the function does not exist or was not named. Keeps only the variables that this package reads. */
@@ -140,7 +188,7 @@ async function readFunction(
       CapacityProviderConfig,
     } = await client.send(command)
     const instances = CapacityProviderConfig?.LambdaManagedInstancesCapacityProviderConfig
-    const variables = Environment?.Variables ?? {}
+    const variables = expandSettings(Environment?.Variables ?? {})
     return {
       name: FunctionName,
       arn: FunctionArn,
@@ -155,10 +203,16 @@ async function readFunction(
 
 /** The event source mappings of a function. Empty if the function does not exist or was not named. */
 async function readMappings(client: LambdaClient, FunctionName: string | undefined): Promise<readonly MappingFacts[]> {
-  if (FunctionName === undefined) return []
+  return FunctionName === undefined ? [] : listMappings(client, { FunctionName })
+}
+
+async function listMappings(
+  client: LambdaClient,
+  of: ListEventSourceMappingsRequest,
+): Promise<readonly MappingFacts[]> {
   const mappings: MappingFacts[] = []
   await whenThere(async () => {
-    for await (const page of paginateListEventSourceMappings({ client }, { FunctionName }))
+    for await (const page of paginateListEventSourceMappings({ client }, of))
       mappings.push(...(page.EventSourceMappings ?? []).map(mappingOf))
   })
   return mappings
@@ -168,6 +222,7 @@ function mappingOf(mapping: EventSourceMappingConfiguration): MappingFacts {
   return {
     id: mapping.UUID ?? '',
     sourceArn: mapping.EventSourceArn ?? '',
+    functionName: mapping.FunctionArn?.replace(/^.*?:function:/, ''),
     state: mapping.State ?? '',
     startingPosition: mapping.StartingPosition,
     reportsFailures: mapping.FunctionResponseTypes?.includes('ReportBatchItemFailures') ?? false,
@@ -227,6 +282,7 @@ function readTable(client: DynamoDBClient, TableName: string): Promise<TableFact
       indexes: (Table.GlobalSecondaryIndexes ?? []).map((index) => describeIndex(index, Table)),
       hasReplicas: Table.Replicas?.some(({ RegionName }) => RegionName !== region) ?? false,
       stronglyConsistentReplicas: Table.MultiRegionConsistency === 'STRONG',
+      load: loadOf(Table),
     }
   })
 }

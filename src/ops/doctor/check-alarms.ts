@@ -1,5 +1,12 @@
 import { METRICS } from '../../base/telemetry.ts'
-import { type AlarmFacts, type Deployment, type Finding, notChecked, type TopicFacts } from './deployment.ts'
+import {
+  type AlarmFacts,
+  type ConsumerFacts,
+  type Deployment,
+  type Finding,
+  notChecked,
+  type TopicFacts,
+} from './deployment.ts'
 
 /** Each fault that stops events must raise an alarm, and the alarm must reach somebody. */
 export function checkAlarms(deployment: Deployment): readonly Finding[] {
@@ -10,11 +17,13 @@ export function checkAlarms(deployment: Deployment): readonly Finding[] {
   ]
 }
 
+type Wanted = { readonly metric: string; readonly of: string; readonly unseen: string; readonly advice?: true }
+
 function findMissing({ names, consumers, alarms, outboxTable: table }: Deployment): readonly Finding[] {
   const { outboxTable } = names
   const has = (metric: string, of: string): boolean =>
     alarms.some((alarm) => alarm.metric === metric && alarm.of.includes(of))
-  const wanted = [
+  const wanted: readonly Wanted[] = [
     ...(outboxTable === undefined
       ? []
       : [
@@ -25,22 +34,31 @@ function findMissing({ names, consumers, alarms, outboxTable: table }: Deploymen
             ? [{ metric: METRICS.replacedRows.name, of: outboxTable, unseen: 'events that lost their order' }]
             : []),
         ]),
-    ...consumers.map(({ deadLetterQueueUrl }) => ({
-      metric: 'ApproximateNumberOfMessagesVisible',
-      of: deadLetterQueueUrl.split('/').at(-1) ?? '',
-      unseen: 'dead letters',
-    })),
+    ...consumers.flatMap(consumerAlarms),
   ]
   return wanted
     .filter(({ metric, of }) => !has(metric, of))
-    .map(({ metric, of, unseen }) => ({
+    .map(({ metric, of, unseen, advice }) => ({
       severity: 'warning',
+      ...(advice && { advice }),
       resource: `alarm on ${metric} of ${of}`,
       wrong: 'does not exist',
       effect: `You are not told about ${unseen}.`,
       property: 'alarms: leave it out, or set it to a topic',
       command: `deploy the stack with alarms, or create an alarm on ${metric} yourself`,
     }))
+}
+
+function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts): readonly Wanted[] {
+  const [of = '', dead = ''] = [queueUrl, deadLetterQueueUrl].map((url) => url.split('/').at(-1))
+  const onQueue = (metric: string, unseen: string): Wanted => ({ metric, of, unseen, advice: true })
+  return [
+    { metric: 'ApproximateNumberOfMessagesVisible', of: dead, unseen: 'dead letters' },
+    onQueue('ApproximateAgeOfOldestMessage', 'a consumer that is down or too slow (OldestMessage)'),
+    onQueue('ApproximateNumberOfMessagesNotVisible', 'a queue that fills with waiting events (QueueFilling)'),
+    // The age of a standard queue leaves out messages that were received three times.
+    ...(queue?.fifo === false ? [onQueue('NumberOfMessagesDeleted', 'messages that are stuck (MessagesStuck)')] : []),
+  ]
 }
 
 const UNHEARD = 'You are not told when events are late or dead.'

@@ -1,9 +1,11 @@
 import { VARIABLES } from '../../deployment/settings.ts'
 import { checkAlarms } from './check-alarms.ts'
+import { checkConsumerFunction } from './check-consumer-function.ts'
 import { checkHints } from './check-hints.ts'
-import { checkQueueMapping, checkRelayMapping } from './check-mappings.ts'
+import { checkQueueMappings, checkRelayMapping } from './check-mappings.ts'
 import { checkQueues } from './check-queues.ts'
 import { checkLedgerTable, checkOutboxTable } from './check-tables.ts'
+import { checkVerifier } from './check-verifier.ts'
 import {
   type ConsumerFacts,
   type Deployment,
@@ -28,11 +30,11 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
     ...consumers.flatMap((consumer) => [
       ...checkProcess(consumer),
       ...checkQueues(consumer),
-      ...(consumer.handlerName === undefined
-        ? []
-        : checkQueueMapping(consumer.name, consumer.queue?.arn, consumer.mappings)),
+      ...checkQueueMappings(consumer),
+      ...checkConsumerFunction(consumer),
       ...checkLedgerTable(consumer.ledgerName, consumer.ledger),
     ]),
+    ...checkVerifier(deployment),
     ...checkAlarms(deployment),
     ...(deployment.unchecked ?? []).map(notChecked),
   ]

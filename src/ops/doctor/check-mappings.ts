@@ -1,5 +1,13 @@
+import { trustsMapping } from '../../deployment/settings.ts'
 import { checkFilters } from './check-filters.ts'
-import { type Deployment, type Finding, type MappingChange, type MappingFacts, missing } from './deployment.ts'
+import {
+  type ConsumerFacts,
+  type Deployment,
+  type Finding,
+  type MappingChange,
+  type MappingFacts,
+  missing,
+} from './deployment.ts'
 
 /** The constructs deploy these values. */
 const RETRIES = 10
@@ -8,6 +16,11 @@ const DAY_SECONDS = 86_400
 
 const ONLY_SWEEPER = 'Only the sweeper delivers events, up to 3 minutes late.'
 const NOT_HANDLED = 'No event is handled. Messages stay in the queue until they expire.'
+const DELETES =
+  'Events are lost: Lambda deletes the whole batch, also the messages that must be retried or must wait. `verify` finds them.'
+const THROWS =
+  'No event is lost, because the consumer throws if a message must stay. But each retry and each wait counts as an error, and Lambda polls more slowly.'
+const SKIPS = 'Lambda does not repeat a record that has failed. The sweeper delivers its event, up to 3 minutes late.'
 const BLOCKED = 'A failing batch blocks its shard. The sweeper delivers newer events, up to 3 minutes late.'
 
 /** Checks the event source mapping between the stream of the outbox table and the relay. */
@@ -21,7 +34,7 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
   const resource = `mapping of the relay (${current.id})`
   const { retries = -1, maxAgeSeconds = -1, bisects, filters } = current
   const settings: readonly Setting[] = [
-    ...commonSettings(current, ONLY_SWEEPER, 'If one record fails, its whole batch is repeated.'),
+    ...commonSettings(current, ONLY_SWEEPER, SKIPS),
     {
       isRight: retries >= 0 && retries <= 100,
       wrong: 'retries a failing batch without a limit',
@@ -48,18 +61,52 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
   return [...findWrong(resource, current.id, settings), ...checkStart(resource, current)]
 }
 
-/** Checks the event source mapping between a consumer's queue and its function. */
-export function checkQueueMapping(
-  consumer: string,
-  queueArn: string | undefined,
-  mappings: readonly MappingFacts[],
-): readonly Finding[] {
-  if (queueArn === undefined) return []
-  const current = mappings.find(({ sourceArn }) => sourceArn === queueArn)
-  if (current === undefined) return [missing(`mapping of consumer ${consumer}`, NOT_HANDLED, 'OutboxConsumer.handler')]
-  const partial = 'If one event fails, its whole batch is repeated, and events are handled out of order.'
-  const settings = commonSettings(current, NOT_HANDLED, partial)
-  return findWrong(`mapping of consumer ${consumer} (${current.id})`, current.id, settings)
+/** Checks the event source mappings between a consumer's queue and its function. */
+export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] {
+  const { name, handlerName, handler, ownFunction, queue, mappings } = consumer
+  if (queue === undefined || (handlerName === undefined && !ownFunction)) return []
+  const [first, ...others] = mappings.filter(({ sourceArn }) => sourceArn === queue.arn)
+  if (first === undefined) {
+    const finding = missing(`mapping of consumer ${name}`, NOT_HANDLED, 'OutboxConsumer.handler')
+    return [ownFunction ? { ...finding, command: `deploy its function, with the event source ${queue.arn}` } : finding]
+  }
+  const hasNet = handler !== undefined && !trustsMapping(handler.environment)
+  return [first, ...others.filter(isEnabled)].flatMap((mapping) => {
+    const resource = `mapping of consumer ${name} (${mapping.id})`
+    const settings = commonSettings(mapping, NOT_HANDLED, hasNet && mapping === first ? THROWS : DELETES)
+    return [
+      ...findWrong(resource, mapping.id, settings),
+      ...checkNoFilter(resource, mapping, ownFunction),
+      ...(mapping === first ? [] : [secondReader(resource, mapping)]),
+    ]
+  })
+}
+
+/** A filter of a released stack may be meant to drop what its consumer does not need. So it is only advice there. */
+function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError = false): readonly Finding[] {
+  if (filters.length === 0) return []
+  return [
+    {
+      ...(isError ? { severity: 'error' } : { severity: 'warning', advice: true }),
+      resource,
+      wrong: 'has a filter',
+      effect: 'Lambda deletes each message that does not match it. No handler gets these events.',
+      property: 'filters of the EventSourceMapping: leave them out',
+      command: `remove it where you deploy the function, or: aws lambda update-event-source-mapping --uuid ${id} --filter-criteria '{}'`,
+    },
+  ]
+}
+
+function secondReader(resource: string, { functionName }: MappingFacts): Finding {
+  return {
+    severity: 'warning',
+    advice: true,
+    resource,
+    wrong: `lets a second function read the queue (${functionName})`,
+    effect: 'Each event reaches only one of the two. The settings of this function were not checked.',
+    property: 'one OutboxConsumer for each function',
+    command: 'remove one of the two mappings where you deploy it',
+  }
 }
 
 function noStreamMapping(relay: string, stream: string, mappings: readonly MappingFacts[]): Finding {
@@ -127,10 +174,14 @@ type Setting = Pick<Finding, 'wrong' | 'effect' | 'property'> & {
   readonly change: MappingChange
 }
 
-function enabledSetting({ state }: MappingFacts, effect: string): Setting {
+export function isEnabled({ state }: MappingFacts): boolean {
+  return ['Enabled', 'Enabling', 'Creating', 'Updating'].includes(state)
+}
+
+function enabledSetting(mapping: MappingFacts, effect: string): Setting {
   return {
-    isRight: ['Enabled', 'Enabling', 'Creating', 'Updating'].includes(state),
-    wrong: `is ${state.toLowerCase()}`,
+    isRight: isEnabled(mapping),
+    wrong: `is ${mapping.state.toLowerCase()}`,
     effect,
     property: 'enabled',
     change: { Enabled: true },

@@ -1,4 +1,6 @@
+import type { TimeLimit } from '../../deployment/declaration.ts'
 import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
+import type { TableLoad } from '../../deployment/verifier-pace.ts'
 import type { IndexFacts } from '../../table/definition.ts'
 
 /** A deployment as plain data, for `checkDeployment`. A resource that does not exist is undefined. */
@@ -16,6 +18,8 @@ export type Deployment = {
   readonly hintQueues?: readonly QueueFacts[]
   /** When the sweeper of this Region last ran, in ms. */
   readonly sweptAt: number | undefined
+  /** Set if a verifier has run here. `passDays`: how long its last pass took, unless the next one is late. */
+  readonly verifier?: { readonly passDays: number | undefined } | undefined
   readonly consumers: readonly ConsumerFacts[]
   readonly alarms: readonly AlarmFacts[]
   /** The topics of these alarms. */
@@ -30,6 +34,9 @@ export type ConsumerFacts = {
   readonly name: string
   /** Undefined if the operator did not name the function. Then the function and its mapping are not checked. */
   readonly handlerName: string | undefined
+  /** Another tool deploys the function. Then `mappings` are those of the queue, and the first one names the function. */
+  readonly ownFunction?: true | undefined
+  readonly timeLimit?: TimeLimit | undefined
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
   readonly ledgerName: string
@@ -54,6 +61,7 @@ export type TableFacts = {
   readonly hasReplicas?: boolean
   /** Whether it is a global table with multi-Region strong consistency. Such a table has no transactions. */
   readonly stronglyConsistentReplicas: boolean
+  readonly load?: TableLoad
 }
 
 export type FunctionFacts = {
@@ -72,6 +80,8 @@ export type FunctionFacts = {
 export type MappingFacts = {
   readonly id: string
   readonly sourceArn: string
+  /** With its version or alias. */
+  readonly functionName?: string | undefined
   /** `Enabled`, `Disabled`, or a change between them, such as `Enabling`. */
   readonly state: string
   readonly startingPosition: string | undefined

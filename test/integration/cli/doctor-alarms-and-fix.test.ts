@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { fixDeployment } from '../../../src/cli/doctor/fix-deployment.ts'
 import { readAlarms, readTopics } from '../../../src/cli/doctor/read-alarms.ts'
 import { checkAlarms } from '../../../src/ops/doctor/check-alarms.ts'
-import { checkQueueMapping } from '../../../src/ops/doctor/check-mappings.ts'
+import { checkQueueMappings } from '../../../src/ops/doctor/check-mappings.ts'
 import { awsError } from '../../support/faults.ts'
 
 afterEach(() => vi.restoreAllMocks())
@@ -69,7 +69,13 @@ describe('alarms', () => {
 })
 
 it('--fix changes a mapping in one request, and says "fixed" only after a second look', async () => {
-  const check = (state: string) => checkQueueMapping('c', 'q', [{ id: 'm', sourceArn: 'q', state } as never])
+  const check = (state: string) =>
+    checkQueueMappings({
+      name: 'c',
+      handlerName: 'f',
+      queue: { arn: 'q' },
+      mappings: [{ id: 'm', sourceArn: 'q', state, filters: [] }],
+    } as never)
   const send = vi.spyOn(LambdaClient.prototype, 'send').mockRejectedValue(awsError('ResourceInUseException') as never)
   const system = { dynamo: { config: { region: async () => REGION } } } as never
   const fix = async () =>

@@ -6,6 +6,8 @@ import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { PACKAGE_VERSION } from '../../../src/base/version.ts'
 import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
+import { OWN_FUNCTION } from '../../../src/deployment/deployed-names.ts'
+import { consumerEnvironment } from '../../../src/deployment/settings.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
 import { queueName } from '../../../src/ops/store/sqs-queues.ts'
@@ -28,10 +30,16 @@ afterEach(() => {
 
 /** Lambda's management API. Like AWS, it refuses the 16th request within a second. Each function reads the one queue. */
 async function serveLambda() {
-  const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>() }
+  const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>(), own: {}, isDenied: false }
   const EventSourceArn = world.aws.queue(world.queue.url).arn
   const answer = (method: string, { pathname, searchParams }: URL): object => {
     const UUID = searchParams.get('FunctionName') ?? pathname.split('/').at(-1) ?? ''
+    if (searchParams.get('EventSourceArn') === EventSourceArn) {
+      const FunctionArn = 'arn:aws:lambda:eu-west-1:111111111111:function:own'
+      return { EventSourceMappings: [{ UUID: 'of-own', EventSourceArn, FunctionArn, State: 'Enabled' }] }
+    }
+    if (pathname.endsWith('/own/configuration'))
+      return { Runtime: 'nodejs99.x', Environment: { Variables: lambda.own } }
     if (method === 'PUT') lambda.disabled.delete(UUID)
     if (pathname.endsWith('/configuration')) return { Runtime: 'nodejs99.x', Timeout: 30 }
     const State = lambda.disabled.has(UUID) ? 'Disabled' : 'Enabled'
@@ -48,6 +56,10 @@ async function serveLambda() {
       return
     }
     lambda.accepted.push(now)
+    if (lambda.isDenied && request.url?.includes('/own/')) {
+      response.writeHead(403, { 'x-amzn-errortype': 'AccessDeniedException' }).end('{}')
+      return
+    }
     response.end(JSON.stringify(answer(request.method ?? '', new URL(request.url ?? '', 'http://127.0.0.1'))))
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -61,6 +73,16 @@ async function serveLambda() {
 
 const setQueue = (Attributes: Record<string, string>) =>
   world.system.sqs.send(new SetQueueAttributesCommand({ QueueUrl: world.queue.url, Attributes }))
+
+const queueAlarms = () =>
+  ['ApproximateAgeOfOldestMessage', 'ApproximateNumberOfMessagesNotVisible'].map((MetricName) => {
+    return {
+      AlarmName: MetricName,
+      AlarmActions: ['page'],
+      MetricName,
+      Dimensions: [{ Value: queueName(world.queue.url) }],
+    }
+  })
 
 /** Sound consumers, whose alarm has no topic. */
 async function deploy(amount: number, others: Record<string, object> = {}) {
@@ -79,7 +101,9 @@ async function deploy(amount: number, others: Record<string, object> = {}) {
   await serveParameters({ ...Object.fromEntries(parameters), ...others })
   const Dimensions = [{ Value: queueName(shop.deadLetterQueueUrl) }]
   const MetricAlarms = [{ AlarmName: 'Dead', MetricName: 'ApproximateNumberOfMessagesVisible', Dimensions }]
-  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+    MetricAlarms: [...MetricAlarms, ...queueAlarms()],
+  }))
   return { consumers, lambda: await serveLambda() }
 }
 
@@ -97,6 +121,34 @@ it('exits with 0 for advice, and with 1 for it if you add --strict', async () =>
   expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
 })
 
+it('finds a function of another tool through the mappings of its queue, and says if it may not read it', async () => {
+  const shop = world.system.consumers[0] ?? expect.fail()
+  const timeLimit = { handler: 'own/ship', seconds: 3 }
+  const { lambda } = await deploy(0, {
+    'Shop/Own': { kind: 'consumer', ...shop, name: 'own', ...OWN_FUNCTION, timeLimit },
+  })
+  const found = async (): Promise<string[]> => {
+    const { code, out } = await doctor('--json')
+    expect(code).toBe(EXIT.incomplete)
+    const all: Record<string, string>[] = JSON.parse(out).findings
+    return all
+      .map(({ resource, wrong, effect }) => `${resource} ${wrong}: ${effect}`)
+      .filter((one) => !/^alarm/.test(one))
+  }
+  lambda.own = { OUTBOX_CONSUMER: JSON.stringify(consumerEnvironment(shop)), QUEUE_URL: 'a queue of the app' }
+  expect(await found()).toEqual([
+    expect.stringMatching(/own \(of-own\) does not report partial batch failures: No event is lost/),
+    expect.stringMatching(/own \(own\) ends after 3 s/),
+  ])
+  lambda.own = { OUTBOX_CONSUMER: JSON.stringify(consumerEnvironment({ ...shop, ledgerTable: 'of-another' })) }
+  expect(await found()).toContainEqual(expect.stringContaining('has a different LEDGER_TABLE'))
+  lambda.isDenied = true
+  expect(await found()).toEqual([
+    expect.stringContaining('does not report partial batch failures'),
+    expect.stringContaining('function of consumer own (own) could not be checked (you may not read it)'),
+  ])
+})
+
 it('sees an alarm with metric math, and names it once', async () => {
   const { consumers } = await deploy(1)
   const Dimensions = [{ Value: queueName(consumers[0]?.deadLetterQueueUrl ?? '') }]
@@ -106,7 +158,9 @@ it('sees an alarm with metric math, and names it once', async () => {
     { AlarmName: 'New', Metrics: [{ Expression: 'm0 + m1' }, stat('NumberOfMessagesSent'), stat('SentMessageSize')] },
     { AlarmName: 'Foreign', Metrics: [stat('NumberOfMessagesSent', [{ Value: 'another-queue' }])] },
   ]
-  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+    MetricAlarms: [...MetricAlarms, ...queueAlarms()],
+  }))
   const { code, out } = await doctor('--json')
   expect([code, JSON.parse(out).findings]).toMatchObject([EXIT.ok, [{ resource: 'alarm New', advice: true }]])
 })
@@ -177,7 +231,9 @@ it('passes --strict beside a consumer of another version', async () => {
   const MetricAlarms = [
     { AlarmName: 'Dead', AlarmActions: ['page'], MetricName: 'ApproximateNumberOfMessagesVisible', Dimensions },
   ]
-  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+    MetricAlarms: [...MetricAlarms, ...queueAlarms()],
+  }))
   const { dynamo: client, ledgerTable: tableName, clock } = world.aws
   const outline = { name: 'c0', handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
   await createManifests({ client, tableName, clock }, 86_400, '9.0.0')({ outline, version: 'canary', queueUrl })

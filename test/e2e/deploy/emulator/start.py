@@ -98,7 +98,7 @@ def alarm_record(name, props):
     if not props.get("Metrics"):
         return as_it_was["alarm"](name, props)
     record = as_it_was["alarm"](name, {**props, "Metrics": None, "MetricName": "math", "Namespace": "math"})
-    return {**record, "MetricName": "", "Namespace": ""}
+    return {**record, "MetricName": "", "Namespace": "", "Metrics": props["Metrics"]}
 
 
 def parse_statement(statement, *more, **named):

@@ -96,6 +96,8 @@ const sound: Deployment = {
     alarm('DeadRows', 'orders'),
     alarm('PendingRows', 'orders'),
     alarm('ApproximateNumberOfMessagesVisible', 'shop-dead.fifo'),
+    alarm('ApproximateAgeOfOldestMessage', 'shop.fifo'),
+    alarm('ApproximateNumberOfMessagesNotVisible', 'shop.fifo'),
   ],
 }
 
@@ -154,7 +156,7 @@ describe('checkDeployment', () => {
     ['an index that is not ready', withIndexes({ ...OPEN, status: 'CREATING' }), /still building its index/],
     ['hidden variables', { relay: { ...fn('relay'), environmentError: 'AccessDenied' } }, /could not be checked/],
     ['a short retention', withQueue({ retentionSeconds: 345_600 }), /4 days, less than its function assumes/],
-    ['a missing alarm', { alarms: sound.alarms.slice(0, 3) }, /MessagesVisible of shop-dead.fifo does not exist/],
+    ['a missing alarm', { alarms: sound.alarms.toSpliced(3, 1) }, /MessagesVisible of shop-dead.fifo does not exist/],
   ])('finds %s', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
   })
@@ -226,6 +228,64 @@ describe('checkDeployment', () => {
     const severities = findings.map(({ severity }) => severity)
     expect(severities).toEqual([...severities].sort())
     expect(severities[0]).toBe('error')
+  })
+})
+
+describe('about consumers and the verifier, doctor', () => {
+  const OUTBOX_CONSUMER = JSON.stringify({ LEDGER_TABLE: 'ledger' })
+  const [NET, TRUSTS] = [{ OUTBOX_CONSUMER }, { OUTBOX_CONSUMER, OUTBOX_BATCH_ITEM_FAILURES: 'true' }]
+  const mapped = (more: Partial<MappingFacts>) => ({ ...mapping(), ...shop.mappings[0], ...more })
+  const own = (environment: Record<string, string>, ...mappings: Partial<MappingFacts>[]) =>
+    withShop({ ownFunction: true, handler: fn('shop-handlers', environment), mappings: mappings.map(mapped) })
+  const verified = (passDays: number | undefined, more: Partial<Deployment>) => ({ verifier: { passDays }, ...more })
+  const load = (rows: number, readCapacity?: number) => ({ load: { rows, bytes: rows * 750, readCapacity } })
+  const standard = withShop({
+    queue: queue('shop.fifo', { redrive, fifo: false }),
+    deadLetterQueue: queue('shop-dead.fifo', { fifo: false }),
+  })
+
+  it.each<[string, Partial<Deployment>]>([
+    ['both variables', own(TRUSTS, {})],
+    ['a disabled mapping beside the right one', own(TRUSTS, {}, { state: 'Disabled' })],
+    ['another use of the name OUTBOX_CONSUMER', withHandler({ OUTBOX_CONSUMER: 'shop' })],
+    ['a time limit within the timeout', withShop({ timeLimit: { handler: 'shop/pay', seconds: 29 } })],
+    ['a large table without a verifier', withTable(load(3e8, 5))],
+    ['a large table that the verifier reads in a day', verified(0.9, withTable(load(3e8)))],
+    ['340 events a second for a week', verified(undefined, withTable(load(340 * 604_800)))],
+    ['enough capacity', verified(0.1, withTable(load(1e6, 10)))],
+    [
+      'a standard queue with its alarm',
+      { ...standard, alarms: [...sound.alarms, alarm('NumberOfMessagesDeleted', 'shop.fifo')] },
+    ],
+  ])('accepts %s', (_, drift) => expect(checkDeployment({ ...sound, ...drift })).toEqual([]))
+
+  it.each<['error' | 'advice', RegExp, Partial<Deployment>]>([
+    ['error', /batch failures: Events are lost/, withShop({ mappings: [mapped({ reportsFailures: false })] })],
+    ['error', /batch failures: Events are lost/, own(TRUSTS, { reportsFailures: false })],
+    ['error', /batch failures: No event is lost/, own(NET, { reportsFailures: false })],
+    ['advice', /lacks OUTBOX_BATCH_ITEM_FAILURES=true/, own(NET, {})],
+    ['advice', /has no valid OUTBOX_CONSUMER/, own({ OUTBOX_CONSUMER: 'shop' }, {})],
+    ['error', /mapping of consumer shop does not exist/, own(TRUSTS)],
+    ['error', /has a filter/, own(TRUSTS, { filters: ['{}'] })],
+    ['advice', /has a filter/, withShop({ mappings: [mapped({ filters: ['{}'] })] })],
+    ['advice', /a second function read the queue \(old\)/, own(TRUSTS, {}, { functionName: 'old' })],
+    ['advice', /shop\/pay has timeoutSeconds: 30/, withShop({ timeLimit: { handler: 'shop/pay', seconds: 30 } })],
+    ['advice', /MessagesStuck/, standard],
+    ['advice', /QueueFilling/, { alarms: sound.alarms.slice(0, -1) }],
+    ['advice', /more than the verifier reads/, verified(undefined, withTable(load(350 * 604_800)))],
+    ['advice', /orders has 5 read units a second, .* up to 2 /, verified(0.5, withTable(load(1e6, 5)))],
+    [
+      'advice',
+      /ledger has 5 read units/,
+      verified(0.5, withShop({ ledger: table('ledger', { indexes: [OPEN], ...load(1e6, 5) }) })),
+    ],
+  ])('gives the %s %s', (kind, text, drift) => {
+    const findings = checkDeployment({ ...sound, ...drift })
+    const said = findings.map((one) => [
+      one.advice ? 'advice' : one.severity,
+      `${one.resource} ${one.wrong}: ${one.effect}`,
+    ])
+    expect(said).toEqual([[kind, expect.stringMatching(text)]])
   })
 })
 

@@ -1,0 +1,44 @@
+import { describeShortTimeout } from '../../deployment/declaration.ts'
+import { consumerSettingsIn, trustsMapping, VARIABLES } from '../../deployment/settings.ts'
+import type { ConsumerFacts, Finding } from './deployment.ts'
+
+/** What a consumer's function needs beside its tables and queues. All of it is advice, because no event is lost. */
+export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding[] {
+  const { name, handlerName, handler, timeLimit, ownFunction, mappings, queue } = consumer
+  if (handler === undefined) return []
+  const advise = (finding: Pick<Finding, 'wrong' | 'effect' | 'property' | 'command'>): Finding => {
+    return { severity: 'warning', advice: true, resource: `consumer ${name} (${handlerName})`, ...finding }
+  }
+  const findings: Finding[] = []
+  if (describeShortTimeout(timeLimit, handler.timeoutSeconds) !== undefined)
+    findings.push(
+      advise({
+        wrong: `ends after ${handler.timeoutSeconds} s, but ${timeLimit?.handler} has timeoutSeconds: ${timeLimit?.seconds}`,
+        effect: 'That limit never applies. If the handler hangs, Lambda ends its whole batch.',
+        property: 'timeout of the function',
+        command: 'give the function a longer timeout, or lower the limit',
+      }),
+    )
+  const { environment, environmentError } = handler
+  if (environmentError !== undefined) return findings
+  const property = 'environment of the function'
+  if (ownFunction && consumerSettingsIn(environment) === undefined && !environment[VARIABLES.ledgerTable])
+    findings.push(
+      advise({
+        wrong: `has no valid ${VARIABLES.consumer}`,
+        effect: 'It handles no event, unless its code names the ledger and the dead-letter queue.',
+        property,
+        command: 'set that variable to the output of the stack whose name ends with Settings',
+      }),
+    )
+  if (!trustsMapping(environment) && mappings.some((one) => one.sourceArn === queue?.arn && one.reportsFailures))
+    findings.push(
+      advise({
+        wrong: `lacks ${VARIABLES.batchItemFailures}=true, although its mapping reports partial batch failures`,
+        effect: 'Each retry and each wait counts as an error of the function, and Lambda polls more slowly.',
+        property,
+        command: `set ${VARIABLES.batchItemFailures}=true where you deploy the function`,
+      }),
+    )
+  return findings
+}

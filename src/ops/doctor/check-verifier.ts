@@ -1,0 +1,47 @@
+import { VERIFIER } from '../../deployment/deployed-settings.ts'
+import { CAPACITY_SHARE, mostRows, paceOf } from '../../deployment/verifier-pace.ts'
+import type { Deployment, Finding, TableFacts } from './deployment.ts'
+
+const ADVICE = { severity: 'warning', advice: true } as const
+
+/** The verifier's pass must end in time, and leave most of each table's capacity to the app. */
+export function checkVerifier({ verifier, outboxTable, consumers }: Deployment): readonly Finding[] {
+  if (verifier === undefined || outboxTable === undefined) return []
+  const ledgers = new Map(consumers.flatMap(({ ledger }) => (ledger ? [[ledger.name, ledger] as const] : [])))
+  return [
+    ...checkSize(outboxTable, verifier.passDays),
+    ...checkCapacity('outbox', outboxTable),
+    ...[...ledgers.values()].flatMap((ledger) => checkCapacity('ledger', ledger)),
+  ]
+}
+
+/** A pass that has ended in a day shows that the verifier has more than the default memory. */
+function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
+  if (load === undefined || load.rows <= mostRows() || (passDays !== undefined && passDays <= 1)) return []
+  return [
+    {
+      ...ADVICE,
+      resource: `outbox table ${name}`,
+      wrong: `has ${load.rows.toLocaleString('en')} rows, more than the verifier reads in ${VERIFIER.lateDays} days with its default memory`,
+      effect: 'Its pass does not end in time, so you are told late or never about lost events.',
+      property: 'keepRelayed and memorySize of TransactionalOutbox',
+      command: 'keep relayed events for fewer days, or give the verifier more memory',
+    },
+  ]
+}
+
+function checkCapacity(kind: 'outbox' | 'ledger', { name, load }: TableFacts): readonly Finding[] {
+  const { readCapacity = 0 } = load ?? {}
+  const pace = load && paceOf(kind, load)
+  if (pace === undefined || pace <= readCapacity * CAPACITY_SHARE) return []
+  return [
+    {
+      ...ADVICE,
+      resource: `${kind} table ${name}`,
+      wrong: `has ${readCapacity} read units a second, and the verifier needs up to ${Math.ceil(pace)} of them to read it in a day`,
+      effect: 'While the verifier runs, other reads of this table may be throttled.',
+      property: 'billing of the table',
+      command: `give the table ${Math.ceil(pace / CAPACITY_SHARE)} read units, or on-demand capacity without a maximum`,
+    },
+  ]
+}
