@@ -71,6 +71,22 @@ describe('beside a slow group of its batch', () => {
     await batch.end()
   })
 
+  it.each([
+    ['finished', {}, 'c2'],
+    ['failed', { fails: true }, 'c1'],
+  ])('a group that has %s after the first deletion goes on too', async (_, script, next) => {
+    const kit = setUp()
+    const batch = await kit.begin([SLOW, event('b', 1), event('c', 1, { ms: 3000, ...script })])
+    await kit.send(event('c', 2))
+    await kit.pass(2000)
+    expect(kit.asked('DeleteMessageBatch')).toBe(1)
+    await kit.pass(9000)
+    const later = kit.invoke(1)
+    await kit.pass(4000)
+    expect([(await later).received, kit.started.at(-1)]).toEqual([1, next])
+    await batch.end()
+  })
+
   it('a request that fails is logged once, and repeated', async () => {
     let isDown = true
     const failRequest = (action: string) =>

@@ -39,6 +39,11 @@ describe('the mark of a relayed row', () => {
     expect(readSent(await relay('noise'))?.to).toEqual([])
   })
 
+  it('names no destination for an event that was forgotten before it was sent', async () => {
+    const row = await setUp().relay('placed', { extra: { body: undefined, forgotten: { N: '1' } } })
+    expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', []])
+  })
+
   it('names a destination that accepted the event before its route was removed', async () => {
     expect(readSent(await setUp().relay('placed', { accepted: ['bus'] }))?.to).toEqual([queue, bus])
   })

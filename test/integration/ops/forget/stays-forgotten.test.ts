@@ -1,0 +1,77 @@
+import { describe, expect, it } from 'vitest'
+import { forget, listDeadLetters, redrive, replay } from '../../../../src/ops/index.ts'
+import { asks, followedBy, refused } from '../../../support/wire.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
+
+const K = { source: 'shop', key: 'k' }
+const UNDELIVERED = { ...ANN, undelivered: true }
+const TOMBSTONE = '! forgotten'
+
+describe('a handler without a ledger row does not start a forgotten event', () => {
+  it('whose message comes back at once', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    expect(shop.queue.receive(1, 1)).toHaveLength(1)
+    await forget(shop.system, K, UNDELIVERED)
+    await shop.run(2000)
+    expect([shop.runs, shop.search('secret')]).toEqual([[], []])
+  })
+
+  it('that was replayed a moment ago', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.order(['k'], 'g')
+    shop.deploy({ names: ['pay', 'mail'] })
+    await shop.order(['other'])
+    await replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/mail'] })
+    const sentAt = shop.clock.now()
+    await forget(shop.system, K, UNDELIVERED)
+    expect(shop.queue.depth().visible).toBe(1)
+    expect(shop.clock.now() - sentAt, 'an older message is checked because of its age').toBeLessThan(5000)
+    await shop.run()
+    expect(shop.runs).not.toContain('mail k')
+    expect(shop.search('secret-k!')).toEqual([])
+  })
+})
+
+it('a redrive under a new name stores no letter after a `forget` that got no further than its tombstone', async () => {
+  const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+  const [id] = await shop.order(['k'], 'g')
+  shop.deploy({ names: ['charge'] })
+  shop.operator.once(asks('TransactWriteItems', 'c/pay', '"action":{"S":"forget"}'), refused())
+  shop.operator.once(
+    asks('SendMessageBatch'),
+    followedBy(() => expect(forget(shop.system, K, UNDELIVERED)).rejects.toThrow()),
+  )
+  await redrive(shop.system, { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' })
+  expect([shop.rows.get(id, TOMBSTONE)?.['forgotten'], await shop.listed()]).toEqual([expect.anything(), []])
+})
+
+describe('after the `forget` of an older version, which leaves no tombstone,', () => {
+  /** SQS has moved a message of the event to the dead-letter queue. */
+  const openWithMovedMessage = async (): Promise<[WiredShop, string]> => {
+    const shop = openWiredShop()
+    const [id] = await shop.order(['k'])
+    const MessageBody = shop.outboxRows.items().find(({ body }) => body !== undefined)?.['body']?.S ?? ''
+    await forget(shop.system, K, ANN)
+    shop.rows.delete(id, TOMBSTONE)
+    shop.deadLetters.accept({ MessageBody, MessageGroupId: id, MessageDeduplicationId: 'moved' })
+    return [shop, id]
+  }
+
+  it('a message of the event is no dead letter, and is not redriven', async () => {
+    const [shop] = await openWithMovedMessage()
+    expect((await listDeadLetters(shop.system)).items).toEqual([])
+    await redrive(shop.system, { ...ANN, select: { all: true } })
+    expect(shop.queue.receive(1)).toEqual([])
+  })
+
+  it('a later event with the same hashed id is not forgotten', async () => {
+    const [shop, id] = await openWithMovedMessage()
+    // The rounds of such an event begin at the time when it was written.
+    shop.rows.put({ ...shop.rows.get(id, 'c/pay'), round: { N: String(shop.clock.now() + 1) } })
+    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ id }])
+  })
+})

@@ -1,0 +1,131 @@
+import { describe, expect, it } from 'vitest'
+import { permanentError } from '../../../src/consumer/index.ts'
+import { redrive } from '../../../src/ops/index.ts'
+import { upTo } from '../../support/up-to.ts'
+import { asks, readsIndex } from '../../support/wire.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
+
+/** A group whose events have these sequences. A worker has handled it, and those in `dead` are dead. */
+async function openGroup(sequences: readonly number[], dead: readonly number[]) {
+  const kit = openWiredWorkers()
+  const { events } = await kit.write(...sequences.map((sequence) => ({ group: 'g', sequence, data: `g${sequence}` })))
+  const row = (sequence: number) => kit.row(`g${sequence}`) ?? {}
+  const refusing = (failing: readonly number[]) =>
+    kit.handler('h', ({ sequence = 0 }) => {
+      if (failing.includes(sequence)) throw permanentError('no')
+    })
+  /** Runs a new worker until no row waits. Returns the sequences of its runs. */
+  const work = async (failing: readonly number[] = []): Promise<number[]> => {
+    kit.runs.length = 0
+    const worker = kit.start([refusing(failing)])
+    await kit.drain(60_000)
+    await worker.stop()
+    return kit.runs.map((run) => Number(run.slice('h g'.length)))
+  }
+  await work(dead)
+  return {
+    ...kit,
+    row,
+    work,
+    /** Redrives these events with one command. */
+    redrive: async (...chosen: readonly number[]): Promise<void> => {
+      const ids = chosen.map((sequence) => events[sequences.indexOf(sequence)]?.id ?? '')
+      await kit.answered(redrive(kit.system, { by: 'ann', select: { ids } }))
+      await kit.clock.advance(1)
+    },
+    /** From now on, the index is late: it shows only this row. */
+    showOnly: (sequence: number) =>
+      kit.wire.always(readsIndex, async (send) => {
+        const page = (await send()) as { Items: { sk: { S: string } }[] }
+        return { ...page, Items: page.Items.filter(({ sk }) => sk.S === row(sequence)['sk']?.S) }
+      }),
+  }
+}
+
+describe('redriven rows of a group run in order, although the index shows only the last,', () => {
+  // The worker reads backward, first 4 rows and then 16.
+  it.each([1, 2, 3, 4, 18, 19, 20])('with %i handled rows between them', async (between) => {
+    const last = between + 2
+    const group = await openGroup(upTo(last), [1, last])
+    await group.redrive(1, last)
+    group.showOnly(last)
+    expect(await group.work()).toEqual([1, last])
+  })
+
+  it.each([3, 5])('if another program has numbered the %i rows from 0', async (last) => {
+    const group = await openGroup(upTo(last), [1, last])
+    await group.redrive(1, last)
+    for (const { v: _, prev: __, ...row } of upTo(last).map(group.row)) {
+      const sk = row['sk']?.S ?? ''
+      group.rows.delete(row['pk']?.S ?? '', sk)
+      group.rows.put({ ...row, sk: { S: String(Number(sk) - 1).padStart(sk.length, '0') } })
+    }
+    group.showOnly(last)
+    expect(await group.work()).toEqual([1, last])
+  })
+
+  it('after their second redrive, if a row between them was handled after the first', async () => {
+    const group = await openGroup([1, 2, 3], [1, 2, 3])
+    await group.redrive(1, 2, 3)
+    await group.work([1, 3])
+    await group.redrive(1, 3)
+    group.showOnly(3)
+    expect(await group.work()).toEqual([1, 3])
+  })
+
+  it('if another worker has handled the first of them', async () => {
+    const group = await openGroup(upTo(5), [1, 3, 5])
+    await group.redrive(1, 3, 5)
+    const stop = new AbortController()
+    const first = group.start([group.handler('h', () => stop.abort())], { signal: stop.signal })
+    await group.answered(first.ended)
+    expect([group.runs.at(-1), group.waiting()]).toEqual(['h g1', 2])
+    group.showOnly(5)
+    expect(await group.work()).toEqual([3, 5])
+  })
+
+  it('if their rows do not say when they were redriven', async () => {
+    const group = await openGroup([1, 2, 3], [1, 3])
+    await group.redrive(1, 3)
+    for (const { history: _, ...row } of [group.row(1), group.row(3)]) group.rows.put(row)
+    group.showOnly(3)
+    expect(await group.work()).toEqual([1, 3])
+  })
+
+  it('if an item of another program lies between them', async () => {
+    const group = await openGroup([1, 2, 3], [1, 3])
+    await group.redrive(1, 3)
+    const { pk, sk } = group.row(2)
+    group.rows.put({ pk, sk: { S: `${sk?.S} note` } } as never)
+    group.showOnly(3)
+    expect(await group.work()).toEqual([1, 3])
+  })
+})
+
+it('a worker goes straight to the first of many redriven rows, and does not wait for its next look', async () => {
+  const dead = upTo(10).map((n) => 2 * n - 1)
+  const group = await openGroup(upTo(19), dead)
+  await group.redrive(...dead)
+  group.showOnly(19)
+  const start = group.clock.now()
+  const startedAt: number[] = []
+  const worker = group.start([group.handler('h', () => startedAt.push(group.clock.now()))])
+  await group.drain()
+  await worker.stop()
+  expect([startedAt.length, startedAt[0]]).toEqual([10, start])
+})
+
+it('a redriven backlog is not read again for each of its events', async () => {
+  const all = upTo(60)
+  const group = await openGroup(all, all)
+  await group.redrive(...all)
+  let rowsRead = 0
+  group.wire.always(asks('Query', '"ScanIndexForward":false'), async (send) => {
+    const page = (await send()) as { Items: unknown[] }
+    rowsRead += page.Items.length
+    return page
+  })
+  expect(await group.work()).toEqual(all)
+  // A search to the start of the group would read 30 rows for each event, on average.
+  expect(rowsRead).toBeLessThanOrEqual(12 * all.length)
+})
