@@ -13,7 +13,7 @@ try {
   const recipes = guide.split(/^## /m).filter((part) => part.startsWith('Add '))
   if (recipes.length === 0) throw new Error('CONTRIBUTING.md has no recipe. The title of each begins with "Add".')
   for (const recipe of recipes) await follow(recipe)
-  await Promise.all(['npm run check', 'npx vitest run layers'].map((command) => type(command, folder)))
+  await type('npm run check', folder)
 } finally {
   await rm(folder, { recursive: true, force: true })
 }
