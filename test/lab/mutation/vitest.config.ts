@@ -10,18 +10,12 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
  */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
   event: ['event/', 'outbox/', 'misuse', 'hostile/data', 'model/event-survives'],
-  table: ['table/', 'relay/', 'contract/row-', 'outbox/', 'hostile/rows', 'hostile/records', 'pipeline/create-'],
-  outbox: [
-    'outbox/',
-    'misuse',
-    'contract/row-',
-    'pipeline/create-',
-    'pipeline/transact',
-    'hostile/data',
-    'hostile/options',
-  ],
+  table: ['table/', 'relay/', 'contract/row-', 'outbox/', 'hostile/rows', 'hostile/records', 'engine/'],
+  outbox: ['outbox/', 'misuse', 'contract/row-', 'table/dynamo-create-', 'hostile/data', 'hostile/options'],
+  engine: ['engine/', 'relay/', 'worker/', 'contract/row-', 'hostile/rows', 'model/deep-tail'],
   relay: [
     'relay/',
+    'engine/',
     'misuse',
     'contract/publisher',
     'contract/row-',
@@ -39,21 +33,23 @@ const JUDGES: Readonly<Record<string, readonly string[]>> = {
     'model/coalesce',
     'model/ledger-',
     'hostile/answers',
+    'handler/',
     'consumer/',
     'ops/',
   ],
+  handler: ['handler/', 'consumer/', 'worker/', 'misuse', 'hostile/handlers', 'ops/forget/', 'model/scenarios'],
   consumer: [
     'consumer/',
+    'handler/',
     'misuse',
     'contract/consumer-',
-    'pipeline/consumer',
     'hostile/messages',
     'hostile/handlers',
     'model/dead-letter-copy',
-    'ops/forget-races',
+    'ops/forget/races',
   ],
   worker: ['worker/', 'model/scenarios', 'model/worker'],
-  ops: ['ops/', 'worker/', 'consumer/hold-faults', 'model/replay.', 'model/plan-', 'hostile/tools'],
+  ops: ['ops/', 'worker/', 'consumer/hold-survives', 'model/replay.', 'model/plan-', 'hostile/tools'],
 }
 
 class Judges extends BaseSequencer {
@@ -69,7 +65,9 @@ class Judges extends BaseSequencer {
 /** Only for Stryker (stryker.config.json). It names the changed file in `related`. */
 export default defineConfig({
   test: {
-    include: [...new Set(Object.values(JUDGES).flat())].map((judge) => `test/{,unit/,integration/}${judge}*test.ts`),
+    include: [...new Set(Object.values(JUDGES).flat())].map(
+      (judge) => `test/{,unit/,integration/}${judge}${judge.endsWith('/') ? '**/' : ''}*test.ts`,
+    ),
     exclude: ['test/unit/relay/sweep/sweep-volume.test.ts'],
     setupFiles: ['test/lab/mutation/fixed-chance.ts'],
     isolate: false,
