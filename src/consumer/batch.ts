@@ -10,7 +10,7 @@ import { dueBeforeExpiry } from './retention.ts'
 import { type ConsumerDependencies, type Received, taskOf } from './run-job.ts'
 import { runMessage } from './run-message.ts'
 import { watchGroups } from './slow-batch.ts'
-import { giveBack, holdMessages } from './visibility.ts'
+import { deleteMessages, giveBack, holdMessages, type KeptMessage, setVisibility } from './visibility.ts'
 
 /**
  * How many groups run at the same time. A batch of a FIFO queue has at most ten. A batch of a standard queue can have
@@ -118,9 +118,40 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
     }
     watch.endGroup(group, [])
   })
+  if (invocation.isStopped()) {
+    await endProcess(
+      dependencies,
+      messages.filter((message) => !kept.includes(message)),
+      watch.notGivenBack(),
+    )
+    return kept
+  }
   const until = Math.min(invocation.deadline, clock.now() + MAX_GIVING_BACK_MS)
   const left = await giveBack(dependencies, watch.notGivenBack(), until)
   if (left > 0)
     logger.warn('SQS did not change the visibility timeout of messages; their next try may be late', { messages: left })
   return kept
+}
+
+/** So long the messages stay hidden after the request that comes right before the exit, in ms. */
+const AFTER_EXIT_MS = 5000
+
+/**
+ * Ends the process, because a handler ignores its time limit. Lambda then deletes nothing, so this does. If a request fails,
+ * its messages come back when their leases end.
+ */
+async function endProcess(
+  { queue, clock, logger, exit }: ConsumerDependencies,
+  done: readonly Message[],
+  kept: readonly KeptMessage[],
+): Promise<void> {
+  await deleteMessages(queue, done)
+  const now = clock.now()
+  await setVisibility(
+    queue,
+    kept.map(({ message, due }) => ({ message, due: Math.max(due, now + AFTER_EXIT_MS) })),
+    now,
+  )
+  logger.error('the process ends, because a handler ignores ctx.signal and cannot be stopped', {})
+  exit?.()
 }

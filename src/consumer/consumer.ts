@@ -16,6 +16,7 @@ import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { createEventCommitter } from '../outbox/transact/create-outbox.ts'
 import { runBatch } from './batch.ts'
+import { exitOnLambda } from './exit.ts'
 import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
@@ -135,7 +136,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const queueUrl = (): string | undefined => queue.urlOf?.(first?.queueArn ?? '')
     let writing: Promise<undefined> | undefined =
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
-    const kept = await runBatch({ ...parts, ...instruments, report }, messages, invocation)
+    const kept = await runBatch({ ...parts, ...instruments, report, exit: exitOnLambda(context) }, messages, invocation)
     if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
     invocation.end()
     await guardMapping(queue, instruments.logger, { messages, kept })

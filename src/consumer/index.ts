@@ -17,6 +17,7 @@ export {
 } from '../handler/handler.ts'
 export type { HandlerLogger } from '../handler/handler-logger.ts'
 export { type OnceOutcome, type ProcessOnceOptions, processOnce } from '../handler/process-once.ts'
+export type { RateLimit } from '../handler/rate-limit-option.ts'
 export { type RetryLaterOptions, retryLater } from '../handler/retry-later.ts'
 export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
 export type { Ledger } from '../ledger/ledger.ts'

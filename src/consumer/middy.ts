@@ -1,5 +1,6 @@
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import type { Invocation } from '../handler/invocation.ts'
+import { exitOnLambda } from './exit.ts'
 import type { LambdaContext, SqsRecord } from './queue.ts'
 
 /** What a consumer has to do if it runs on middy. Nothing here imports middy. */
@@ -45,9 +46,6 @@ export function withTextBody(record: SqsRecord): SqsRecord {
   }
 }
 
-/** Lambda sets these variables. `processFunction` of the test kit sets the second one. */
-const LAMBDA_VARIABLES = ['AWS_LAMBDA_RUNTIME_API', 'AWS_LAMBDA_INITIALIZATION_TYPE']
-
 /**
  * Turns middy's early timeout into a real one. `extra` is the third argument of the Lambda handler.
  *
@@ -63,7 +61,7 @@ export function withEarlyTimeout(invocation: Invocation, extra: unknown, logger:
       "middy's early timeout has fired while handlers still run; raise the timeout of the function, and use middy(consumer, { timeoutEarlyInMillis: 0 })",
       {},
     )
-    if (LAMBDA_VARIABLES.some((name) => process.env[name])) process.exit(1)
+    exitOnLambda()?.()
   }
   signal.addEventListener('abort', timeOut)
   return {

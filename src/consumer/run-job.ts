@@ -3,7 +3,7 @@ import { isText } from '../base/options.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import { HANDLER_MISSING_MS, type Job } from '../handler/jobs.ts'
 import type { Registry } from '../handler/registry.ts'
-import type { AttemptDependencies, Task } from '../handler/task.ts'
+import type { AttemptDependencies, Retry, Task } from '../handler/task.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import { deadLetter } from './dead-letter.ts'
 import type { Message, ReadingOptions } from './message.ts'
@@ -13,6 +13,8 @@ import { isExpiring, type Retention, runBeforeRetention } from './retention.ts'
 export type ConsumerDependencies = AttemptDependencies &
   Retention & {
     readonly queue: ConsumerQueue
+    /** Ends the process. Only where something starts a new one. */
+    readonly exit?: (() => void) | undefined
     readonly registry: Registry & ReadingOptions
   }
 
@@ -36,7 +38,7 @@ export type Received = {
 }
 
 /** `due` is in ms since 1970. */
-export type JobOutcome = { readonly status: 'done' | 'dead' } | { readonly status: 'retry'; readonly due: number }
+export type JobOutcome = { readonly status: 'done' | 'dead' } | (Omit<Retry, 'because'> & Partial<Retry>)
 
 /** Runs one handler for one message, and makes the message a dead letter after the last attempt. */
 export async function runJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
@@ -49,10 +51,21 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
     logger.warn(warning, { eventId: message.id, handler: job.name })
     return { status: 'retry', due: Math.min(soon(), waitsUntil) }
   }
-  const task = taskOf(received, job)
+  let ignoring: Promise<unknown> | undefined
+  const onIgnored = (running: Promise<unknown>): void => {
+    ignoring = running
+    // Lambda would thaw the handler in a later invocation, beside the next event of its group.
+    if (dependencies.exit !== undefined) invocation.stop()
+  }
+  const task = { ...taskOf(received, job), onIgnored }
   const begun = clock.now()
   const ran = await runBeforeRetention(dependencies, task, message)
+  // As long as the handler runs, its message locks the group. So it stays, even if it is finished or has no attempt left.
+  if (ignoring !== undefined && invocation.isStopped())
+    return { status: 'retry', due: ran.status === 'retry' ? ran.due : 0 }
+  if (ignoring !== undefined) await ignoring
   invocation.noteRun(clock.now() - begun)
+  soFar.progress ||= ran.status === 'retry' && ran.because === 'page'
   const outcome = ran.status === 'exhausted' ? await deadLetter(dependencies, message, task, ran.exhausted) : ran
   if (outcome.status === 'retry') return outcome
   // Next time, the suspect is found before anything is claimed. That needs the ledger, so wait longer if it did not

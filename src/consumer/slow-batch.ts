@@ -32,11 +32,17 @@ export type GroupWatch = {
  * A message in flight is the lock of its group, so nothing of a group is touched before the whole group has ended. The
  * answer to Lambda does not depend on these requests. So the batch never waits for one, and each can be repeated.
  */
-export function watchGroups(dependencies: ConsumerDependencies, { deadline }: Invocation, groups: number): GroupWatch {
+export function watchGroups(
+  dependencies: ConsumerDependencies,
+  { deadline, isStopped }: Invocation,
+  groups: number,
+): GroupWatch {
   const { queue, clock, logger } = dependencies
   const slowFrom = clock.now() + SLOW_MS
   const done = new Set<Message>()
   const kept = new Set<KeptMessage>()
+  /** A handler that ignores its time limit may have one of these. They stay hidden until the process ends. */
+  const untilExit: KeptMessage[] = []
   let running = groups
   let timer: AbortController | undefined
 
@@ -66,7 +72,8 @@ export function watchGroups(dependencies: ConsumerDependencies, { deadline }: In
   return {
     endGroup: (finished, waiting) => {
       running -= 1
-      for (const message of waiting) kept.add(message)
+      if (isStopped()) untilExit.push(...waiting)
+      else for (const message of waiting) kept.add(message)
       if (running === 0) return timer?.abort(ENDED)
       if (queue.deleteMessages !== undefined) for (const message of finished.filter(locksOthers)) done.add(message)
       if (timer !== undefined || done.size + kept.size === 0) return
@@ -74,7 +81,7 @@ export function watchGroups(dependencies: ConsumerDependencies, { deadline }: In
       // It rejects when the timer is stopped.
       freeInTime(timer.signal).catch(() => {})
     },
-    notGivenBack: () => [...kept],
+    notGivenBack: () => [...kept, ...untilExit],
   }
 }
 

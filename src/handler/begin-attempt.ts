@@ -1,4 +1,5 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
+import type { ClaimRequest } from '../ledger/decide-claim.ts'
 import { REFRESH_MS } from '../ledger/dynamo-pauses.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
@@ -6,6 +7,8 @@ import { createHandlerLogger } from './handler-logger.ts'
 import { givingUp } from './jobs.ts'
 import { dropLetter, giveBack, releaseUnchecked, waitForLedger } from './ledger-writes.ts'
 import { lookUnderLongId } from './long-id.ts'
+import { whyPagesEnd } from './pages.ts'
+import { isTurnLost, lookAgain } from './rate-limit.ts'
 import { spread } from './retry-later.ts'
 import {
   type Attempt,
@@ -23,7 +26,7 @@ const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 
 /**
  * Claims the event, unless its handler is paused or its row does not allow a run. Then it returns what to do instead. The
- * job of an event that must be forgotten becomes one that gives it up.
+ * job of an event that must be forgotten, or has too many pages, becomes one that gives it up.
  */
 export async function beginAttempt(dependencies: AttemptDependencies, task: Task): Promise<Attempt | TaskOutcome> {
   const { ledger, telemetry, clock } = dependencies
@@ -43,7 +46,11 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const request = claimRequest(task)
   const former = event?.life === undefined ? undefined : await lookUnderLongId(ledger, event, request)
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
-  const [claimed, read] = await Promise.all([ledger.claim(request), readBeforeStart(dependencies, task, id), refreshed])
+  const [claimed, read] = await Promise.all([
+    claimRow(dependencies, task, request),
+    readBeforeStart(dependencies, task, id),
+    refreshed,
+  ])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
@@ -58,16 +65,26 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   }
   const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
   if (unanswered !== undefined) return releaseUnchecked(dependencies, task, claim, unanswered)
+  const reason =
+    tombstone.status === 'forgotten' ? FORGOTTEN : task.job.kind === 'run' ? whyPagesEnd(task, claim) : undefined
   const fields = { eventId: claim.id, handler: name, attempt: claim.attempts + 1 }
   return {
     ...task,
     status: 'begun',
-    job: tombstone.status === 'forgotten' ? givingUp(name, FORGOTTEN) : task.job,
+    job: reason === undefined ? task.job : givingUp(name, reason),
     arrival: { ...task.arrival, id: claim.id },
     claim,
     logger: createHandlerLogger(dependencies.logger, fields),
     knownAs: former?.id ?? claim.id,
   }
+}
+
+/** An event whose turn is lost is claimed as if the limit had been removed. It then takes a new turn. */
+async function claimRow(dependencies: AttemptDependencies, task: Task, request: ClaimRequest): Promise<ClaimOutcome> {
+  const outcome = await dependencies.ledger.claim(request)
+  if (outcome.status !== 'deferred' || outcome.turnGivenAt === undefined) return outcome
+  const isLost = await isTurnLost(dependencies, task, outcome.turnGivenAt)
+  return isLost ? dependencies.ledger.claim({ ...request, rate: undefined }) : outcome
 }
 
 /** Events come back within this time after a pause, in seconds. Not all at once: the other service may still be down. */
@@ -98,6 +115,7 @@ async function notClaimed(
       return outcome
     case 'deferred':
       telemetry.count('deferred')
+      if (outcome.turnGivenAt !== undefined) return lookAgain(dependencies, task, outcome.until)
       return { status: 'retry', due: outcome.until, because: 'row' }
     case 'suspect':
       return outcome

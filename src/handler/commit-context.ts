@@ -1,5 +1,5 @@
 import { nextTurn } from '../base/clock.ts'
-import { type ErrorDetails, errorName, memberOf, OutboxError } from '../base/errors.ts'
+import { type ErrorDetails, errorName, isOutboxError, memberOf, OutboxError } from '../base/errors.ts'
 import { alsoAsList } from '../base/hidden-members.ts'
 import { checkOptions, given } from '../base/options.ts'
 import type { Logger } from '../base/telemetry.ts'
@@ -7,14 +7,16 @@ import { causedBy } from '../event/cause.ts'
 import type { Event, NewEvent } from '../event/event.ts'
 import { checkCancel } from '../event/validate.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
-import { parseDetails } from '../ledger/ledger-row.ts'
-import { isCompletedBy, wasHandled } from '../ledger/state.ts'
+import { parseDetails, type Written } from '../ledger/ledger-row.ts'
+import { committedBy, wasHandled } from '../ledger/state.ts'
 import type { CommitOutcome, CommitRequest, CommitResult } from '../outbox/commit.ts'
-import type { ClientWrite } from '../outbox/item-forms.ts'
+import type { ClientWrite, InternalWrite } from '../outbox/item-forms.ts'
 import { snapshot, snapshotCancels, snapshotEvent } from '../outbox/snapshot.ts'
 import { warnDropped } from './dropped-times.ts'
 import type { Commit } from './handler.ts'
+import { cursorText } from './pages.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
+import type { TimeLimit } from './time-limit.ts'
 
 /** How the commits of a handler have ended. */
 export type CommitState =
@@ -22,6 +24,8 @@ export type CommitState =
   | { readonly status: 'open' }
   /** The commit was written, and the event is done. Nothing that the handler does now can change that. */
   | { readonly status: 'committed' }
+  /** A page was written, and more follow. That is just as final. */
+  | { readonly status: 'paged' }
   /**
    * A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause, so no attempt
    * is used up.
@@ -40,6 +44,10 @@ type CommitContext = {
    * would look like a commit that was written.
    */
   readonly end: () => Promise<CommitState>
+  /** The commit that is in flight. It never rejects. */
+  readonly running: () => Promise<unknown> | undefined
+  /** Whether a commit has named a next page, even one that was not written. */
+  readonly hadNext: () => boolean
 }
 
 /** The result of one call of `commit`. It knows whether the handler has asked for it: `await` calls `then`. */
@@ -67,15 +75,20 @@ class Answer extends Promise<CommitResult> {
 }
 
 /** Creates the `commit` function for one run of a handler, and remembers how its commits ended. */
-export function createCommitContext(dependencies: AttemptDependencies, attempt: Attempt): CommitContext {
+export function createCommitContext(
+  dependencies: AttemptDependencies,
+  attempt: Attempt,
+  limit?: TimeLimit,
+): CommitContext {
   const { ledger, outbox, report } = dependencies
   const { claim, logger } = attempt
   const skipsEvents = wasHandled(claim.row) && !attempt.arrival.eventsAgain
   const answers: Answer[] = []
-  const unanswered: CommitResult[] = []
+  const unanswered: Unanswered[] = []
   let state: CommitState = { status: 'open' }
   let running: Promise<unknown> | undefined
   let ended = false
+  let hadNext = false
 
   const unnoticed = (): Answer['failure'] => answers.find(({ isAwaited, failure }) => failure && !isAwaited)?.failure
 
@@ -98,19 +111,26 @@ export function createCommitContext(dependencies: AttemptDependencies, attempt: 
   }
 
   const run: Commit = async (items, options = {}) => {
+    // After the first `await`, the stack no longer has the line of the handler.
+    const caller = new Error()
     let outcome: CommitOutcome
+    let cursor: string | undefined
     try {
-      checkOptions('commit', options, { events: true, cancels: true } satisfies Record<keyof typeof options, true>)
-      const request = planRequest(dependencies, attempt, items, skipsEvents ? {} : options)
+      checkOptions('commit', options, OPTIONS)
+      cursor = cursorText(options.next, claim)
+      hadNext ||= cursor !== undefined
+      const request = planRequest(dependencies, attempt, items, skipsEvents ? {} : options, cursor)
       await checkOthers()
-      outcome = await (outbox ?? ledger.committer).commit(request)
+      const deadline = limit?.end ?? attempt.time.deadline
+      outcome = await (outbox ?? ledger.committer).commit({ ...request, deadline })
     } catch (error) {
       state = { status: 'refused', error }
-      throw error
+      throw withStackOf(caller, error)
     }
-    if ('ifApplied' in outcome) unanswered.push(outcome.ifApplied)
-    if (isCommitted(outcome, claim)) {
-      state = { status: 'committed' }
+    if ('ifApplied' in outcome) unanswered.push({ result: outcome.ifApplied, cursor })
+    const written = writtenBy(outcome, claim, cursor)
+    if (written !== undefined) {
+      state = { status: written === 'page' ? 'paged' : 'committed' }
       return alsoAsList(committed(items, options, outcome))
     }
     const error = commitError(outcome, items)
@@ -122,12 +142,14 @@ export function createCommitContext(dependencies: AttemptDependencies, attempt: 
 
   const misuse = (): string | undefined => {
     if (ended) return 'commit was called after its handler had ended; await all work inside the handler'
-    if (state.status === 'committed')
+    if (state.status === 'committed' || state.status === 'paged')
       return 'commit was called again after it had succeeded; a handler can commit only once'
     return running && 'commit was called while another one is running; await the first one'
   }
 
   const start: Commit = (items, options) => {
+    const timeout = limit?.reached()
+    if (timeout !== undefined) return Promise.reject(timeout)
     const rule = misuse()
     if (rule !== undefined) {
       // This does not change the state, because it says nothing about the other commit.
@@ -149,13 +171,15 @@ export function createCommitContext(dependencies: AttemptDependencies, attempt: 
       answers.push(answer)
       return answer
     },
+    running: () => running,
+    hadNext: () => hadNext,
     end: async () => {
       ended = true
       // The handler cannot have seen how a commit ends that is still running.
       const unfinished = answers.filter(({ failure }) => failure === undefined)
       await running
       const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure
-      if (state.status !== 'open' || lost === undefined) return state
+      if (state.status !== 'open' || lost === undefined || lost.error === limit?.signal.reason) return state
       const message =
         'ctx.commit failed, and the handler did not await it. Nothing was written. Use `await ctx.commit(…)`.'
       logger.error(message, {})
@@ -166,24 +190,39 @@ export function createCommitContext(dependencies: AttemptDependencies, attempt: 
 
 type CommitOptions = NonNullable<Parameters<Commit>[1]>
 
+const OPTIONS = { events: true, cancels: true, next: true } satisfies Record<keyof CommitOptions, true>
+
+/** A commit without an answer, and its result in case it was written. */
+type Unanswered = { readonly result: CommitResult; readonly cursor: string | undefined }
+
+function withStackOf(caller: Error, error: unknown): unknown {
+  if (isOutboxError(error)) error.stack = caller.stack?.replace(/^.*/, () => String(error)) ?? ''
+  return error
+}
+
 function planRequest(
   { ledger, outbox }: AttemptDependencies,
-  { claim, logger, arrival: { event }, time: { deadline } }: Attempt,
+  { claim, logger, arrival: { event, receiveCount: receives = 1 } }: Attempt,
   writes: readonly ClientWrite[],
   { events = [], cancels = [] }: CommitOptions,
+  cursor: string | undefined,
 ): CommitRequest {
   if (outbox === undefined && events.length + cancels.length > 0) {
     const message = 'commit needs an outbox for events and cancels. Give the consumer one: `outbox: createOutbox()`.'
     throw new OutboxError('INVALID_USE', message)
   }
+  const guards = (written?: Written): readonly InternalWrite[] => {
+    if (cursor === undefined) return [ledger.completion(claim, written?.events, written?.lastDeliverAt)]
+    if (ledger.nextPage === undefined) throw new OutboxError('INVALID_USE', '`next` needs a ledger of createLedger.')
+    return ledger.nextPage(claim, { cursor, receives }, written)
+  }
   // The request is sent a moment later, and the handler may go on changing its objects.
   const request = {
     writes: snapshot(writes),
-    guards: [ledger.completion(claim)],
+    guards: guards(),
     events: Array.isArray(events) ? [...events] : events,
     cancels: snapshotCancels(cancels),
     onExisting: 'commit',
-    deadline,
   } as const
   if (!Array.isArray(events) || events.length === 0) return request
   const handled = { id: claim.id, headers: event?.headers ?? {} }
@@ -191,7 +230,7 @@ function planRequest(
     ...request,
     events: events.map((one) => followUp(handled, one, logger)),
     ...(event?.timer === undefined ? {} : { handled: event }),
-    guardsFor: (written, lastDeliverAt) => [ledger.completion(claim, written, lastDeliverAt)],
+    guardsFor: (events, lastDeliverAt) => guards({ events, lastDeliverAt }),
   }
 }
 
@@ -217,22 +256,24 @@ function skipped(logger: Logger, { events = [], cancels = [] }: CommitOptions): 
 
 /**
  * The transaction needs our claim. If the row is already done with our own token, an earlier try of the same commit was
- * written, and its answer was lost:
+ * written, and its answer was lost. The row also says whether that was a page or the end:
  *
  *     us ── items + done if t1, running ──▶ written, but the answer is lost
  *     us ── items + done if t1, running ──▶ refused: the row is done with t1, so the first try was written
  */
-function isCommitted(outcome: CommitOutcome, claim: Claim): boolean {
-  if (outcome.status !== 'guard-failed') return outcome.status === 'committed'
-  return isCompletedBy(outcome.item, claim)
+function writtenBy(outcome: CommitOutcome, claim: Claim, cursor: string | undefined): 'end' | 'page' | undefined {
+  if (outcome.status === 'guard-failed') return committedBy(outcome.item, claim)
+  if (outcome.status !== 'committed') return undefined
+  return cursor === undefined ? 'end' : 'page'
 }
 
-/** Of the commits without an answer, finds the one whose events the ledger row names. A committer of your own has none. */
-function applied(unanswered: readonly CommitResult[], outcome: CommitOutcome): CommitResult {
-  const { wrote = [] } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
+/** Of the commits without an answer, finds the one whose cursor or events the ledger row has. A committer of your own has none. */
+function applied(unanswered: readonly Unanswered[], outcome: CommitOutcome): CommitResult {
+  const { wrote = [], cursor } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
   const isInRow = ({ events }: CommitResult): boolean =>
     events.every(({ id, inserted }) => !inserted || wrote.some((one) => one.id === id))
-  return unanswered.find(isInRow) ?? { events: [], tooLate: [] }
+  const found = unanswered.find((one) => one.cursor === cursor && (cursor !== undefined || isInRow(one.result)))
+  return found?.result ?? { events: [], tooLate: [] }
 }
 
 /** Returns the error for the handler. From its code, the handler can tell whether its own condition failed. */

@@ -1,5 +1,13 @@
 import { waitSeconds } from '../base/backoff.ts'
-import { type ErrorCode, failureReason, isOutboxError, memberOf, thrownReason } from '../base/errors.ts'
+import {
+  causesOf,
+  type ErrorCode,
+  failureReason,
+  isOutboxError,
+  memberOf,
+  OutboxError,
+  thrownReason,
+} from '../base/errors.ts'
 import { given } from '../base/options.ts'
 import { describeThrown, thrownFields } from '../base/thrown.ts'
 import { deniedAction } from '../outbox/failures/explain-refusal.ts'
@@ -13,30 +21,56 @@ export type HandlerEnd = {
   readonly commit: CommitState
   /** What the handler threw. It can be any value, even undefined. */
   readonly thrown: { readonly error: unknown } | undefined
+  /** Only if it has reached its `timeoutSeconds`. */
+  readonly timeout: Error | undefined
+  /** It still ran when the time of its function ended. */
+  readonly isOutOfTime: boolean
+  /** It has a cursor, or has tried to store one. */
+  readonly isPaging: boolean
 }
 
 /** Decides whether a handler has succeeded, has failed, or has to wait. */
 export function decideResult(dependencies: AttemptDependencies, attempt: Attempt, end: HandlerEnd): AttemptResult {
-  const { commit, thrown } = end
-  if (commit.status === 'committed') {
+  const { commit, thrown, timeout } = end
+  if (commit.status === 'committed' || commit.status === 'paged') {
     // The transaction is final, even if the handler threw afterwards.
     if (thrown !== undefined) {
       dependencies.telemetry.count('thrownAfterCommit')
-      const message = 'handler threw after ctx.commit; the event counts as handled and is not retried'
-      attempt.logger.error(message, errorFields(dependencies, thrown.error))
+      const counts = commit.status === 'paged' ? 'the page counts as written' : 'the event counts as handled'
+      attempt.logger.error(
+        `handler threw after ctx.commit; ${counts} and is not retried`,
+        errorFields(dependencies, thrown.error),
+      )
     }
     return commit
   }
-  const failed = thrown ?? (commit.status === 'open' ? undefined : commit)
-  if (failed === undefined) return { status: 'succeeded' }
-
   // A commit that was refused is never temporary or permanent by itself. Only the handler can say so, by throwing.
-  const wait = isOutboxError(thrown?.error, 'PERMANENT') ? undefined : decideWait(dependencies, attempt, end)
+  const isPermanent = timeout === undefined && isOutboxError(thrown?.error, 'PERMANENT')
+  const failed = thrown ?? (commit.status === 'open' ? undefined : commit)
+  if (failed === undefined && timeout === undefined && !end.isPaging) return { status: 'succeeded' }
+  const wait = isPermanent ? undefined : decideWait(dependencies, attempt, end)
   if (wait !== undefined) return wait
-  const result = failure(dependencies, failed.error)
-  if (thrown !== undefined) return result
-  const fields = { ...result.fields, error: 'commit refused', code: result.fields['error'] }
-  return { ...result, isPermanent: false, fields }
+  if (timeout !== undefined) return failure(dependencies, withCause(timeout, thrown?.error))
+  if (failed === undefined) return failure(dependencies, new OutboxError('INVALID_USE', NO_PAGE))
+
+  const { reason, fields, ...result } = failure(dependencies, failed.error)
+  return {
+    ...result,
+    isPermanent,
+    // The error of an aborted call rarely says why. 400 characters leave room for that.
+    reason: end.isOutOfTime ? failureReason(`${reason.slice(0, 400)} (the function's time ran out)`) : reason,
+    fields: thrown === undefined ? { ...fields, error: 'commit refused', code: fields['error'] } : fields,
+  }
+}
+
+const NO_PAGE =
+  'The handler has more pages, and returned without a commit. Do not catch the errors of ctx.commit. To stop, commit without `next`.'
+
+/** What the handler threw shows which call hung. */
+function withCause(timeout: Error, thrown: unknown): Error {
+  return thrown === undefined || [thrown, ...causesOf(thrown)].includes(timeout)
+    ? timeout
+    : Object.assign(timeout, { cause: thrown })
 }
 
 export function failure(dependencies: AttemptDependencies, error: unknown): FailedResult {
@@ -60,7 +94,7 @@ const WAITS = 'event waits; no attempt is used up'
 function decideWait(
   { clock }: AttemptDependencies,
   attempt: Attempt,
-  { commit, thrown }: HandlerEnd,
+  { commit, thrown, timeout }: HandlerEnd,
 ): WaitResult | undefined {
   const { logger, claim, late, time } = attempt
   const number = waitNumber(attempt, claim)
@@ -71,7 +105,7 @@ function decideWait(
     return { status: 'asked', ...asked }
   }
 
-  const trouble = troubleOf(commit.status === 'undecided' ? commit.error : thrown?.error)
+  const trouble = troubleOf(commit.status === 'undecided' ? commit.error : (timeout ?? thrown?.error))
   if (trouble !== undefined) {
     logger.warn(WAITS, trouble)
     const where = trouble.table === undefined ? '' : ` (table ${trouble.table})`
@@ -79,7 +113,7 @@ function decideWait(
     return { status: 'waits', due: clock.now() + waitSeconds(number) * 1000, reason }
   }
 
-  if (!late || !time.signal.aborted) return undefined
+  if (!late || !time.signal.aborted || timeout !== undefined) return undefined
   const reason = 'earlier handlers had used a part of its time'
   logger.warn(WAITS, { reason })
   return { status: 'waits', due: clock.now(), reason }

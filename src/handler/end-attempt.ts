@@ -3,14 +3,15 @@ import type { Failure } from '../ledger/decide-claim.ts'
 import { failureOf } from '../ledger/ledger.ts'
 import { hasLetter } from '../ledger/state.ts'
 import { unavailable } from '../ledger/unavailable.ts'
-import { dropLetter, notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
+import { dropLetter, nextPage, notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from './task.ts'
 import { allowedTexts, readBeforeTexts } from './tombstone.ts'
 
 /** How an attempt has ended. Times are in ms since 1970. */
-export type AttemptResult =
-  /** `committed`: its transaction has stored that already. */
-  { readonly status: 'succeeded' | 'committed' } | FailedResult | WaitResult
+export type AttemptResult = Success | FailedResult | WaitResult
+
+/** `committed`: its transaction has stored that already. `paged`: it has stored a cursor instead. */
+type Success = { readonly status: 'succeeded' | 'committed' | 'paged' }
 
 /** It uses up an attempt. `fields` are for the log. */
 export type FailedResult = Pick<Failure, 'reason' | 'thrown'> & {
@@ -41,6 +42,7 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   const { ledger, telemetry } = dependencies
   if (result.status === 'failed') return storeFailure(dependencies, attempt, result)
   if (result.status === 'waits' || result.status === 'asked') return storeWait(dependencies, attempt, result)
+  if (result.status === 'paged') return nextPage(dependencies)
   if (result.status === 'succeeded') {
     const written = await persist(dependencies, attempt.time.deadline, () => ledger.complete(attempt.claim))
     if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)

@@ -1,6 +1,6 @@
 import type { Backoff } from '../base/backoff.ts'
 import { permanentError } from '../base/errors.ts'
-import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, RANGES } from '../base/options.ts'
+import { checkBackoff, checkOptions, checkShortName, given, inRange, invalidSetting, RANGES } from '../base/options.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../event/event.ts'
 import { checkName } from '../event/validate.ts'
@@ -8,6 +8,7 @@ import type { CommitResult } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
 import type { Envelope } from './envelope.ts'
 import type { HandlerLogger } from './handler-logger.ts'
+import { checkRateLimit, type RateLimit } from './rate-limit-option.ts'
 
 /** One handler, made by `on`. Pass it in `handlers` of `createConsumer` or `runWorker`. @opaque */
 export type Handler = {
@@ -19,11 +20,14 @@ export type Handler = {
   readonly maxAttempts: number
   readonly backoff: Backoff
   readonly onDeadLetter?: 'continue' | 'hold'
+  readonly timeoutSeconds?: number
+  /** Its `key` validates the data first. */
+  readonly rateLimit?: Omit<RateLimit, 'key'> & { readonly key?: (event: Event) => unknown }
   /** Validates the data, then runs the handler's function. */
   readonly run: (event: Event, context: HandlerContext) => Promise<void>
 }
 
-export type HandlerOptions = {
+export type HandlerOptions<Limited extends Event = Event> = {
   /** After so many failed attempts, the event becomes a dead letter. 1–100. Default: 8. */
   readonly maxAttempts?: number
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
@@ -33,9 +37,22 @@ export type HandlerOptions = {
    * or discard it, and needs a FIFO queue. Default: `'continue'`.
    */
   readonly onDeadLetter?: 'continue' | 'hold'
+  /**
+   * After this time, `ctx.signal` aborts, no commit can start, and the attempt fails with a `TimeoutError`. If the handler
+   * still runs two seconds later, a Lambda function ends its process. 1–3,600 seconds. Default: the time of the function.
+   */
+  readonly timeoutSeconds?: number
+  /** How often the handler may start, in all processes together. Default: no limit. */
+  readonly rateLimit?: RateLimit<Limited>
 }
 
-const OPTIONS = { maxAttempts: true, backoff: true, onDeadLetter: true } satisfies Record<keyof HandlerOptions, true>
+const OPTIONS = {
+  maxAttempts: true,
+  backoff: true,
+  onDeadLetter: true,
+  timeoutSeconds: true,
+  rateLimit: true,
+} satisfies Record<keyof HandlerOptions, true>
 
 /** The events of a handler: a definition by `defineEvent`, or the name of a type. With a name alone, the data is `unknown`. */
 export type Handled = string | { readonly type: string; readonly schema: StandardSchema }
@@ -62,7 +79,7 @@ export function on<const What extends Handled>(
   events: What | readonly What[],
   name: string,
   handle: HandleFunction<HandledEvent<What>>,
-  options: HandlerOptions = {},
+  options: HandlerOptions<HandledEvent<What>> = {},
 ): Handler {
   const handled: readonly Handled[] = Array.isArray(events) ? events : [events]
   if (handled.length === 0) throw invalidSetting('events', 'must contain at least one type')
@@ -77,9 +94,17 @@ export function on<const What extends Handled>(
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
-  const { onDeadLetter = 'continue' } = options
+  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit } = options
   if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
     throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
+  inRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
+  if (rateLimit !== undefined) checkRateLimit(rateLimit)
+  const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
+  const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
+  const keyOf = async (event: Event): Promise<unknown> => {
+    const schema = schemas.get(event.type)
+    return key?.(typed(event, schema === undefined ? event.data : await validated(schema, event.data)))
+  }
   return {
     types,
     type: types[0],
@@ -87,10 +112,11 @@ export function on<const What extends Handled>(
     onDeadLetter,
     maxAttempts: inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts),
     backoff: checkBackoff(options.backoff),
+    ...given({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
     run: async (event, context) => {
       const schema = schemas.get(event.type)
       const data = schema === undefined ? event.data : await validated(schema, event.data)
-      await handle({ ...event, data } as HandledEvent<What>, context)
+      await handle(typed(event, data), context)
     },
   }
 }
@@ -111,10 +137,10 @@ export type Around = (event: Event, context: HandlerContext, next: () => Promise
 export type HandlerContext = {
   /** 1 for the first attempt. */
   readonly attempt: number
-  /** Aborts shortly before the function times out. */
+  /** Aborts after `timeoutSeconds`, or shortly before the function times out. Pass it to your calls. */
   readonly signal: AbortSignal
   /**
-   * 64 hex digits that are the same for each attempt. Pass them to other services, so that they do the work only
+   * 64 hex digits that are the same for each attempt, and differ for each page. Pass them to other services, so that they do the work only
    * once.
    */
   readonly idempotencyKey: string
@@ -126,13 +152,16 @@ export type HandlerContext = {
    *
    * The items are in the form of the client of the ledger. Conflicts are retried until shortly before the timeout.
    * A new event that exists already with the same content is skipped. A handler can commit once, and one call runs
-   * at a time.
+   * at a time. With `next`, the transaction stores that instead of "handled", and the handler runs again.
    *
    * Throws `CONDITION_FAILED` (the handler may commit again, or return), `EVENT_CONFLICT`, `CLAIM_LOST`,
    * `TRANSACTION_BUSY`, `UNAVAILABLE`, `OUTCOME_UNKNOWN`. After the last four, the event comes back later, and no
    * attempt is used up.
    */
   readonly commit: Commit
+  /** The `next` of the last page that was written. Undefined on the first page. */
+  // biome-ignore lint/suspicious/noExplicitAny: it goes back into the call that it came from, without a cast
+  readonly cursor?: any
   /** Writes log lines with the id of the event and the name of the handler. After the message, pass fields or an error. */
   readonly logger: HandlerLogger
   /** The SQS record, and the other wrappers that the event came in. Workers and `processOnce` have none. */
@@ -142,5 +171,13 @@ export type HandlerContext = {
 /** The type of `ctx.commit`. `items` are your own actions, as in `writes` of a transaction. */
 export type Commit = (
   items: readonly ClientWrite[],
-  options?: { readonly events?: readonly NewEvent[]; readonly cancels?: readonly Cancel[] },
+  options?: {
+    readonly events?: readonly NewEvent[]
+    readonly cancels?: readonly Cancel[]
+    /**
+     * Where the next page begins: JSON or a key of DynamoDB, of up to 8 KB. The handler then runs again, and gets it as
+     * `ctx.cursor`. `undefined`, `null`, `false` and `''` mean that this is the last page.
+     */
+    readonly next?: unknown
+  },
 ) => Promise<CommitResult>

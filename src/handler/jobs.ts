@@ -2,6 +2,7 @@ import { type Backoff, DEFAULT_BACKOFF } from '../base/backoff.ts'
 import { given } from '../base/options.ts'
 import type { MetricKey } from '../base/telemetry.ts'
 import type { DecodedBody, Rerun } from '../event/codec.ts'
+import type { Rate } from '../ledger/ledger-row.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { Envelope } from './envelope.ts'
 import type { Handler, HandlerContext } from './handler.ts'
@@ -28,6 +29,10 @@ export type Job = {
       readonly run: (context: HandlerContext) => Promise<unknown>
       /** An event that is deeper in its chain becomes a dead letter. */
       readonly maxDepth?: number | undefined
+      readonly timeoutSeconds?: number | undefined
+      readonly rate?: Rate | undefined
+      /** Calls the `key` of the rate limit with the event. */
+      readonly rateKey?: () => unknown
     }
   /** The user of a claimer handles the event. */
   | { readonly kind: 'own-loop' }
@@ -104,7 +109,7 @@ export function planJob({ content, envelope }: Planned, registry: Registry, name
   const { name: consumer, handlers, around, maxDepth } = registry
   const taker = handlers.find((one) => `${consumer}/${one.name}` === name && one.types.includes(event.type))
   if (taker === undefined) return withoutHandler(name, 'no handler of this name takes this type', 'unknownHandler')
-  const { maxAttempts, backoff, onDeadLetter } = taker
+  const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit } = taker
   const run = async (common: HandlerContext): Promise<void> => {
     // A handler may change its event. The next handler must not see that.
     const [own, wrappers] = isShared ? structuredClone([event, envelope] as const) : [event, envelope]
@@ -112,7 +117,21 @@ export function planJob({ content, envelope }: Planned, registry: Registry, name
     const handle = () => taker.run(own, context)
     return around === undefined ? handle() : runWithin((next) => around(own, context, next), handle)
   }
-  return { kind: 'run', name, maxAttempts, backoff, run, holds: onDeadLetter === 'hold', maxDepth }
+  const limited = rateLimit && {
+    rate: { name: rateLimit.name ?? name, runs: rateLimit.runs, perSeconds: rateLimit.perSeconds },
+    rateKey: () => rateLimit.key?.(event),
+  }
+  return {
+    kind: 'run',
+    name,
+    maxAttempts,
+    backoff,
+    run,
+    holds: onDeadLetter === 'hold',
+    maxDepth,
+    timeoutSeconds,
+    ...limited,
+  }
 }
 
 export function givingUp(name: string, reason: string): Job {

@@ -4,7 +4,7 @@ import { given } from '../base/options.ts'
 import type { Claim, Exhausted } from '../ledger/decide-claim.ts'
 import type { LedgerWriteOutcome } from '../ledger/ledger.ts'
 import type { LedgerKey } from '../ledger/ledger-row.ts'
-import { isDead, isDone, nextTry } from '../ledger/state.ts'
+import { committedBy, isDead, isDone, nextTry } from '../ledger/state.ts'
 import { type Unavailable, unavailable } from '../ledger/unavailable.ts'
 import { type AttemptDependencies, type Retry, type Task, type TaskOutcome, waitNumber } from './task.ts'
 
@@ -78,7 +78,9 @@ export function notWritten(
     return { ...retry, due: Math.max(retry.due, claim.lease ?? 0) }
   }
   const { entry } = outcome
-  if (isDone(entry) && entry?.token === claim.token) {
+  const committed = committedBy(entry, claim)
+  if (committed === 'page') return nextPage(dependencies)
+  if (committed === 'end') {
     telemetry.count('handled')
     return { status: 'handled' }
   }
@@ -87,6 +89,10 @@ export function notWritten(
   if (isDead(entry)) return { status: 'dead' }
   const soon = clock.now() + waitSeconds(waitNumber(task)) * 1000
   return { status: 'retry', due: Math.max(soon, nextTry(entry) ?? 0), because: 'row' }
+}
+
+export function nextPage({ clock }: AttemptDependencies): Retry {
+  return { status: 'retry', due: clock.now(), because: 'page' }
 }
 
 export function waitForLedger(dependencies: AttemptDependencies, task: Task, failure: Unavailable): Retry {

@@ -42,6 +42,7 @@ export function checkRegistry(
   }
   inRange('maxDepth', maxDepth, DEPTH)
   checkHolds(handlers, ledger)
+  checkRateLimits(handlers, ledger)
   const { kind } = ledger.committer
   if (outbox !== undefined && outbox.kind !== kind) {
     const rule = `must use the same kind of client as the ledger; it has ${outbox.kind}, and the ledger has ${kind}`
@@ -55,4 +56,20 @@ function checkHolds(handlers: readonly Handler[], ledger: Ledger): void {
     throw invalidSetting('ledger', "must be made by createLedger if a handler has onDeadLetter: 'hold'")
   const n = handlers.findIndex(({ name, onDeadLetter }) => holding.has(name) && onDeadLetter !== 'hold')
   if (n >= 0) throw invalidSetting(`handlers[${n}]`, "needs onDeadLetter: 'hold', like the other handler of this name")
+}
+
+function checkRateLimits(handlers: readonly Handler[], ledger: Ledger): void {
+  const rates = new Map<string, string>()
+  for (const [n, { name, rateLimit }] of handlers.entries()) {
+    if (rateLimit === undefined) continue
+    if (ledger.limits === undefined)
+      throw invalidSetting('ledger', 'must be made by createLedger if a handler has a rateLimit')
+    const [shared, rate] = [rateLimit.name ?? `/${name}`, `${rateLimit.runs} in ${rateLimit.perSeconds}`]
+    if ((rates.get(shared) ?? rate) !== rate)
+      throw invalidSetting(
+        `handlers[${n}]`,
+        'shares its rateLimit with an earlier one, so it needs the same runs and perSeconds',
+      )
+    rates.set(shared, rate)
+  }
 }

@@ -5,6 +5,7 @@ import type { Claim, ClaimRequest, Exhausted } from '../ledger/decide-claim.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { type LedgerRow, nameEvent } from '../ledger/ledger-row.ts'
 import type { Ordered } from '../ledger/open-index.ts'
+import { cursorOf } from '../ledger/state.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { Invocation } from './invocation.ts'
 import type { Job } from './jobs.ts'
@@ -41,13 +42,16 @@ export type Arrival = Omit<Ordered, 'event'> & {
 export type Task = {
   readonly job: Job
   readonly arrival: Arrival
-  readonly time: Pick<Invocation, 'lease' | 'deadline' | 'signal'>
+  readonly time: Pick<Invocation, 'lease' | 'deadline' | 'signal'> &
+    Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>>
   /** Whether this process runs nothing else until the handler has ended. */
   readonly alone: boolean
   /** Other handlers have used a part of the time. So running out of time is not this one's failure. */
   readonly late?: boolean
   /** Called if the handler has used a part of the time. */
   readonly onTimeUsed?: () => void
+  /** Called if the handler ignores its time limit. The attempt then ends, and the caller must deal with what still runs. */
+  readonly onIgnored?: (running: Promise<unknown>) => void
 }
 
 /** A task whose row this process has claimed. Whatever happens to it must be stored with `endAttempt`. */
@@ -64,8 +68,8 @@ export type Retry = {
   readonly status: 'retry'
   /** In ms since 1970. */
   readonly due: number
-  /** `stored`: this attempt has stored a failure or a wait. `row`: the row did not allow a run. */
-  readonly because: 'stored' | 'row' | 'pause' | 'ledger'
+  /** `stored`: this attempt has stored a failure or a wait. `row`: the row did not allow a run. `page`: more pages follow. */
+  readonly because: 'stored' | 'row' | 'pause' | 'ledger' | 'turn' | 'page'
 }
 
 export type TaskOutcome =
@@ -81,9 +85,11 @@ export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest 
   const { name, maxAttempts, backoff, holds, version } = job
   const { id, round, event, parked, groupId, sentAt, sequenceNumber } = arrival
   const about = { event: event && nameEvent(event), groupId, sentAt, sequenceNumber }
-  const rules = { maxAttempts, backoff, holds, version, early: givesUpEarly(job) }
+  const rules = { maxAttempts, backoff, holds, version, early: givesUpEarly(job), rate: rateOf(job) }
   return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }
 }
+
+const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)
 
 /** Such a job waits for nothing: not for its row to be due, a pause, or the answer whether the event is forgotten. */
 export function givesUpEarly(job: Job): boolean {
@@ -96,9 +102,17 @@ export function givesUpEarly(job: Job): boolean {
  */
 const SHARED_RECEIVES = 500
 
+/** Under a rate limit, an event is received several times although nothing is wrong. */
+const PLANNED_RECEIVES = 10
+
 /** The number with which a wait grows that uses up no attempt. `claim`: if the handler has asked for it or caused it. */
-export function waitNumber({ arrival: { receiveCount, parked } }: Task, claim?: Claim): number {
-  if (receiveCount === undefined) return claim?.runs ?? 1
-  if (parked === undefined || claim === undefined) return receiveCount
-  return Math.max(claim.runs, receiveCount - SHARED_RECEIVES)
+export function waitNumber({ job, arrival: { receiveCount, parked } }: Task, claim?: Claim): number {
+  // Waits grow from the last page.
+  const paged = cursorOf(claim?.row) === undefined ? undefined : claim?.row?.paged
+  const runs = (claim?.runs ?? 1) - (paged?.runs ?? 0)
+  if (receiveCount === undefined) return Math.max(1, runs)
+  if (parked !== undefined && claim !== undefined) return Math.max(1, runs, receiveCount - SHARED_RECEIVES)
+  const before =
+    paged !== undefined && paged.round === claim?.round && paged.receives <= receiveCount ? paged.receives - 1 : 0
+  return Math.max(1, receiveCount - before - (rateOf(job) === undefined ? 0 : PLANNED_RECEIVES))
 }

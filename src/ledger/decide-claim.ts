@@ -1,8 +1,9 @@
 import { type Backoff, retryBackoff } from '../base/backoff.ts'
 import type { Thrown } from '../base/thrown.ts'
 import { sourcedId } from '../event/event.ts'
-import { isExpired, type LedgerKey, type LedgerRow, NEVER } from './ledger-row.ts'
+import { isExpired, type LedgerKey, type LedgerRow, NEVER, type Rate, type Turn } from './ledger-row.ts'
 import type { Ordered } from './open-index.ts'
+import { turnOf } from './state.ts'
 
 /** A request to run one handler for one event. */
 export type ClaimRequest = LedgerKey & {
@@ -32,6 +33,8 @@ export type ClaimRequest = LedgerKey & {
   readonly parked?: LedgerRow | undefined
   /** Claims a failed row before it is due, in order to give the event up. */
   readonly early?: boolean | undefined
+  /** The rate limit of the handler. A row that waits for its turn under another one is claimed at once. */
+  readonly rate?: Rate | undefined
 }
 
 /** What a claim writes, apart from its token, lease and times. */
@@ -43,6 +46,8 @@ export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
     readonly about?: Ordered
     /** The row after this claim. Only if there was a row before. */
     readonly row?: LedgerRow
+    /** The turn for which the event has waited, under the rate limit of the request. */
+    readonly turn?: Turn
   }
 
 export type Failure = {
@@ -77,9 +82,9 @@ export type Refusal =
   | { readonly status: 'dead' }
   /**
    * Another process runs the handler, or the event waits for its next attempt. No attempt is used up. `until` is in ms
-   * since 1970.
+   * since 1970. `turnGivenAt`: only if it waits for its turn.
    */
-  | { readonly status: 'deferred'; readonly until: number }
+  | { readonly status: 'deferred'; readonly until: number; readonly turnGivenAt?: number }
   /**
    * The process crashed while this handler ran, and this handler may be the cause. Now it may only run alone. If the
    * process crashes again, this handler was the cause.
@@ -93,10 +98,12 @@ export type ClaimDecision =
   { readonly status: 'free'; readonly state: ClaimedState; readonly takenOver?: TakenOver } | Refusal
 
 const CRASHED = 'the process ended while only this handler was running'
+const OUT_OF_TIME =
+  "the function's time ran out while only this handler was running; give it `timeoutSeconds`, or raise the timeout"
 const UNKNOWN_FAILURE = 'no reason stored'
 
 /** If a row was changed more than this far in the future, a wrong clock wrote its times. In ms. */
-const MAX_SKEW_MS = 600_000
+export const MAX_SKEW_MS = 600_000
 /** How long an event waits after another process has changed its row, in ms. */
 export const CONTENDED_MS = 1000
 
@@ -138,6 +145,14 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
     until > now && row.changed <= now + MAX_SKEW_MS ? { status: 'deferred', until } : undefined
   // A message of an older round is a second copy of the same work. It never sets the row back to the older round.
   const state = { attempts: row.attempts, round: Math.max(row.round, round), runs }
+  if (turnOf(row) !== undefined) {
+    // Nothing runs while a row waits for its turn, even if it is that of a suspect.
+    const isSuspect = row.status === 'running' && !request.early
+    const waiting = request.early || turnUnder(row, request) === undefined ? undefined : wait(row.due)
+    if (waiting !== undefined) return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
+    if (isSuspect && !request.alone) return { status: 'suspect' }
+    return { status: 'free', state: { ...state, status: isSuspect ? 'alone' : 'running' } }
+  }
   switch (row.status) {
     case 'done':
     case 'dead':
@@ -154,12 +169,20 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
       const attempts = row.attempts + 1
       const atLimit = attempts >= request.maxAttempts
       const held = wait(row.lease)
-      if (held === undefined && atLimit) return later ? anew : exhausted({ ...row, attempts, failure: CRASHED })
+      const failure = row.outOfTime === row.token ? OUT_OF_TIME : CRASHED
+      if (held === undefined && atLimit) return later ? anew : exhausted({ ...row, attempts, failure })
       const early = held ?? wait(row.lease + retryBackoff(attempts, request.backoff) * 1000)
       if (early !== undefined || !request.alone) return early ?? { status: 'suspect' }
       return { status: 'free', state: { ...state, attempts, status: 'alone' }, takenOver: 'crashed' }
     }
   }
+}
+
+/** The turn of a row, if it is in the line of the request's rate limit. */
+export function turnUnder(row: LedgerRow | undefined, { rate }: ClaimRequest): Turn | undefined {
+  const turn = turnOf(row)
+  const isSame = turn?.name === rate?.name && turn?.runs === rate?.runs && turn?.perSeconds === rate?.perSeconds
+  return isSame ? turn : undefined
 }
 
 function exhausted({ id, name, token, status, attempts, round, failure = UNKNOWN_FAILURE }: LedgerRow): Refusal {

@@ -3,17 +3,18 @@ import { executeStatements } from '../aws/execute-statements.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
 import { BUSY, THROTTLING } from '../aws/throttling.ts'
-import { asStatement, asUpdate } from '../aws/update.ts'
+import { asStatement } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { checkOptions, given, inRange, invalidSetting, type Range } from '../base/options.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
-import type { ClientChoice, InternalItem, InternalWrite } from '../outbox/item-forms.ts'
+import type { ClientChoice } from '../outbox/item-forms.ts'
 import { createCommitter } from '../outbox/transact/create-outbox.ts'
 import { coalesce } from './coalesce.ts'
-import type { Claim } from './decide-claim.ts'
+import { completionAction, pageActions } from './commit-actions.ts'
+import { createLimits } from './dynamo-limits.ts'
 import { createManifests } from './dynamo-manifests.ts'
 import { createPauses } from './dynamo-pauses.ts'
 import { readItems, readRows } from './dynamo-reads.ts'
@@ -28,11 +29,8 @@ import {
   type LedgerWrite,
   parseLedgerRow,
   type WriteAnswer,
-  type WrittenEvent,
 } from './ledger-row.ts'
 import { createLetters } from './letters.ts'
-import { OPEN_KEYS } from './open-index.ts'
-import { keptForTimer } from './transitions.ts'
 
 export type LedgerOptions = ClientChoice & {
   /** The ledger table. Default: the environment variable `LEDGER_TABLE`, which the constructs set. */
@@ -57,11 +55,9 @@ const TABLE = {
   option: 'tableName',
   variable: VARIABLES.ledgerTable,
   example: 'ledger-table',
-  synchronous: ['completion', 'until', 'failure'],
+  synchronous: ['completion', 'nextPage', 'until', 'failure'],
 }
 const KEEP_DAYS: Range = { min: 1, max: 3650, default: 30, unit: 'days' }
-/** Replays can add events to a row. So many fit into an item, even with the longest names. */
-const MAX_WRITTEN = 200
 const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
 
 /**
@@ -83,46 +79,19 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
   const { kind, client } = chooseClient(options)
   const committer = createCommitter({ [kind]: client, clock })
   const table = { client, tableName, clock }
-  const store = createDynamoStore(table)
+  const { awaitTurn, ...claims } = createClaims({ store: createDynamoStore(table), clock, keepSeconds })
   return withFormerMembers({
     tableName,
-    ...createClaims({ store, clock, keepSeconds }),
-    completion: (claim, wrote, lastDeliverAt) => {
-      const now = clock.now()
-      const kept = lastDeliverAt === undefined ? {} : keptForTimer(claim, lastDeliverAt, { now, keepSeconds })
-      return completionAction(tableName, claim, now, wrote, kept)
-    },
+    ...claims,
+    completion: (claim, events = [], lastDeliverAt) =>
+      completionAction(tableName, claim, { events, lastDeliverAt }, { now: clock.now(), keepSeconds }),
+    nextPage: (claim, page, written) => pageActions(tableName, claim, page, written, { now: clock.now(), keepSeconds }),
+    limits: { ...createLimits(table), awaitTurn },
     committer,
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
     noteManifest: createManifests(table, keepSeconds),
   })
-}
-
-/**
- * Marks the event as done, as part of a transaction. Like every other write of a claim's owner, it needs the claim's
- * token. So if another process has taken over the event, the whole transaction writes nothing:
- *
- *     A: claims (token t1) ── frozen ───────────────────── items + done if t1 ──▶ refused as a whole
- *     B:                  lease ends ── claims (token t2) ── items + done if t2 ──▶ written
- */
-export function completionAction(
-  tableName: string,
-  claim: Claim,
-  now: number,
-  written: readonly WrittenEvent[] = [],
-  kept: Item = {},
-): InternalWrite {
-  const { id, name, token, status, row } = claim
-  const all = new Map([...(row?.wrote ?? []), ...written].map((event) => [event.id, event]))
-  const wrote = written.length > 0 && { wrote: JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }
-  const change = {
-    set: { status: 'done', changed: now, ...wrote, ...kept },
-    remove: row ? OPEN_KEYS : [],
-    expect: { token, status },
-  }
-  const update = asUpdate<InternalItem[string]>(tableName, rowKey({ id, name }), change)
-  return { Update: { ...update, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } }
 }
 
 /** The most statements in one `BatchExecuteStatement`. Each must be for another item. */

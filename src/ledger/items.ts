@@ -1,7 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../base/clock.ts'
 import { sha256 } from '../event/event.ts'
-import type { LedgerKey } from './ledger-row.ts'
+import type { LedgerKey, Rate } from './ledger-row.ts'
 
 /*
  * The keys of all items in the ledger table. The name of a handler has no space, so a sort key that starts with "! "
@@ -25,6 +25,17 @@ export const partKey = ({ id, name }: LedgerKey, part: number): ItemKey => ({ pk
 export const tombstoneKey = (id: string): ItemKey => ({ pk: id, sk: '! forgotten' })
 export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name}` })
 export const manifestKey = (hash: string): ItemKey => ({ pk: 'manifests', sk: `! ${hash}` })
+export const gateKey = (hash: string): ItemKey => ({ pk: `gate ${hash}`, sk: '! gate' })
+/** A changed limit has a new line, and the same gate. */
+export const lineKey = (hash: string, { runs, perSeconds }: Rate): ItemKey => ({
+  pk: `line ${hash}`,
+  sk: `! ${runs} in ${perSeconds}`,
+})
+/** Not in the partition of its event, which the commands read as a whole. */
+export const pageKey = ({ id, name }: LedgerKey, run: string): ItemKey => ({
+  pk: `pages ${id}`,
+  sk: `! ${name} ${run}`,
+})
 export const holdKey = (hold: string): ItemKey => ({ pk: `hold ${hold}`, sk: '! hold' })
 export const positionKey = (hold: string, position: number): ItemKey => ({ pk: `hold ${hold}`, sk: `! at ${position}` })
 

@@ -76,6 +76,32 @@ type RowDetails = {
   readonly movedTo: string
   /** The sort key of the index `open`. */
   readonly openKey: string
+  /** Where the next page begins, as JSON text. It may contain personal data. Read it with `cursorOf`. */
+  readonly cursor: string
+  /** The last page that had a `next`. */
+  readonly paged: Paged
+  /** Its place in the line of a rate limit. Read it with `turnOf`. */
+  readonly turn: Turn
+  /** The token of a claim whose handler still ran when the time of its function ended. */
+  readonly outOfTime: string
+}
+
+/** At most `runs` handlers start in `perSeconds`. All that have the same `name` count together. */
+export type Rate = { readonly name: string; readonly runs: number; readonly perSeconds: number }
+
+/** `at` is in ms since 1970. It only holds while the row has this `token`. */
+export type Turn = Rate & { readonly at: number; readonly token: string }
+
+/** `token`, `round` and `runs` are those of the page's claim. */
+export type Paged = {
+  readonly token: string
+  readonly round: number
+  readonly runs: number
+  /** How many pages are written, and how many of them in that round. */
+  readonly count: number
+  readonly inRound: number
+  /** How often its message had been delivered. */
+  readonly receives: number
 }
 
 /** The names of an event. They lead from a ledger row to the event's row in the outbox table. */
@@ -87,6 +113,16 @@ export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequ
 }
 
 export type WrittenEvent = EventNames & { readonly id: string }
+
+/** What a commit writes besides the items of its handler. */
+export type Written = {
+  readonly events: readonly WrittenEvent[]
+  /** When the last of the events fires, in ms since 1970. */
+  readonly lastDeliverAt?: number | undefined
+}
+
+/** A page that is not the last. `cursor` is JSON text. `receives`: how often its message was delivered. */
+export type NextPage = { readonly cursor: string; readonly receives: number }
 
 /** The error of one attempt. `at` is in ms since 1970. `attempt` counts from 1, and again after a redrive or replay. */
 export type FailedAttempt = Thrown & { readonly at: number; readonly attempt: number }
@@ -182,6 +218,10 @@ const DETAILS = Object.entries({
   closed: isText,
   movedTo: isText,
   openKey: isText,
+  cursor: isText,
+  paged: (value) => Number.isSafeInteger(Object(value).count),
+  turn: (value) => Number.isFinite(Object(value).at),
+  outOfTime: isText,
 } satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
 
 /** Reads the details of a row or a letter. Leaves out those that have another form. */

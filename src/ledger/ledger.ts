@@ -14,21 +14,25 @@ import {
   idBeside,
   type Refusal,
   type TakenOver,
+  turnUnder,
 } from './decide-claim.ts'
+import type { Limits } from './dynamo-limits.ts'
 import type { NoteManifest } from './dynamo-manifests.ts'
 import type { Pauses } from './dynamo-pauses.ts'
 import { rowKey } from './items.ts'
+import type { NextPage, Written } from './ledger-row.ts'
 import {
   type LedgerRow,
   type LedgerStore,
   type LedgerWrite,
   NEVER,
   parseLedgerRow,
+  type Turn,
   type WrittenEvent,
 } from './ledger-row.ts'
 import type { Letters } from './letters.ts'
 import type { Ordered } from './open-index.ts'
-import { byOwner, expiry, toClaimed, toDead, toFailed, toHandled, toWaiting } from './transitions.ts'
+import { byOwner, expiry, toAwaitingTurn, toClaimed, toDead, toFailed, toHandled, toWaiting } from './transitions.ts'
 import { type Unavailable, unavailable } from './unavailable.ts'
 
 /**
@@ -62,6 +66,12 @@ export type Ledger = {
    * The row is kept until after `lastDeliverAt`, when the last of the events fires, in ms since 1970.
    */
   readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[], lastDeliverAt?: number) => InternalWrite
+  /** Like `completion`, for a page that is not the last. `written`: only if the commit has events. */
+  readonly nextPage?: (claim: Claim, page: NextPage, written?: Written) => readonly InternalWrite[]
+  /** Notes that the time of the function ends while the handler still runs. The claim goes on. */
+  readonly noteOutOfTime?: (claim: Claim) => Promise<LedgerWriteOutcome>
+  /** Without it, no handler can have a rate limit. */
+  readonly limits?: Limits & Pick<Claims, 'awaitTurn'>
   /**
    * Writes the items of `ctx.commit` if the consumer has no outbox. It cannot write events. The items have the form of
    * its client.
@@ -105,6 +115,13 @@ const MAX_TRIES = 5
 
 type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
+type Claims = Required<
+  Pick<Ledger, 'look' | 'claim' | 'renew' | 'complete' | 'fail' | 'release' | 'markDead' | 'noteOutOfTime'>
+> & {
+  /** Gives the event back until its turn under a rate limit. It comes back at `due`. */
+  readonly awaitTurn: (claim: Claim, turn: Omit<Turn, 'token'>, due: number) => Promise<LedgerWriteOutcome>
+}
+
 type ClaimsOptions = {
   readonly store: LedgerStore
   readonly clock: Clock
@@ -118,9 +135,7 @@ type ClaimsOptions = {
  * Each write has the condition that the row has not changed since it was read. So a process that was frozen for too
  * long changes nothing. If a write was applied and its answer was lost, the token and status of the row show it.
  */
-export function createClaims(
-  options: ClaimsOptions,
-): Pick<Ledger, 'look' | 'claim' | 'renew' | 'complete' | 'fail' | 'release' | 'markDead'> {
+export function createClaims(options: ClaimsOptions): Claims {
   const { store, clock, keepSeconds } = options
   const times = () => ({ now: clock.now(), keepSeconds })
 
@@ -175,7 +190,14 @@ export function createClaims(
     const { state, takenOver } = decision
     const change = toClaimed(seen, request, { ...state, token }, { now, keepSeconds })
     const row = seen && parseLedgerRow({ ...rowKey(seen), ...seen, ...change.set })
-    const claimed: Claim = { id, name, token, lease, ...state, ...given({ about, row }) }
+    const claimed: Claim = {
+      id,
+      name,
+      token,
+      lease,
+      ...state,
+      ...given({ about, row, turn: turnUnder(seen, request) }),
+    }
     const outcome = await write(change)
     if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...given({ takenOver }) }
     return outcome.status === 'unavailable' ? { ...outcome, claim: claimed } : outcome
@@ -230,6 +252,8 @@ export function createClaims(
     complete: (claim) => write(toHandled(claim, clock.now())),
     fail,
     release: (claim, wait) => write(toWaiting(claim, wait, times())),
+    awaitTurn: (claim, turn, due) => write(toAwaitingTurn(claim, turn, due, times())),
+    noteOutOfTime: (claim) => write(byOwner(claim, { status: claim.status, outOfTime: claim.token }, clock.now())),
     markDead: (exhausted) => write(toDead(exhausted, clock.now())),
   }
 }

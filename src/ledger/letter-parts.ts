@@ -63,7 +63,7 @@ export function storeLetter(
 }
 
 /** Empties the letter of a row that is done. The row leaves its hold, and expires again. */
-export function dropLetter(found: Found, now: number, set: Item = {}): readonly ItemChange[] {
+export function dropLetter(found: Found, now: number, set: Item = {}): readonly [ItemChange, ...ItemChange[]] {
   const gone = removed('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
   const { keepUntil = 0 } = found.row ?? {}
   const keep = keepOf(found.row)

@@ -1,5 +1,5 @@
 import type { Item } from './items.ts'
-import { type LedgerRow, NEVER } from './ledger-row.ts'
+import { type LedgerRow, NEVER, type Turn } from './ledger-row.ts'
 
 /*
  * Older versions run beside this one, and only know five statuses. So the state of a row is not stored. This file derives
@@ -107,6 +107,21 @@ export function placeInHold(
   return row?.hold === undefined || row.position === undefined ? undefined : { hold: row.hold, position: row.position }
 }
 
+/** The turn that a row waits for. The row of a suspect is `running` meanwhile. The index has no turns. */
+export function turnOf(row: LedgerRow | undefined): Turn | undefined {
+  return isActive(row) && row?.turn?.token === row?.token ? row?.turn : undefined
+}
+
+/** Where the next page of its handler begins, as JSON text. An older version leaves the cursor when it finishes a row. */
+export function cursorOf(row: LedgerRow | undefined): string | undefined {
+  return stateOf(row) === 'handled' ? undefined : row?.cursor
+}
+
+/** Whether its last run has written a page, so that it only waits for the next one. The index has no pages. */
+export function isBetweenPages(row: LedgerRow | undefined): boolean {
+  return stateOf(row) === 'waiting' && row?.paged?.token === row?.token
+}
+
 /** Whether its message is stored as a letter. */
 export function hasLetter(row: LedgerRow | undefined): boolean {
   return row?.letter !== undefined
@@ -130,9 +145,10 @@ export function nextRound(row: LedgerRow): number {
   return isGivenUp(row) ? row.round + 1 : row.round
 }
 
-/** Whether a stored row, as a refused transaction returns it, was finished by the claim with this token. */
-export function isCompletedBy(item: Item | undefined, { token }: Pick<LedgerRow, 'token'>): boolean {
-  return item?.['token'] === token && item['status'] === 'done'
+/** What the claim with this token has written to a row, if a commit has ended it. Also for the item of a refused transaction. */
+export function committedBy(item: Item | undefined, { token }: Pick<LedgerRow, 'token'>): 'end' | 'page' | undefined {
+  if (item?.['token'] === token && item['status'] === 'done') return 'end'
+  return Object(item?.['paged']).token === token ? 'page' : undefined
 }
 
 /**

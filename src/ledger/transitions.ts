@@ -1,4 +1,4 @@
-import { given } from '../base/options.ts'
+import { given, isText } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import { hashedId } from '../event/life.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
@@ -14,11 +14,14 @@ import {
   type LedgerRow,
   type LedgerWrite,
   NEVER,
+  type NextPage,
+  type Turn,
+  type Written,
 } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
 import { changeRow, dropLetter, type Found, removed, storeLetter } from './letter-parts.ts'
-import { openKeys, placeOf } from './open-index.ts'
-import { isClaimed, isDead, isDone, nextTry, stateOf, wasHandled } from './state.ts'
+import { OPEN_KEYS, openKeys, placeOf } from './open-index.ts'
+import { cursorOf, isActive, isClaimed, isDead, isDone, nextTry, stateOf, turnOf, wasHandled } from './state.ts'
 
 /*
  * Every change of a row's state, as data. `state.ts` names the states, and docs/internals/ledger.md draws the edges.
@@ -31,7 +34,7 @@ import { isClaimed, isDead, isDone, nextTry, stateOf, wasHandled } from './state
  */
 
 /** `now` is in ms since 1970. `keepSeconds`: how long a row is kept after its last claim. */
-type Times = { readonly now: number; readonly keepSeconds: number }
+export type Times = { readonly now: number; readonly keepSeconds: number }
 
 const UNLISTED: Item = { openShard: undefined }
 const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
@@ -46,14 +49,15 @@ export function toClaimed(
   times: Times,
 ): LedgerWrite {
   const { id, name, lease, about } = request
+  const again = seen === undefined ? { due: 0 } : claimedAgain(seen, request, times.now)
   const set = {
-    ...(seen === undefined ? { due: 0 } : claimedAgain(seen, request, times.now)),
+    ...again,
     ...state,
     ...given({ event: about?.event }),
     ...versioned(seen, request, times.now),
     lease,
     changed: times.now,
-    expires: expiry(seen, times),
+    ...keptUntil(seen && { ...seen, ...again, ...state }, times),
   }
   return { id, name, expect: seen, set }
 }
@@ -67,15 +71,15 @@ function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimReque
 /** A crash writes nothing, so the claim that takes over puts the row into the index. */
 function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
   const changes = reopened(row, now, life)
-  if (isDone(row) || isExpired(row, now)) return changes
+  if ((isDone(row) || isExpired(row, now)) && !isText({ ...row, ...changes }.cursor)) return changes
   return {
     ...changes,
     ...listed({ ...row, row, ...given({ about }) }, 0, now),
-    ...(isClaimed(row) && { failure: LEASE_ENDED }),
+    ...(isClaimed(row) && turnOf(row) === undefined && { failure: LEASE_ENDED }),
   }
 }
 
-/** From `running` or `alone`. `ctx.commit` does the same in its transaction: see `completionAction`. */
+/** From `running` or `alone`. `ctx.commit` does the same with `toCommitted`. */
 export function toHandled(claim: Claim, now: number): LedgerWrite {
   return byOwner(claim, { status: 'done', ...(claim.row && UNLISTED) }, now)
 }
@@ -90,6 +94,20 @@ export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWr
 /** From `running` or `alone`, without using up an attempt. */
 export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
   return givenBack(claim, wait, { waits: true }, times)
+}
+
+/** No lease is longer. In ms. */
+const LONGEST_LEASE_MS = 3_600_000
+
+/**
+ * From `running` to `waiting`, before the handler has started. From `alone` to `running`, so that a suspect stays one.
+ * Otherwise its crashes would never use up an attempt.
+ */
+export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: Times): LedgerWrite {
+  const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
+  const suspect = claim.status === 'alone' && { status: 'running', lease: Math.min(due, times.now + LONGEST_LEASE_MS) }
+  const more = { waits: true, runs: claim.runs - 1, turn: { ...turn, token: claim.token }, ...suspect }
+  return givenBack(claim, { due, reason }, more, times)
 }
 
 /** From `exhausted`, once the dead-letter queue has the copy. */
@@ -120,14 +138,15 @@ function givenBack(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, mor
   return byOwner(claim, { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more }, now)
 }
 
-/** What `ctx.commit` adds to the row if it writes an event that fires at `deliverAt`, in ms since 1970. */
-export function keptForTimer({ row }: Claim, deliverAt: number, times: Times): Item {
-  const keepUntil = Math.max(seconds(deliverAt) + times.keepSeconds, row?.keepUntil ?? 0)
-  return { keep: times.keepSeconds, keepUntil, expires: Math.max(expiry(row, times), keepUntil) }
+/** A row does not expire while it has a letter, or an unfinished handler has a cursor. */
+export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
+  if (row?.letter !== undefined || (isText(row?.cursor) && !isDone(row))) return FOREVER
+  return Math.max(seconds(now) + keepSeconds, row?.keepUntil ?? 0)
 }
 
-export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
-  return row?.letter === undefined ? Math.max(seconds(now) + keepSeconds, row?.keepUntil ?? 0) : FOREVER
+/** `keep` says how long a row with a cursor is kept once that is gone. */
+function keptUntil(row: LedgerRow | undefined, times: Times): Item {
+  return { expires: expiry(row, times), ...(isText(row?.cursor) && { keep: times.keepSeconds }) }
 }
 
 function listed(
@@ -144,9 +163,10 @@ function listed(
 /** What changes when an event starts in a row that is there already. */
 function reopened(row: LedgerRow, now: number, life = 0): Item {
   const ended = { closed: null, since: null, waits: null, ...UNLISTED }
-  if (isExpired(row, now) || row.round < life) return { ...ended, errors: null, wrote: null, finished: null }
+  const anew = row.cursor !== undefined && { cursor: null }
+  if (isExpired(row, now) || row.round < life) return { ...ended, errors: null, wrote: null, finished: null, ...anew }
   if (!isDone(row)) return {}
-  return { ...ended, ...(stateOf(row) === 'handled' && { finished: true }) }
+  return { ...ended, ...(stateOf(row) === 'handled' && { finished: true, ...anew }) }
 }
 
 /** Each write of a row costs one unit for each KB. */
@@ -157,6 +177,51 @@ function withAttempt(errors: readonly FailedAttempt[], attempt: FailedAttempt): 
   const kept = [...errors, attempt]
   while (kept.length > 1 && Buffer.byteLength(JSON.stringify(kept)) > MAX_ERRORS_BYTES) kept.shift()
   return kept
+}
+
+// In the transaction of `ctx.commit`
+
+/** Replays can add events to a row. So many fit into an item, even with the longest names. */
+const MAX_WRITTEN = 200
+
+/** From `running` or `alone` to `handled`. */
+export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, times: Times): Item {
+  const all = new Map([...(row?.wrote ?? []), ...events].map((event) => [event.id, event]))
+  const done = row && { ...row, status: 'done' as const }
+  return {
+    status: 'done',
+    changed: times.now,
+    ...(events.length > 0 && { wrote: JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }),
+    ...(row && removed(...OPEN_KEYS)),
+    ...(row?.cursor !== undefined && { cursor: undefined, expires: expiry(done, times) }),
+    ...keptForTimer(done, lastDeliverAt, times),
+  }
+}
+
+/** From `running` or `alone` to `waiting`, due at once. The next page has all its attempts. */
+export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number | undefined, times: Times): Item {
+  const { row, token, round, runs } = claim
+  const { now, keepSeconds } = times
+  const before = cursorOf(row) === undefined ? undefined : row?.paged
+  const count = (before?.count ?? 0) + 1
+  const inRound = (before?.round === round ? before.inRound : 0) + 1
+  return {
+    ...{ status: 'failed', waits: true, due: now, changed: now, attempts: 0, errors: undefined },
+    failure: `page ${count} is written, and more follow`,
+    cursor: page.cursor,
+    paged: { token, round, runs, count, inRound, receives: page.receives },
+    ...listed(claim, now, now),
+    ...keptForTimer(row, lastDeliverAt, times),
+    keep: keepSeconds,
+    expires: FOREVER,
+  }
+}
+
+/** What a commit adds to the row if it writes an event that fires at `deliverAt`, in ms since 1970. */
+function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined, times: Times): Item {
+  if (deliverAt === undefined) return {}
+  const keepUntil = Math.max(seconds(deliverAt) + times.keepSeconds, row?.keepUntil ?? 0)
+  return { keep: times.keepSeconds, keepUntil, expires: Math.max(expiry(row, times), keepUntil) }
 }
 
 // In a transaction with the row's letter
@@ -207,11 +272,11 @@ export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly 
  * From any state to `discarded`, `forgotten` or `moved`. It empties the letter. A row that is done keeps its state.
  *
  * The new token stops a process that is running the handler. The next round stops the copy in the dead-letter queue.
- * Only `discarded` keeps the texts of errors: the new id of a `moved` event would not lead `forget` to them.
+ * Only `discarded` keeps the texts of errors and the cursor: the new id of a `moved` event would not lead `forget` to them.
  */
 export function toClosed(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
   const { row } = found
-  return dropLetter(found, now, {
+  const [change, ...parts] = dropLetter(found, now, {
     ...(row === undefined && { lease: 0, attempts: 0, runs: 0, due: 0 }),
     ...(!isDone(row) && {
       status: 'done',
@@ -220,9 +285,23 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
       round: closingRound(found, as, now),
       changed: now,
     }),
-    ...(as !== 'discarded' && removed('failure', 'errors')),
+    ...(as !== 'discarded' && removed('failure', 'errors', 'cursor')),
     ...set,
   })
+  return [{ ...change, ...(as !== 'moved' && whilePaging(row)) }, ...parts]
+}
+
+/**
+ * Pages change the token faster than a command reads and writes. So the condition for such a row is only that it is still
+ * unfinished: the last page takes it out of the index, and a dead letter moves it to the other list.
+ */
+function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | undefined {
+  if (row?.cursor === undefined || row.openKey === undefined || !isActive(row) || stateOf(row) === 'parked')
+    return undefined
+  const { openShard } = openKeys('retrying', row.openKey)
+  return row.expires === FOREVER
+    ? { expect: { openShard, expires: FOREVER, round: row.round, letter: row.letter } }
+    : undefined
 }
 
 /** No message of this round or an earlier one runs the closed row. */

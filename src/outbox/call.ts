@@ -89,7 +89,7 @@ export async function openCall(
   })
   if (drafted === undefined) return undefined
   checkNumbering(drafted.drafts)
-  const timers = timersOf(drafted.drafts, cancels)
+  const timers = timersOf(drafted.drafts, cancels, request.guards !== undefined)
   const delivery = outbox?.delivery ?? 'relay'
   const later = drafted.drafts.find(({ deliverAt }) => deliverAt !== undefined)
   if (later !== undefined && delivery === 'worker')

@@ -44,11 +44,18 @@ export function checkTransaction(parts: TransactionParts): void {
       ...(idleTimers === 0 ? [] : [`${idleTimers} for the previous events of timers`]),
     ].join(' + ')
     throw refused(
-      `${sum} = ${count} actions. A transaction can have at most ${MAX_ACTIONS}. Split the work into several transactions`,
+      `${sum} = ${count} actions. A transaction can have at most ${MAX_ACTIONS}. ${splitAdvice(guards.length > 0)}`,
     )
   }
   checkSizes(parts)
   checkTargets(parts)
+}
+
+/** What to do about a transaction that is too large. A handler commits once in each run. */
+export function splitAdvice(isOfHandler: boolean): string {
+  return isOfHandler
+    ? 'Commit one page at a time: pass `next` to ctx.commit, and the handler runs again with it as ctx.cursor'
+    : 'Split the work into several transactions'
 }
 
 function checkSizes({ writes, guards, rows }: TransactionParts): void {
@@ -70,7 +77,7 @@ function checkSizes({ writes, guards, rows }: TransactionParts): void {
   }
   if (total <= MAX_TRANSACTION_BYTES) return
   throw refused(
-    `the items have ${total} bytes together. A transaction can have at most ${MAX_TRANSACTION_BYTES}. Split the work into several transactions`,
+    `the items have ${total} bytes together. A transaction can have at most ${MAX_TRANSACTION_BYTES}. ${splitAdvice(guards.length > 0)}`,
   )
 }
 

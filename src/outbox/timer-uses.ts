@@ -2,6 +2,7 @@ import { OutboxError } from '../base/errors.ts'
 import type { Cancel, TimerKey } from '../event/event.ts'
 import { invalidEvent, type ValidEvent } from '../event/validate.ts'
 import { timerRowKey } from '../table/timer-row.ts'
+import { splitAdvice } from './check-transaction.ts'
 
 /** A timer that a call sets to the draft `event`, or clears. `path`: where the call names it. */
 export type TimerUse = TimerKey & { readonly path: string; readonly event?: number }
@@ -13,6 +14,7 @@ const MAX_TIMERS = 50
 export function timersOf(
   drafts: readonly { readonly event: ValidEvent; readonly path: string }[],
   cancels: readonly Cancel[],
+  isOfHandler = false,
 ): readonly TimerUse[] {
   if (cancels.length === 0 && drafts.every(({ event }) => event.timer === undefined)) return []
   const uses = new Map<string, TimerUse>()
@@ -34,7 +36,7 @@ export function timersOf(
   if (uses.size > MAX_TIMERS)
     throw new OutboxError(
       'INVALID_TRANSACTION',
-      `Not sent: the call names ${uses.size} timers. A transaction has room to set 33, or to clear ${MAX_TIMERS}. Split the work into several transactions.`,
+      `Not sent: the call names ${uses.size} timers. A transaction has room to set 33, or to clear ${MAX_TIMERS}. ${splitAdvice(isOfHandler)}.`,
     )
   return [...uses.values()]
 }

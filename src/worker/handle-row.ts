@@ -6,9 +6,10 @@ import { runAttempt } from '../handler/attempt.ts'
 import { beginInvocation } from '../handler/invocation.ts'
 import { HANDLER_MISSING_MS, type Job, planJobs } from '../handler/jobs.ts'
 import { reportUnavailable } from '../handler/ledger-writes.ts'
+import { dueBetweenPages } from '../handler/pages.ts'
+import { isTurnLost } from '../handler/rate-limit.ts'
 import type { Registry } from '../handler/registry.ts'
-import type { TaskOutcome } from '../handler/task.ts'
-import { nameEvent } from '../ledger/ledger-row.ts'
+import { claimRequest, type Task, type TaskOutcome } from '../handler/task.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
@@ -26,6 +27,8 @@ export type Worker = WorkerTable & {
   readonly registry: Registry
   /** Aborts when no more handlers may start. */
   readonly stop: AbortSignal
+  /** Told when an event comes back for its turn under a rate limit, in ms since 1970. */
+  readonly onTurn: (due: number) => void
 }
 
 /** An event, and its handlers that the row does not name as finished. */
@@ -69,26 +72,39 @@ export function createHandlerDestination(worker: Worker): Destination {
       }
       // A read first: it shows most events that other workers are worker, and saves a write. It asks for round 0, so
       // that after a redrive only handlers run that have not finished.
-      const first = { id, round: roundFrom(life, 0), lease: clock.now() + leaseMs, alone: false }
-      const requests = jobs.map((job) => ({ ...job, ...first, about: { event: event && nameEvent(event) } }))
+      const time = { lease: clock.now() + leaseMs, deadline: 0, signal: stop }
+      const arrival = { id, event, round: roundFrom(life, 0), redriven: false }
+      const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
+      const requests = jobs.map((job) => claimRequest(taskOf(job)))
       const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
       if ('status' in decisions) return postpone(worker, row, unavailable(worker, id, decisions))
       const ends: Outcomes = new Map()
-      for (const [n, { name }] of jobs.entries()) {
+      for (const [n, job] of jobs.entries()) {
         const decision = decisions[n]
-        if (decision?.status === 'done') ends.set(name, decision)
-        if (decision?.status === 'deferred') ends.set(name, { status: 'retry', due: decision.until, because: 'row' })
+        if (decision?.status === 'done') ends.set(job.name, decision)
+        if (decision?.status !== 'deferred') continue
+        const { until, turnGivenAt } = decision
+        const lost =
+          turnGivenAt && withinTime(clock, LEDGER_MS, isTurnLost(worker, taskOf(job), turnGivenAt), () => false)
+        if (!lost || !(await lost))
+          ends.set(job.name, { status: 'retry', due: until, because: turnGivenAt ? 'turn' : 'row' })
       }
-      const left = jobs.filter(({ name }) => !ends.has(name))
-      const alone = decisions.some(({ status }) => status === 'suspect')
-      const run = async (): Promise<void> => {
-        for (const job of left) {
+      let next = jobs.filter(({ name }) => !ends.has(name))
+      let alone = decisions.some(({ status }) => status === 'suspect')
+      const runNext = async (): Promise<void> => {
+        for (const { name } of next) ends.delete(name)
+        for (const job of next) {
           // After a stop, the next worker runs the other handlers. The stop can also come during the read.
           if (stop.aborted || !(await worker.isCurrent(row)) || stop.aborted) return
           ends.set(job.name, await runJob(worker, open, job, alone))
         }
       }
-      if (left.length > 0) await (alone ? gate.alone(run) : gate.beside(run))
+      while (next.length > 0) {
+        await (alone ? gate.alone(runNext) : gate.beside(runNext))
+        const names = dueBetweenPages(ends, clock.now())
+        next = jobs.filter(({ name }) => names.includes(name))
+        alone = false
+      }
       return settle(worker, open, ends)
     },
   }
@@ -110,12 +126,15 @@ async function runJob(
   alone: boolean,
 ): Promise<TaskOutcome> {
   const { clock, leaseMs } = worker
-  const time = beginInvocation(clock, leaseMs)
+  const { lease, deadline, signal, sleepMs, end } = beginInvocation(clock, leaseMs)
+  // A handler that has been claimed still runs after a stop, unless it has to wait for a slot first.
+  const isStopped = (): boolean => job.kind === 'run' && job.rate !== undefined && worker.stop.aborted
+  const time = { lease, deadline, signal, sleepMs, isStopped }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
   const running = runAttempt(worker, { job: withinLease(worker, job), arrival, time, alone })
   const giveUp = (): TaskOutcome => ({ status: 'retry', due: unavailable(worker, id, NO_ANSWER), because: 'ledger' })
-  const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(time.end)
-  if (outcome.status !== 'retry') return outcome
+  const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
+  if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
   // During a pause, an event waits as long as it is old. So its row is read less and less often.
   const age = clock.now() - (row.created ?? 0)
   const pauseEnd = worker.ledger.pauses?.until(job.name) ?? 0
@@ -125,8 +144,10 @@ async function runJob(
 /** Nothing ends a worker's process as Lambda would. So it stops waiting for a handler at the end of the lease. */
 function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
   if (job.kind !== 'run') return job
+  const end = clock.now() + leaseMs
+  // The wait for a slot is a part of the lease.
   const run: typeof job.run = (context) =>
-    withinTime(clock, leaseMs, job.run(context), () => {
+    withinTime(clock, job.rate === undefined ? leaseMs : end - clock.now(), job.run(context), () => {
       const late = `the handler has not ended after ${leaseMs / 1000} s`
       context.logger.error(`${late} and may still be running; use ctx.signal, or raise leaseSeconds`, {})
       throw Object.assign(new Error(`${late} (leaseSeconds)`), { name: 'TimeoutError' })
@@ -151,6 +172,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
     end.status === 'retry' ? [end.due] : end.status === 'suspect' ? [0] : [],
   )
   if (!isNoted || ends.size < jobs.length) dues.push(0)
+  for (const end of ends.values()) if (end.status === 'retry' && end.because === 'turn') worker.onTurn(end.due)
   if (dues.length > 0) return postpone(worker, row, Math.min(...dues))
   const refusals: Answer[] = []
   for (const [name, end] of ends) {

@@ -68,6 +68,8 @@ const IDLE_SECONDS = { min: 1, max: 3600, default: 5, unit: 'seconds' }
 /** How many rows without a group are read at a time. */
 const PAGE_ROWS = 25
 const FIRST_PAUSE_MS = 250
+/** The longest pause while events wait for their turn. An event that comes too late wastes a part of its rate limit. */
+const TURN_PAUSE_MS = 1000
 /** If a look finds this many events, the next one follows at once. */
 const MANY = 50
 /** Enough doublings to reach the longest pause. */
@@ -96,7 +98,23 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       `handlers[${holding}]`,
       "has onDeadLetter: 'hold', which needs a FIFO queue. Remove it, or use createConsumer",
     )
-  const handlers = createHandlerDestination({ ...table, outbox, logErrorMessages, registry: options, stop: signal })
+  for (const { name, timeoutSeconds = 0 } of options.handlers)
+    if (timeoutSeconds * 1000 >= table.leaseMs)
+      logger.warn('timeoutSeconds has no effect, because leaseSeconds ends first; raise leaseSeconds', {
+        handler: name,
+      })
+  let lastTurn = 0
+  const onTurn = (due: number): void => {
+    lastTurn = Math.max(lastTurn, due)
+  }
+  const handlers = createHandlerDestination({
+    ...table,
+    onTurn,
+    outbox,
+    logErrorMessages,
+    registry: options,
+    stop: signal,
+  })
   const run = await table.begin(handlers, () => signal.aborted)
   const pool = createPool(concurrency)
   const busy = new Set<string>()
@@ -145,7 +163,8 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     const found = await startDue()
     quiet = found > 0 ? 0 : quiet + 1
     if (found >= MANY) continue
-    const pause = Math.min(idleMs, FIRST_PAUSE_MS * 2 ** Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS))
+    const longest = clock.now() < lastTurn + TURN_PAUSE_MS ? TURN_PAUSE_MS : idleMs
+    const pause = Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS))
     await clock.sleep(pause, signal).catch(() => {})
   }
   await pool.idle()

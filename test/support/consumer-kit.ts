@@ -4,7 +4,7 @@ import { type Consumer, type ConsumerOptions, createConsumer } from '../../src/c
 import type { SqsRecord } from '../../src/consumer/queue.ts'
 import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../src/event/codec.ts'
-import { completionAction } from '../../src/ledger/dynamo-ledger.ts'
+import { completionAction } from '../../src/ledger/commit-actions.ts'
 import { createPauses } from '../../src/ledger/dynamo-pauses.ts'
 import { createClaims, type Ledger } from '../../src/ledger/ledger.ts'
 import type { LedgerRow } from '../../src/ledger/ledger-row.ts'
@@ -56,7 +56,7 @@ export function createConsumerKit({ handlers, consumer: more = {}, sqs: sqsOptio
   const ledger: Ledger = {
     tableName: 'ledger',
     ...createClaims({ store, clock, keepSeconds: 30 * 86_400 }),
-    completion: (claim) => completionAction('ledger', claim, clock.now()),
+    completion: (claim) => completionAction('ledger', claim, { events: [] }, { now: clock.now(), keepSeconds: 86_400 }),
     committer,
     letters: createLetters(store.direct, 30 * 86_400),
     pauses: createPauses(store.direct),

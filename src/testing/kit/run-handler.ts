@@ -1,27 +1,45 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../aws/marshal.ts'
-import { OutboxError } from '../../base/errors.ts'
-import { given, invalidSetting } from '../../base/options.ts'
+import type { Clock } from '../../base/clock.ts'
+import { errorName, OutboxError } from '../../base/errors.ts'
+import { checkOptions, given, inRange, invalidSetting } from '../../base/options.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
+import { EXIT } from '../../consumer/exit.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
 import { encodeBody } from '../../event/codec.ts'
 import type { NewEvent } from '../../event/event.ts'
 import { jsonText } from '../../event/json.ts'
 import { validateEvent } from '../../event/validate.ts'
-import type { Handler } from '../../handler/handler.ts'
+import type { Around, Handler } from '../../handler/handler.ts'
 import { type Committed, REPORT, type Report } from '../../handler/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
-import { isDone } from '../../ledger/state.ts'
+import type { Ledger } from '../../ledger/ledger.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { isBetweenPages, isDone } from '../../ledger/state.ts'
 import { nativeClient } from '../../outbox/dynamo-session.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
+import { type SkippingClock, skippingClock } from '../clocks.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { sqsRecord } from '../lambda-events.ts'
+import { realSleep } from '../real-time.ts'
 
 /** An event for a test. Default of `source`: `test`. Default of `type`: the first type of the handler. */
 export type TestEvent = Pick<NewEvent, 'data'> & Partial<NewEvent>
 
+export type RunHandlerOptions = {
+  /**
+   * Only for a handler with `timeoutSeconds`: a run that takes so many ms of real time counts as hanging, and the clock jumps
+   * to its time limit. 0–3,600,000. Default: 2,000.
+   */
+  readonly hangsAfterMs?: number
+}
+
+const OPTIONS = { hangsAfterMs: true } satisfies Record<keyof RunHandlerOptions, true>
+const HANGS_AFTER = { min: 0, max: 3_600_000, default: 2000, unit: 'ms' }
+/** How long a handler gets to react to its signal, in ms of real time. */
+const REACTION_MS = 100
 const TIMEOUT_MS = 60_000
 
 /** The message is in no queue, so there is nothing to retry or to copy. */
@@ -30,16 +48,24 @@ const NO_QUEUE: ConsumerQueue = {
   deadLetter: async () => ({ status: 'sent' }),
 }
 
-/** Runs one attempt of a handler in a real consumer, on the local tables. Rejects unless the event is then done. */
-export async function runOneHandler(aws: LocalAwsConnection, handler: Handler, event: TestEvent): Promise<Committed> {
+/** Runs one attempt of each page of a handler in a real consumer, on the local tables. Rejects unless the event is then done. */
+export async function runOneHandler(
+  aws: LocalAwsConnection,
+  handler: Handler,
+  event: TestEvent,
+  options: RunHandlerOptions = {},
+): Promise<Committed> {
+  checkOptions('runHandler', options, OPTIONS)
+  const hangsAfterMs = inRange('hangsAfterMs', options.hangsAfterMs, HANGS_AFTER)
   if (typeof handler?.run !== 'function') throw invalidSetting('handler', 'must be made by on')
-  const { dynamo, clock, outboxTable, ledgerTable } = aws
+  const { dynamo, outboxTable, ledgerTable } = aws
+  const clock = skippingClock(aws.clock)
   const id = clock.id()
   const { source = 'test', timer } = { ...event }
   const fired = timer === undefined ? {} : { deliverAt: clock.now() }
   const body = bodyOf(id, { type: handler.types[0], ...fired, ...event, source }, handler, clock.now())
   const documentClient = nativeClient(dynamo)
-  const outbox = createOutbox({ documentClient, tableName: outboxTable, clock })
+  const outbox = createOutbox({ documentClient, tableName: outboxTable, clock: aws.clock })
   if (timer !== undefined) {
     // An event may wait under this name. Without its pointer, it could no longer be moved or canceled.
     await outbox.transact({ cancels: [{ source, timer }] })
@@ -48,36 +74,63 @@ export async function runOneHandler(aws: LocalAwsConnection, handler: Handler, e
     await dynamo.send(new PutItemCommand({ TableName: outboxTable, Item }))
   }
 
+  const limitMs = (handler.timeoutSeconds ?? 0) * 1000
   const thrown: unknown[] = []
+  const around: Around = async (_event, { signal }, next) => {
+    const ended = new AbortController()
+    if (limitMs > 0) skipToLimit(clock, limitMs, hangsAfterMs, ended.signal).catch(() => {})
+    const timedOut = (): void => void (limitMs > 0 && thrown.push(signal.reason))
+    signal.addEventListener('abort', timedOut)
+    // A wait that the handler asks for counts even after its time limit.
+    await next().catch((error: unknown) =>
+      errorName(error) === 'RetryLater' ? thrown.unshift(error) : thrown.push(error),
+    )
+    signal.removeEventListener('abort', timedOut)
+    ended.abort()
+  }
   // A new name for each run, so that a pause or a hold of one run does not stop the next.
   const name = `test-${id}`
-  const consumer = createConsumer({
-    name,
-    handlers: [handler],
-    around: (_event, _context, next) => next().catch((error: unknown) => thrown.push(error)),
-    clock,
-    queue: NO_QUEUE,
-    ledger: createLedger({ documentClient, tableName: ledgerTable, clock }),
-    outbox,
-  })
-  let committed: Committed = { items: [], events: [], cancels: [] }
+  const ledger = withoutWaits(createLedger({ documentClient, tableName: ledgerTable, clock }), clock)
+  const consumer = createConsumer({ name, handlers: [handler], around, clock, queue: NO_QUEUE, ledger, outbox })
+  const pages: Committed[] = []
   const context = {
-    getRemainingTimeInMillis: () => TIMEOUT_MS,
-    [Symbol.for(REPORT)]: (report: Report) => {
-      if ('committed' in report) committed = report.committed
-    },
+    getRemainingTimeInMillis: () => TIMEOUT_MS + limitMs,
+    [Symbol.for(REPORT)]: (report: Report) => void ('committed' in report && pages.push(report.committed)),
+    [Symbol.for(EXIT)]: () => {},
   }
-  await consumer({ Records: [sqsRecord({ body, groupId: id, sentAt: clock.now() })] }, context)
-  if (thrown.length > 0) throw thrown[0]
-
-  const [row] = await readRows({ client: dynamo, tableName: ledgerTable, clock }, [
-    { id, name: `${name}/${handler.name}` },
-  ])
-  if (isDone(row)) return committed
+  let row: LedgerRow | undefined
+  do {
+    await consumer({ Records: [sqsRecord({ body, groupId: id, sentAt: clock.now() })] }, context)
+    if (thrown.length > 0) throw thrown[0]
+    ;[row] = await readRows({ client: dynamo, tableName: ledgerTable, clock }, [
+      { id, name: `${name}/${handler.name}` },
+    ])
+  } while (isBetweenPages(row))
+  if (isDone(row))
+    return {
+      items: pages.flatMap(({ items }) => items),
+      events: pages.flatMap(({ events }) => events),
+      cancels: pages.flatMap(({ cancels }) => cancels),
+    }
   throw new OutboxError(
     'INVALID_USE',
     `The handler ${handler.name} did not finish: ${row?.failure ?? 'it did not run'}`,
   )
+}
+
+/** Every turn and slot of a rate limit is now. Its `key` is still called. */
+function withoutWaits(ledger: Ledger, clock: Clock): Ledger {
+  const now = async (): Promise<number> => clock.now()
+  return { ...ledger, ...given({ limits: ledger.limits && { ...ledger.limits, takeTurn: now, takeSlot: now } }) }
+}
+
+/** Jumps to the time limit, and then past the two seconds in which a handler may still end. Rejects when `ended` aborts. */
+async function skipToLimit(clock: SkippingClock, limitMs: number, afterMs: number, ended: AbortSignal): Promise<void> {
+  const end = clock.now() + limitMs
+  await realSleep(afterMs, ended)
+  clock.skipTo(end)
+  await realSleep(REACTION_MS, ended)
+  clock.skipTo(end + 3000)
 }
 
 function bodyOf(id: string, event: unknown, { name, types }: Handler, now: number): string {

@@ -35,7 +35,7 @@ import { createTypeRouter, type TypeRouter } from '../type-router.ts'
 import type { Source } from '../wait.ts'
 import { sendDueRows } from './due-rows.ts'
 import { connectHints, createHintQueues, createRelayHints, createSweeperHints, type HintUrls } from './local-hints.ts'
-import { runOneHandler, type TestEvent } from './run-handler.ts'
+import { type RunHandlerOptions, runOneHandler, type TestEvent } from './run-handler.ts'
 
 /** Set either `queue`, for all events, or `routes`. The other options are those of `createRelay`. */
 type Destinations = Omit<RelayOptions, 'client' | 'tableName' | 'routes' | 'clock'> & {
@@ -79,10 +79,10 @@ export type Starters = {
   /** The events that no consumer of `deliverTo` takes, the oldest first. Each is also reported on standard error. */
   readonly unhandled: () => readonly Event[]
   /**
-   * Runs one handler once, on the local tables, and returns what it has committed. Rejects with the handler's own error
-   * if it fails.
+   * Runs one handler once for each of its pages, on the local tables, and returns what it has committed. Rejects with the
+   * handler's own error if it fails. It does not wait for a rate limit, and at most two seconds for a time limit.
    */
-  readonly runHandler: (handler: Handler, event: TestEvent) => Promise<Committed>
+  readonly runHandler: (handler: Handler, event: TestEvent, options?: RunHandlerOptions) => Promise<Committed>
   /** Starts the relay. Set `queue`, `routes` or `handler`. It gets its two queues, unless you set `handler` or `hints`. */
   readonly startRelay: (options?: RelayStart) => Promise<StreamSource>
   /** Starts the sweeper, which runs every minute. Set `queue`, `routes` or `handler`. */
@@ -210,9 +210,9 @@ export function createStarters(
     },
     unhandled: () =>
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
-    runHandler: async (handler, event) => {
+    runHandler: async (handler, event, options) => {
       if (lack !== undefined) throw new OutboxError('ENGINE_MISSING', lack)
-      return runOneHandler(connection, handler, event)
+      return runOneHandler(connection, handler, event, options)
     },
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
       checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })

@@ -58,6 +58,8 @@ const complete = asOwner((ledger, own) => ledger.complete(own))
 const fail = asOwner((ledger, own) => ledger.fail(own, { ...failure, thrown: describeThrown(new Error('a check')) }))
 const giveUp = asOwner((ledger, own) => ledger.fail(own, { ...failure, due: NEVER }))
 const release = asOwner((ledger, own) => ledger.release(own, failure))
+const TURN = { name: 'check', runs: 5, perSeconds: 1, at: 1 }
+const awaitTurn = asOwner((ledger, own) => ledger.limits?.awaitTurn(own, TURN, 1) ?? assert.fail('no limits'))
 const expire: Step = async (handling) => {
   handling.days += 31
   return { status: 'written' }
@@ -121,6 +123,7 @@ export const STATEMENT_CASES: Readonly<Record<string, Prepare>> = {
   'complete an event after a retry': inLedger(claim(), fail, claim(), complete),
   'store a failure': inLedger(claim(), fail),
   'store a wait': inLedger(claim(), release),
+  'wait for a turn': inLedger(claim(), awaitTurn),
   'store a failure after a wait': inLedger(claim(), release, claim(), fail),
   'give up after a wait': inLedger(claim(), release, claim(), giveUp),
   'claim an event again': inLedger(claim(), fail, claim()),

@@ -4,10 +4,12 @@ import { describe, expect, it } from 'vitest'
 import { describeThrown } from '../../../src/base/thrown.ts'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
 import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
+import { pageActions } from '../../../src/ledger/commit-actions.ts'
 import type { Claim } from '../../../src/ledger/decide-claim.ts'
 import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
 import { NEVER } from '../../../src/ledger/ledger-row.ts'
+import { marshalAction } from '../../../src/outbox/item-forms.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo, type FakeDynamo, type FakeDynamoOptions } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { type CaseResult, checkStatements } from '../../e2e/deploy/assumptions.ts'
@@ -49,15 +51,18 @@ function recordingClient(fake: FakeDynamo) {
   return fastClient({ ...fake, execute })
 }
 
+const PAGE = { cursor: '1', receives: 1 }
+
 /** Calls all functions of the ledger in random orders, with all kinds of requests, while time passes. */
 async function walkLedger(): Promise<void> {
   const random = seededRandom(1)
   const any = <Value>(...values: readonly Value[]): Value => values[Math.floor(random() * values.length)] as Value
   let now = 1e12
   const clock = { ...createManualClock(), now: () => now }
-  const store = createDynamoStore({ client: recordingClient(createFakeDynamo()), tableName: 'ledger', clock })
+  const fake = createFakeDynamo()
+  const store = createDynamoStore({ client: recordingClient(fake), tableName: 'ledger', clock })
   const ledger = createClaims({ store, clock, keepSeconds: 86_400 })
-  for (let n = 0; n < 250; n++) {
+  for (let n = 0; n < 600; n++) {
     let own: Claim | undefined
     const request = () => ({
       ...{ id: `event-${n}`, name: 'c/h', round: any(0, 0, now), lease: now + 1, life: any(undefined, undefined, now) },
@@ -81,7 +86,18 @@ async function walkLedger(): Promise<void> {
       complete: () => own && ledger.complete(own),
       fail: () => own && ledger.fail(own, { ...wait(), attempts: 1, ...any({}, { due: NEVER }), ...thrown() }),
       release: () => own && ledger.release(own, wait()),
-    } satisfies Record<keyof typeof ledger, () => unknown>
+      awaitTurn: () => own && ledger.awaitTurn(own, { name: 'limit', runs: 1, perSeconds: 1, at: now }, wait().due),
+      noteOutOfTime: () => own && ledger.noteOutOfTime(own),
+      page: () =>
+        own &&
+        fake
+          .execute(
+            'UpdateItem',
+            marshalAction(pageActions('ledger', own, PAGE, undefined, { now, keepSeconds: 86_400 })[0] as never)
+              .Update as never,
+          )
+          .catch(() => {}),
+    } satisfies Record<keyof typeof ledger | 'page', () => unknown>
     for (let step = 0; step < 12; step++) {
       now += any(0, 2, 2, 2, 2, 100_000_000)
       await any(claim, ...Object.values(calls))()

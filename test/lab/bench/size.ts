@@ -5,7 +5,7 @@ import type { Part } from './figure.ts'
 const ROOT = `${import.meta.dirname}/../../..`
 
 /** The most that this package may add to the bundle of a consumer, in minified kB. */
-export const CONSUMER_BUDGET_KB = 142
+export const CONSUMER_BUDGET_KB = 154
 
 const CONSUMER = `import { createConsumer, on } from './src/consumer/index.ts'
 export const handler = createConsumer({ name: 'shop', handlers: [on('order.placed', 'note', () => {})] })`

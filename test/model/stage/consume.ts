@@ -1,4 +1,5 @@
 import type { Consumer } from '../../../src/consumer/consumer.ts'
+import { EXIT } from '../../../src/consumer/exit.ts'
 import type { SqsRecord } from '../../../src/consumer/queue.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import type { StoredMessage } from '../../../src/testing/sqs/queue-state.ts'
@@ -18,6 +19,8 @@ export type Mapping = {
   readonly atOnce?: () => number
   /** Messages of a batch. Default 10. */
   readonly batch?: () => number
+  /** The timeout of the function. Default 30 s. */
+  readonly functionMs?: number | undefined
   /** Told of a batch before its process begins. */
   readonly onReceive?: (process: Process, records: readonly SqsRecord[]) => void
   /** Told of a process that has answered, before its messages are deleted. */
@@ -27,7 +30,15 @@ export type Mapping = {
 /** A consumer's mapping: it polls as long as its queue holds anything, in several invocations at once, each a process. */
 export function consume(stage: Stage, mapping: Mapping): void {
   const { scheduler, spawn, luck, breach } = stage
-  const { queue, consumerOf, atOnce = () => 2, batch = () => 10, onReceive, onAnswer } = mapping
+  const {
+    queue,
+    consumerOf,
+    atOnce = () => 2,
+    batch = () => 10,
+    onReceive,
+    onAnswer,
+    functionMs = FUNCTION_MS,
+  } = mapping
   let running = 0
   let polls = 0
   let next = Number.POSITIVE_INFINITY
@@ -51,7 +62,7 @@ export function consume(stage: Stage, mapping: Mapping): void {
   const invoke = (messages: readonly StoredMessage[]): void => {
     running += 1
     const process = spawn(mapping.role ?? 'consumer')
-    const end = process.clock.now() + FUNCTION_MS
+    const end = process.clock.now() + functionMs
     let ended = false
     const finish = (): void => {
       if (ended) return
@@ -61,11 +72,15 @@ export function consume(stage: Stage, mapping: Mapping): void {
       plan()
     }
     // A process that stands still is replaced, not ended: once it moves again it goes on where it was.
-    const cancel = scheduler.in(FUNCTION_MS, () => (process.isFrozen() ? finish() : process.kill('its time is over')))
+    const cancel = scheduler.in(functionMs, () => (process.isFrozen() ? finish() : process.kill('its time is over')))
     process.onEnd(finish)
     const Records = messages.map((message) => sqsRecord(message, queue.arn))
     onReceive?.(process, Records)
-    consumerOf(process)({ Records }, { getRemainingTimeInMillis: () => end - process.clock.now() }).then(
+    const context = {
+      getRemainingTimeInMillis: () => end - process.clock.now(),
+      [Symbol.for(EXIT)]: () => process.kill('it exits'),
+    }
+    consumerOf(process)({ Records }, context).then(
       ({ batchItemFailures }) => {
         if (ended) return
         onAnswer?.(process)

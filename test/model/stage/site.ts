@@ -29,6 +29,9 @@ type SiteOptions = Partial<StageOptions> & {
   readonly workers?: number
   readonly concurrency?: number
   readonly batch?: number
+  /** Invocations at once, and their timeout. */
+  readonly atOnce?: number
+  readonly functionMs?: number
   /** While this is true, the Lambda consumer takes no message. */
   readonly isStalled?: () => boolean
 }
@@ -37,7 +40,17 @@ export type Site = ReturnType<typeof openSite>
 
 /** The consumer `c` of the source `shop` on a stage: behind a queue, or in processes that read the table. */
 export function openSite(options: SiteOptions) {
-  const { runner, handlers, workers = 1, concurrency = 10, batch = 10, isStalled, ...troubles } = options
+  const {
+    runner,
+    handlers,
+    workers = 1,
+    concurrency = 10,
+    batch = 10,
+    atOnce = 2,
+    functionMs,
+    isStalled,
+    ...troubles
+  } = options
   const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
   const { scheduler, dynamo, sqs, spawn } = stage
   const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: '1209600' }
@@ -80,7 +93,7 @@ export function openSite(options: SiteOptions) {
       queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }),
     })
   if (!hasQueue) for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
-  else consume(stage, { queue, consumerOf, batch: () => batch, atOnce: () => (isStalled?.() ? 0 : 2) })
+  else consume(stage, { queue, consumerOf, functionMs, batch: () => batch, atOnce: () => (isStalled?.() ? 0 : atOnce) })
 
   /** Lets time pass until `holds`, for at most `ms`. Returns whether it holds. */
   const until = async (holds: () => boolean, ms: number): Promise<boolean> => {

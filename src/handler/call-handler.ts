@@ -1,0 +1,86 @@
+import { permanentError } from '../base/errors.ts'
+import { causeOf } from '../event/cause.ts'
+import { sha256 } from '../event/event.ts'
+import { cursorOf } from '../ledger/state.ts'
+import { createCommitContext } from './commit-context.ts'
+import type { HandlerEnd } from './decide-result.ts'
+import type { HandlerJob } from './jobs.ts'
+import { parseCursor } from './pages.ts'
+import type { Attempt, AttemptDependencies } from './task.ts'
+import { startTimeLimit } from './time-limit.ts'
+
+const IGNORES = 'the handler still runs two seconds after its timeoutSeconds; pass ctx.signal to its calls'
+const OUT_OF_TIME =
+  "the function's time is running out, and the handler still runs; give it `timeoutSeconds`, or raise the timeout of the function"
+
+/**
+ * Calls a handler with its context, and waits until it and its commit have ended. A handler cannot be stopped, and the next
+ * one must not run beside it. So only a task with `onIgnored` does not wait for one that ignores its time limit.
+ */
+export async function callHandler(
+  dependencies: AttemptDependencies,
+  attempt: Attempt,
+  job: HandlerJob,
+): Promise<HandlerEnd> {
+  const { clock, ledger } = dependencies
+  const { claim, logger, knownAs, arrival, time } = attempt
+  const limit = startTimeLimit(clock, job.timeoutSeconds, time)
+  const commits = createCommitContext(dependencies, attempt, limit)
+  const cursor = cursorOf(claim.row)
+  const run = async (): Promise<HandlerEnd['thrown']> => {
+    try {
+      checkDepth(attempt, job)
+      await job.run({
+        attempt: claim.attempts + 1,
+        signal: (limit ?? time).signal,
+        redriven: arrival.redriven,
+        // The key does not contain the round. So after a replay, other services recognize what they have already done.
+        idempotencyKey: sha256(`${knownAs} ${job.name}${cursor === undefined ? '' : ` ${cursor}`}`),
+        commit: commits.commit,
+        logger,
+        ...(cursor !== undefined && { cursor: parseCursor(cursor) }),
+      })
+      return undefined
+    } catch (error) {
+      return { error }
+    }
+  }
+  let isOutOfTime = false
+  const unwatch = time.onDeadline?.(() => {
+    isOutOfTime = true
+    logger.warn(OUT_OF_TIME, {})
+    // Only the end of a run that is alone can become the reason of a dead letter.
+    if (claim.status === 'alone') void ledger.noteOutOfTime?.(claim)
+  })
+  const begun = clock.now()
+  const running = run()
+  let thrown = await (limit === undefined ? running : Promise.race([running, limit.ignored(commits.running)]))
+  if (thrown === 'ignored') {
+    logger.error(IGNORES, {})
+    attempt.onIgnored?.(running)
+    thrown = attempt.onIgnored === undefined ? await running : undefined
+  }
+  const timeout = limit?.reached()
+  limit?.stop()
+  unwatch?.()
+  if (clock.now() > begun) attempt.onTimeUsed?.()
+  return {
+    commit: await commits.end(),
+    thrown,
+    timeout,
+    isOutOfTime,
+    isPaging: cursor !== undefined || commits.hadNext(),
+  }
+}
+
+/** A deeper chain is probably a loop. Lambda does not detect loops that go through DynamoDB. */
+const USUAL_DEPTH = 100
+
+/** Throws if the event is too deep in its chain to run. A redrive lets it pass. */
+function checkDepth({ arrival: { event, redriven }, logger }: Attempt, { maxDepth }: HandlerJob): void {
+  const depth = event === undefined ? 0 : causeOf(event).depth
+  if (depth <= (maxDepth ?? USUAL_DEPTH)) return
+  logger.error('the chain of events is very deep; check whether handlers cause each other in a loop', { depth })
+  if (maxDepth !== undefined && !redriven)
+    throw permanentError(`the chain of events is deeper than maxDepth (${maxDepth})`)
+}

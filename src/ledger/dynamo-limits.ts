@@ -1,0 +1,194 @@
+import { type AttributeValue, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { marshalItem, plainItem } from '../aws/marshal.ts'
+import { asUpdate, type Change } from '../aws/update.ts'
+import { errorName, memberOf } from '../base/errors.ts'
+import { sha256 } from '../event/event.ts'
+import { coalesce } from './coalesce.ts'
+import { MAX_SKEW_MS } from './decide-claim.ts'
+import { readItems } from './dynamo-reads.ts'
+import { seconds } from './dynamo-transactions.ts'
+import { gateKey, type Item, type ItemKey, type LedgerTable, lineKey } from './items.ts'
+import type { Rate } from './ledger-row.ts'
+
+/*
+ * Two items hand out times, a step apart. The gate gives slots, at which handlers start: only it keeps the limit. The line
+ * gives turns, at which waiting events come back: a wrong line costs only time. Each item stores the last time that it gave.
+ */
+
+/** A rate limit, for one value of its `key`. */
+export type KeyedRate = Rate & { readonly key: string }
+
+/** Times are in ms since 1970. The functions reject if DynamoDB does not answer. That may waste a time, but never doubles one. */
+export type Limits = {
+  /** The next free place in the line. */
+  readonly takeTurn: (rate: KeyedRate) => Promise<number>
+  /** The next free slot. Undefined if that is later than `latest`. */
+  readonly takeSlot: (rate: KeyedRate, latest: number) => Promise<number | undefined>
+  /** Whether a turn that was given at this time belongs to a line that no longer moves. */
+  readonly isTurnLost: (rate: KeyedRate, givenAt: number) => Promise<boolean>
+}
+
+/**
+ * How long after its slot a handler may start, in ms. With a step of 1.05 × period ÷ runs, one start too many is at least
+ * 102 % of the period away. The 2 % are for clocks that differ.
+ */
+export const toleranceOf = ({ perSeconds }: Rate): number => perSeconds * 30
+const stepOf = ({ runs, perSeconds }: Rate): number => (perSeconds * 1050) / runs
+
+/** Stored times are in µs, because a step can be 2.1 ms. */
+const MICRO = 1000
+const KEEP_SECONDS = 2 * 86_400
+/** A line starts anew if its gate has been idle for this time and two steps, in ms. */
+const IDLE_MS = 60_000
+/** How much clocks may differ before a turn looks older than its line, and how long a read of a line holds. In ms. */
+const FRESH_MS = 5000
+const LONGEST_ROUND_TRIP_MS = 1000
+/** How often a take is planned while other processes keep moving the time. */
+const MAX_TRIES = 6
+const MAX_TAKES = 100
+/** For how many items a process remembers what it has seen. */
+const MOST_ITEMS = 10_000
+
+type Take = { readonly rate: Rate; readonly latest: number }
+
+/** One item, as this process saw it last. `last` is in µs, all else in ms. */
+type Schedule = {
+  readonly key: ItemKey
+  last: number
+  /** When it last started from the present, because it had no time to continue from. */
+  began: number
+  seenAt: number
+  reading?: Promise<void> | undefined
+}
+
+export function createLimits(table: LedgerTable): Limits {
+  const { client, tableName, clock } = table
+  const known = new Map<string, Schedule & { readonly take: (take: Take) => Promise<number | undefined> }>()
+  let roundTrip = 0
+  let takes = 0
+
+  const learn = (schedule: Schedule, { last = 0, began = 0 }: Item = {}): void => {
+    Object.assign(schedule, { last: Number(last), began: Number(began), seenAt: clock.now() })
+  }
+  /** The events of a batch share one read. */
+  const read = (first: Schedule, ...more: readonly Schedule[]): Promise<void> => {
+    const all = [first, ...more]
+    first.reading ??= readItems(
+      table,
+      all.map(({ key }) => key),
+    )
+      .then((items) => {
+        for (const [n, schedule] of all.entries()) learn(schedule, items[n])
+      })
+      .finally(() => (first.reading = undefined))
+    return first.reading
+  }
+
+  /** Returns the new `last`, or undefined if the condition failed. Either way, `schedule` then has what is stored. */
+  const update = async (schedule: Schedule, change: Change): Promise<number | undefined> => {
+    const sentAt = clock.now()
+    const set = { ...change.set, ...marshalItem({ expires: seconds(sentAt) + KEEP_SECONDS }) }
+    const input = asUpdate(tableName, marshalItem(schedule.key), { ...change, set })
+    try {
+      const returning = { ReturnValues: 'ALL_NEW', ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } as const
+      const { Attributes = {} } = await client.send(new UpdateItemCommand({ ...input, ...returning }))
+      roundTrip = Math.min(LONGEST_ROUND_TRIP_MS, clock.now() - sentAt)
+      learn(schedule, plainItem(Attributes))
+      return schedule.last
+    } catch (error) {
+      if (errorName(error) !== 'ConditionalCheckFailedException') throw error
+      const item = memberOf(error, 'Item') as Record<string, AttributeValue> | undefined
+      if (item === undefined) await read(schedule)
+      else learn(schedule, plainItem(item))
+      return undefined
+    }
+  }
+
+  /** Takes up to `count` times with one write, none later than `latest`. A write that is sent twice only wastes times. */
+  const reserve = async (schedule: Schedule, { rate, latest }: Take, count: number): Promise<readonly number[]> => {
+    const step = Math.ceil(stepOf(rate) * MICRO)
+    const end = Math.floor(latest) * MICRO
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
+      const now = clock.now()
+      const earliest = Math.ceil(now + roundTrip) * MICRO
+      // A time that has only just passed can still be used. So one late start does not delay all that follow.
+      const oldest = earliest - step - (toleranceOf(rate) / 2) * MICRO
+      // No gate is so far ahead, unless a wrong clock has set it.
+      const wrong = Math.min(Number.MAX_SAFE_INTEGER, end + MAX_SKEW_MS * MICRO)
+      const isIdle = schedule.last < oldest || schedule.last > wrong
+      const room = Math.floor((end - (isIdle ? Math.min(earliest, end) : schedule.last + step)) / step) + 1
+      const length = Math.min(count, room)
+      if (length <= 0) break
+      const change: Change = isIdle
+        ? {
+            set: marshalItem({ last: earliest + (length - 1) * step, began: now }),
+            condition: 'attribute_not_exists(#last) OR #last < :oldest OR #last > :wrong',
+            values: marshalItem({ ':oldest': oldest, ':wrong': wrong }),
+          }
+        : {
+            add: marshalItem({ last: length * step }),
+            condition: '#last BETWEEN :oldest AND :newest',
+            values: marshalItem({ ':oldest': oldest, ':newest': end - length * step }),
+          }
+      const last = await update(schedule, change)
+      if (last !== undefined) return Array.from({ length }, (_, n) => (last - (length - 1 - n) * step) / MICRO)
+    }
+    return []
+  }
+
+  const open = (key: ItemKey, rate: Rate): NonNullable<ReturnType<typeof known.get>> => {
+    // Handlers of one name may have different limits during a deployment. Each keeps its own step.
+    const id = `${key.pk} ${rate.runs} ${rate.perSeconds}`
+    const found = known.get(id)
+    if (found !== undefined) return found
+    const send = async (all: readonly Take[]): Promise<readonly { readonly time: number | undefined }[]> => {
+      const times = await reserve(schedule, { rate, latest: Math.min(...all.map(({ latest }) => latest)) }, all.length)
+      return all.map((_, n) => ({ time: times[n] }))
+    }
+    const shared = coalesce({ maxJobs: MAX_TAKES, keyOf: () => String(takes++), send })
+    const schedule = { key, last: 0, began: 0, seenAt: 0, take: async (take: Take) => (await shared(take)).time }
+    if (known.size >= MOST_ITEMS) known.clear()
+    known.set(id, schedule)
+    return schedule
+  }
+  const itemsOf = (rate: KeyedRate) => {
+    const hash = sha256(JSON.stringify([rate.name, rate.key])).slice(0, 32)
+    return { gate: open(gateKey(hash), rate), line: open(lineKey(hash, rate), rate) }
+  }
+
+  /** Whether nobody comes for the turns of this line any more, as after a purge. */
+  const isAbandoned = async (rate: KeyedRate): Promise<boolean> => {
+    const { gate, line } = itemsOf(rate)
+    const looksIdle = (): boolean => {
+      const now = clock.now()
+      const signs = [gate.last / MICRO, line.began].filter((time) => time < now + MAX_SKEW_MS)
+      return now - Math.max(0, ...signs) > IDLE_MS + 2 * stepOf(rate)
+    }
+    if (looksIdle() && clock.now() - gate.seenAt > FRESH_MS) await read(gate, line)
+    return looksIdle()
+  }
+
+  return {
+    takeSlot: (rate, latest) => itemsOf(rate).gate.take({ rate, latest }),
+    takeTurn: async (rate) => {
+      const { line } = itemsOf(rate)
+      const take = async (): Promise<number> => (await line.take({ rate, latest: LAST_TURN })) ?? clock.now()
+      const turn = await take()
+      const { began } = line
+      if (turn < clock.now() + FRESH_MS || !(await isAbandoned(rate).catch(() => false))) {
+        // Another event of this process may have started the line anew meanwhile.
+        return line.began === began ? turn : take()
+      }
+      await update(line, { set: marshalItem({ last: 0, began: clock.now() }), expect: marshalItem({ began }) })
+      return take()
+    },
+    isTurnLost: async (rate, givenAt) => {
+      const { gate, line } = itemsOf(rate)
+      if (clock.now() - line.seenAt > IDLE_MS) await read(gate, line)
+      return line.began > givenAt + FRESH_MS || isAbandoned(rate)
+    },
+  }
+}
+
+/** In the year 2223. In µs, JavaScript still counts exactly up to it. */
+const LAST_TURN = 8e12
