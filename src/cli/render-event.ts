@@ -8,6 +8,7 @@ import type { EventView } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
 import { nameInCounts, nameInHandler, nameInOutbox } from '../ops/state-names.ts'
 import { pauseText } from '../ops/status/concerns.ts'
+import { LOST_TEXT } from '../ops/verify/words.ts'
 import { type HandlerProgress, progressText, withoutRow } from '../ops/wiring/owed.ts'
 import { count, shellWord, time } from '../ops/words.ts'
 import { rowNames } from '../table/row.ts'
@@ -24,6 +25,7 @@ export function describeEvent(view: EventView): Block {
     ['sequence', sequence?.toString()],
     ['type', type || row?.type],
     ...(row === undefined ? [] : rowFields(row)),
+    ['sent', view.lost?.sentAt === undefined ? undefined : time(view.lost.sentAt)],
     ['owed by', owedBy.map(({ name }) => name).join(', ') || undefined],
     ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),
     ...pauses.map((pause): Field => ['pause', pauseText(pause)]),
@@ -40,6 +42,7 @@ export function describeEvent(view: EventView): Block {
       ...withoutRow(view).map(missingFields),
       ...unexplained.map(letterFields),
     ].map(fields),
+    view.lost && LOST_TEXT,
     isUnseen && 'No known handler has started it.',
     chain && describeChain(chain, id),
     view.unchecked?.length && notChecked(view),
@@ -57,7 +60,8 @@ export function namesText({ type, source, key, group, sequence }: Names): string
     .join(' ')
 }
 
-function stateText({ row, forgotten }: EventView): string {
+function stateText({ row, forgotten, lost }: EventView): string {
+  if (lost !== undefined) return 'lost'
   if (row === undefined)
     return `no row found: it has expired, is in another outbox, or needs --scan${forgotten ? '. The event was forgotten' : ''}`
   const state = nameInOutbox(row)

@@ -1,91 +1,120 @@
-import { COUNT_NAMES } from '../ops/state-names.ts'
-import { MOST_EVENTS, MOST_GROUPS, type OvertakenGroup, type UnaccountedEvent } from '../ops/verify/findings.ts'
+import { commandLine, type Flags } from '../ops/command-line.ts'
+import { MOST_EVENTS, type OvertakenGroup, type UnaccountedEvent } from '../ops/verify/findings.ts'
 import type { VerifyResult } from '../ops/verify/verify.ts'
-import { deliveries, restoreCommand, skippedTexts, unknownTexts, unrepairedTexts } from '../ops/verify/words.ts'
-import { count, duration } from '../ops/words.ts'
-import { type Block, exact, notChecked, table, toPaste } from './report.ts'
+import {
+  countTexts,
+  deliveries,
+  excused,
+  expiredText,
+  groupNotice,
+  headline,
+  orderWarning,
+  REPLAY_WARNING,
+  repairTexts,
+  worstFirst,
+} from '../ops/verify/words.ts'
+import { type Block, exact, firstOf, notChecked, notice, table, toPaste } from './report.ts'
 
 type Asked = {
   readonly action: 'repair' | 'accept' | undefined
-  readonly yes: boolean
   readonly afterSeconds: number
-  /** The command with the flags that decide what is checked. Without them, the next step would see other events. */
-  readonly command: string
+  /** The flags that decide what is checked. Without them, the next step would see other events. */
+  readonly flags: Flags
 }
 
 const MOST_LISTED = 50
+const MOST_GROUPS = 10
 
 export function describeVerified(result: VerifyResult, asked: Asked): Block {
-  const { unaccounted, events, noted, notes = [] } = result
+  const { unaccounted, events, noted, young, notes = [], warnings = [] } = result
+  const all = noted?.count ?? unaccounted
   return [
-    describeEvents(noted?.events ?? events, noted?.count ?? unaccounted),
-    countLines(result, asked),
+    headline(result),
+    describeEvents(noted?.events ?? events, all),
+    countTexts(result, asked.afterSeconds),
     notes.map((note) => `Note: ${note}`),
     notChecked(result),
-    verdictLines(result, asked),
-    asked.action === 'repair' && describeOvertaken(result.overtaken ?? [], asked),
+    asked.action === 'repair' && describeOvertaken(result.overtaken ?? []),
+    warnings.map((warning) => `! ${warning}`),
+    asked.action === 'repair' ? describeRepair(result, asked) : describeVerdict(result, asked),
+    young && [
+      'To look up the newest events too, as after a purge:',
+      toPaste(verifyLine(asked, { 'after-seconds': 0, repair: asked.action === 'repair' })),
+    ],
+    all > MOST_EVENTS && asked.action !== undefined && 'The numbers for each handler below cover only the first 1,000.',
   ]
 }
 
+const verifyLine = ({ flags }: Asked, more: Flags = {}): string => commandLine('verify', [], { ...flags, ...more })
+
 function describeEvents(events: readonly UnaccountedEvent[], all: number): Block {
   if (events.length === 0) return ''
-  const columns = [{ head: 'event' }, { head: 'consumer' }, { head: 'owed by', wide: true as const }]
-  const rows = events
-    .slice(0, MOST_LISTED)
-    .map(({ id, consumer, handlers }) => [id, consumer, handlers.join(', ') || '?'])
+  const listed = events.slice(0, MOST_LISTED)
+  const hasExpired = listed.some(({ expired }) => expired !== undefined)
+  const columns = [
+    { head: 'event' },
+    { head: 'consumer' },
+    { head: 'owed by', wide: true as const },
+    ...(hasExpired ? [{ head: 'row has expired', wide: true as const }] : []),
+  ]
+  const rows = listed.map(({ id, consumer, handlers, expired }) =>
+    [id, consumer, handlers.join(', ') || '?', expired ? expiredText(expired) : ''].slice(0, columns.length),
+  )
   const more = `… and ${(all - rows.length).toLocaleString('en')} more (--json lists ${all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'})`
   return [table(columns, rows), all > rows.length && exact(more)]
 }
 
-function countLines(result: VerifyResult, { afterSeconds }: Asked): Block {
-  const { checked, unaccounted, waiting, accepted = 0 } = result
-  const young = afterSeconds === 0 ? '' : `sent in the last ${duration(afterSeconds * 1000)}, `
+const DOUBT = 'That is no proof of a loss: a long backlog looks the same. `status` shows the queues.'
+
+function describeVerdict(result: VerifyResult, asked: Asked): Block {
+  const { unaccounted, noted } = result
+  if (noted !== undefined && noted.count > 0)
+    return `${deliveries(noted.count)} accepted. An event that is still in its queue runs as usual.`
+  const repair = toPaste(verifyLine(asked, { repair: true }))
+  if (unaccounted === 0)
+    return [
+      withoutLoss(result),
+      excused(result) > 0 && [
+        'If a queue was purged, those on the way may be lost too. A dry run of their repair:',
+        repair,
+      ],
+    ]
+  if (asked.action === 'accept')
+    return [DOUBT, `${deliveries(unaccounted)} would be accepted, and never sent again. Add --yes to do it.`]
   return [
-    `Checked ${deliveries(checked)}: ${unaccounted.toLocaleString('en')} unaccounted.`,
-    waiting > 0 &&
-      `Still ${COUNT_NAMES.excused}: ${waiting.toLocaleString('en')} (${young}retrying, waiting, paused, or behind such an event).`,
-    accepted > 0 && `Accepted: ${accepted.toLocaleString('en')}.`,
-    ...unknownTexts(result),
-    ...skippedTexts(result),
+    DOUBT,
+    'To send them again, start with this dry run:',
+    repair,
+    'Or give them up, so that no repair sends them. This is a dry run too:',
+    toPaste(verifyLine(asked, { accept: true, reason: 'not needed' })),
   ]
 }
 
-function verdictLines(result: VerifyResult, { action, afterSeconds, command }: Asked): Block {
-  const { ok, unaccounted, waiting, unknown, repaired, noted } = result
-  const isCut = (noted?.count ?? unaccounted) > MOST_EVENTS && action !== undefined
-  const cut = isCut && 'The numbers for each handler below cover only the first 1,000.'
-  if (noted !== undefined && noted.count > 0)
-    return [`${deliveries(noted.count)} accepted. An event that is still in its queue runs as usual.`, cut]
-  if (ok && waiting + unknown === 0) return ['Every event is accounted for.']
-  const young =
-    waiting > 0 &&
-    afterSeconds > 0 &&
-    `Events of the last ${duration(afterSeconds * 1000)} were not looked up. To check them too, as after a purge, use --after-seconds 0.`
-  if (ok) return ['No event is unaccounted, among those that were looked up.', young]
-  if (unaccounted === 0) return ['No loss was found, but not everything could be checked.', young]
-  if (repaired !== undefined)
-    return [
-      `${deliveries(repaired)} sent again. When the handlers have run, check again:`,
-      toPaste(command),
-      ...unrepairedTexts(result),
-      cut,
-    ]
-  const next = {
-    repair: `${deliveries(unaccounted)} would be sent again. Add --yes to do it.`,
-    accept: `${deliveries(unaccounted)} would be accepted. Add --yes to do it.`,
-    none: [
-      'To send them again, start with this dry run:',
-      toPaste(`${command} --repair`),
-      'To stop reporting them, use --accept with --reason instead.',
-    ],
-  }
-  const doubt = 'That is no proof of a loss: a long backlog looks the same. `status` shows the queues.'
-  return [doubt, next[action ?? 'none'], cut, young]
+function withoutLoss({ ok, waiting, unknown }: VerifyResult): string {
+  if (!ok) return 'No loss was found, but not everything could be checked.'
+  return waiting + unknown === 0
+    ? 'Every event is accounted for.'
+    : 'No event is unaccounted, among those that were looked up.'
 }
 
-function describeOvertaken(groups: readonly OvertakenGroup[], { yes }: Asked): Block {
-  if (groups.length === 0) return ''
-  const which = groups.length < MOST_GROUPS ? count(groups.length, 'group') : `${MOST_GROUPS} or more groups`
-  const warning = `! In ${which}, later events ${yes ? 'run' : 'would run'} before the repaired ones. If a handler keeps only the latest state, restore it after the repair:`
-  return [warning, groups.map((group) => toPaste(restoreCommand(group)))]
+function describeRepair(result: VerifyResult, asked: Asked): Block {
+  const { planned, repaired = 0, unaccounted } = result
+  const counts = planned ?? { ...result, repaired }
+  if (unaccounted === 0 && counts.resent === undefined && counts.notResent === undefined) return withoutLoss(result)
+  const next = planned ? 'Add --yes to do it.' : ['Check again when the handlers have run:', toPaste(verifyLine(asked))]
+  return [
+    planned && unaccounted > 0 && DOUBT,
+    repairTexts(counts, planned === undefined),
+    counts.repaired + (counts.resent ?? 0) > 0 && next,
+  ]
+}
+
+function describeOvertaken(groups: readonly OvertakenGroup[]): Block {
+  return (
+    groups.length > 0 && [
+      `! ${orderWarning(groups.length)}`,
+      `! ${REPLAY_WARNING}`,
+      firstOf(worstFirst(groups), (first) => first.map(groupNotice).map(notice), MOST_GROUPS),
+    ]
+  )
 }

@@ -19,7 +19,7 @@ import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
 import { readMap } from './views/system-map.ts'
-import { createVerifyRuns, type VerifyAct } from './views/verify-runs.ts'
+import { createVerifyRuns, type VerifyAct, type VerifyRuns } from './views/verify-runs.ts'
 
 export type ConsoleOptions = {
   readonly system: OutboxSystem
@@ -78,8 +78,9 @@ export function createConsoleApp(options: ConsoleOptions): Hono {
       : c.json({ error: 'This page has no valid token. Open the address that the command has printed.' }, 401),
   )
   app.onError((error, c) => c.json({ error: explain(error) }, isOutboxError(error) ? 400 : 502))
-  addReads(app, options)
-  addVerify(app, options)
+  const runs = createVerifyRuns(checkSystem('console', options.system), explain, options.closed)
+  addReads(app, options, runs)
+  addVerify(app, options, runs)
   if (dev !== undefined) addActions(app, options.system, dev)
   app.all('/api/*', (c) => c.json({ error: 'Not found.' }, 404))
   for (const [path, type] of Object.entries(FILES))
@@ -93,7 +94,7 @@ function isSame(given: string, expected: string): boolean {
   return timingSafeEqual(Buffer.from(sha256(given)), Buffer.from(sha256(expected)))
 }
 
-function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions): void {
+function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions, runs: VerifyRuns): void {
   const answer = <Name extends keyof Answers>(name: Name, read: (c: Context) => Promise<Answers[Name] | undefined>) =>
     app.get(`/api/${name}`, async (c) => {
       const found = await read(c)
@@ -103,7 +104,7 @@ function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions)
   answer('pulse', () => readPulse(system))
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
-  answer('status', () => readHealth(checked, dev))
+  answer('status', () => readHealth(checked, dev, runs.latest()))
   answer('map', () => (dev === undefined ? readMap(checked, deployment) : readDevMap(checked, dev.files())))
   answer('retries', (c) => listRetries(system, after(c)))
   answer('timers', () => listTimers(checked))
@@ -127,8 +128,7 @@ function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) =>
 }
 
 /** A check changes nothing, but it reads the whole table. So only a POST starts one. */
-function addVerify(app: Hono, { system, explain, closed, dev }: ConsoleOptions): void {
-  const runs = createVerifyRuns(checkSystem('console', system), explain, closed)
+function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
   app.get('/api/verify', (c) => c.json(given({ run: runs.latest() }) satisfies Answers['verify']))
   app.get('/api/verify-estimate', async (c) =>
     c.json(given({ estimate: await runs.estimate() }) satisfies Answers['verify-estimate']),

@@ -81,7 +81,7 @@ export async function discardTogether(
   return first !== undefined && updates.length < MAX_ACTIONS && transact(first.ledger, [], [...updates, update])
 }
 
-/** The mark of a redrive. `undo` takes it back, unless somebody has changed the row or had marked it before. */
+/** The mark of a redrive. `undo` takes it back, unless somebody has changed the row. */
 export type Mark = { readonly last: Handling | undefined; readonly undo: () => Promise<void> }
 
 /**
@@ -96,8 +96,9 @@ export async function markRedriven(handling: Handling, act: HistoryEntry): Promi
     isSameDeath(found) ? toRedriven(found, act, now) : withAct(found, act),
   )
   const undo = async (): Promise<void> => {
-    if (last !== undefined && isSameDeath(last) && last.redrivenAt === undefined)
-      await transact(last.ledger, toUnsent(last, now))
+    if (last === undefined) return
+    const changes = isSameDeath(last) ? toUnsent(last, now) : withoutAct(last, act)
+    if (changes.length > 0) await transact(last.ledger, changes)
   }
   return { last, undo }
 }
@@ -147,6 +148,12 @@ export async function recordAct(handling: Handling, act: HistoryEntry): Promise<
 function withAct({ row, storedHistory: history }: Handling, act: HistoryEntry): readonly ItemChange[] {
   if (row === undefined) return []
   return [{ key: rowKey(row), set: { history: withEntry(row.history, act) }, expect: { pk: row.id, history } }]
+}
+
+/** Takes back {@link withAct}. A row that is not dead has no other mark of a redrive. */
+function withoutAct({ row, storedHistory: history }: Handling, act: HistoryEntry): readonly ItemChange[] {
+  if (row === undefined) return []
+  return [{ key: rowKey(row), set: { history }, expect: { history: withEntry(row.history, act) } }]
 }
 
 /** Starts the next round in the row of a dead letter. False if the row has changed. */

@@ -4,8 +4,9 @@ import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { pagesOf } from '../base/pages.ts'
 import { eachAtOnce } from '../base/pool.ts'
 import type { HistoryEntry } from '../table/history.ts'
-import { queryPages, readHold, readItems, readRows } from './dynamo-reads.ts'
+import { readHold, readItems, readPartition, readRows } from './dynamo-reads.ts'
 import { seconds, toUpdate } from './dynamo-transactions.ts'
+import { eventFrom, type LedgerEvent } from './handlings.ts'
 import { type LedgerTable, positionKey, rowKey } from './items.ts'
 import { type LedgerKey, type LedgerRow, parseLedgerRow } from './ledger-row.ts'
 import { isDone, placeInHold } from './state.ts'
@@ -25,36 +26,37 @@ export async function glanceAtRows(table: LedgerTable, keys: readonly LedgerKey[
   return rows
 }
 
-const ACCEPTED = '! accepted '
-/** Longer than an outbox row is kept. */
-const KEEP_ACCEPTED_SECONDS = 400 * 86_400
+/** What an operator has done about the loss of an event in a queue. It is an item beside the event's rows. */
+export type Note = 'accepted' | 'repaired'
 
-/** Notes that an operator has accepted the loss of an event in a queue. No row changes, so a queued event still runs. */
-export async function writeAcceptance(
+type Noted = { readonly id: string; readonly queue: string; readonly keepUntil?: number }
+
+/** An acceptance must outlive the outbox row. A repair's message is in its queue for at most 14 days. */
+const KEEP_SECONDS = { accepted: 400 * 86_400, repaired: 14 * 86_400 } satisfies Record<Note, number>
+
+/** No row changes, so a queued event still runs. */
+export async function writeNote(
   { client, tableName }: LedgerTable,
-  { id, queue, keepUntil = 0 }: { readonly id: string; readonly queue: string; readonly keepUntil?: number },
-  accepted: Omit<HistoryEntry, 'action'>,
+  note: Note,
+  { id, queue, keepUntil = 0 }: Noted,
+  act: Omit<HistoryEntry, 'action'>,
 ): Promise<void> {
-  const set = { accepted, expires: Math.max(seconds(keepUntil), seconds(accepted.at)) + KEEP_ACCEPTED_SECONDS }
-  await client.send(new UpdateItemCommand(toUpdate(tableName, { key: { pk: id, sk: ACCEPTED + queue }, set })))
+  const set = { [note]: act, expires: Math.max(seconds(keepUntil), seconds(act.at)) + KEEP_SECONDS[note] }
+  await client.send(new UpdateItemCommand(toUpdate(tableName, { key: { pk: id, sk: `! ${note} ${queue}` }, set })))
 }
 
-/** When the loss of an event was last accepted for one of these queues, in ms since 1970. */
-export async function readAcceptance(
+/** Reads an event, and when each note was last written for one of these queues, in ms since 1970. It is one query. */
+export async function readNotedEvent(
   table: LedgerTable,
   id: string,
   queues: readonly string[],
-): Promise<number | undefined> {
-  const pages = queryPages(table, {
-    KeyConditionExpression: 'pk = :pk AND begins_with(sk, :accepted)',
-    ExpressionAttributeValues: marshalItem({ ':pk': id, ':accepted': ACCEPTED }),
-    ConsistentRead: true,
-  })
-  const times: number[] = []
-  for await (const items of pages)
-    for (const { sk, accepted } of items)
-      if (queues.includes(String(sk).slice(ACCEPTED.length))) times.push(Number(Object(accepted).at) || 0)
-  return times.length === 0 ? undefined : Math.max(...times)
+): Promise<LedgerEvent & Readonly<Record<Note, number | undefined>>> {
+  const items = await readPartition(table, id)
+  const timeOf = (note: Note): number | undefined => {
+    const own = items.filter(({ sk }) => queues.some((queue) => sk === `! ${note} ${queue}`))
+    return own.length === 0 ? undefined : Math.max(...own.map((item) => Number(Object(item[note]).at) || 0))
+  }
+  return { ...eventFrom(table, id, items), accepted: timeOf('accepted'), repaired: timeOf('repaired') }
 }
 
 /** The first unfinished event of a hold. `since`: when the last event before it has left, in ms since 1970, or 0. */

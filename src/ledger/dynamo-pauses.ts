@@ -5,6 +5,7 @@ import { readItems, readPartition } from './dynamo-reads.ts'
 import { toUpdate } from './dynamo-transactions.ts'
 import { type Item, type LedgerTable, pauseKey } from './items.ts'
 import { NEVER } from './ledger-row.ts'
+import { operatorSpans, ownSpans, type Span, withOwnPause } from './pause-spans.ts'
 import { type Unavailable, unavailable, wasDenied } from './unavailable.ts'
 
 /** The pauses that are in force for a handler or a consumer. Times are in ms since 1970. */
@@ -47,24 +48,37 @@ export async function setPause(
   name: string,
   operator: NonNullable<Pause['operator']>,
 ): Promise<void> {
-  await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set: { operator } })))
+  const item = await readPause(table, name)
+  // A pause that has run out is replaced here, and one that is repeated goes on.
+  const hasRunOut = item['operator'] !== undefined && parsePause(item, table.clock.now())?.operator === undefined
+  const set = { operator, ...(hasRunOut && { operatorSpans: operatorSpans(item) }) }
+  await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
+}
+
+async function readPause(table: LedgerTable, name: string): Promise<Item> {
+  const { pk, sk } = pauseKey(name)
+  return (await readPartition(table, pk)).find((item) => item['sk'] === sk) ?? {}
 }
 
 /** Ends the pause of an operator, and that of the handler. */
 export async function endPause(table: LedgerTable, name: string): Promise<void> {
-  const set = { operator: undefined, until: undefined, eventId: undefined, resumed: table.clock.now() }
+  const item = await readPause(table, name)
+  const resumed = table.clock.now()
+  const ended = { operator: undefined, until: undefined, eventId: undefined }
+  const set = { ...ended, resumed, operatorSpans: operatorSpans(item, resumed) }
   await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
 }
 
-/** When the last pause of each handler and consumer ends or has ended, in ms since 1970. */
-export async function readPauseEnds(
-  table: LedgerTable,
-): Promise<readonly { readonly name: string; readonly end: number }[]> {
+/** When the last pause of a handler or consumer ends or has ended, in ms since 1970, and its recent pauses. */
+export type PauseEnd = { readonly name: string; readonly end: number; readonly spans: readonly Span[] }
+
+export async function readPauseEnds(table: LedgerTable): Promise<readonly PauseEnd[]> {
   return (await readPartition(table, pauseKey('').pk)).map((item) => {
     const { operator, until = 0, resumed = 0 } = item as Partial<Pause> & { readonly resumed?: number }
     return {
       name: String(item['sk']).slice(2),
       end: Math.max(until, resumed, operator ? (operator.until ?? NEVER) : 0),
+      spans: [...ownSpans(item), ...operatorSpans(item)],
     }
   })
 }
@@ -95,13 +109,14 @@ type Known = {
   failure?: Unavailable | undefined
   reading?: Promise<void> | undefined
   extensions: number
+  spans: readonly Span[]
 }
 
 export function createPauses(table: LedgerTable): Pauses {
   const { client, tableName, clock } = table
   const all = new Map<string, Known>()
   const known = (scope: string): Known => {
-    const found = all.get(scope) ?? { until: 0, readAgainAt: 0, trustedUntil: 0, extensions: 0 }
+    const found = all.get(scope) ?? { until: 0, readAgainAt: 0, trustedUntil: 0, extensions: 0, spans: [] }
     all.set(scope, found)
     return found
   }
@@ -123,6 +138,7 @@ export function createPauses(table: LedgerTable): Pauses {
       const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
       const isCurrent = items !== undefined && one.extensions === before[n]
       learn(one, Math.max(until, operator ? (operator.until ?? NEVER) : 0, isCurrent ? 0 : one.until))
+      if (isCurrent) one.spans = ownSpans(items[n] ?? {})
       if (failure === undefined) one.trustedUntil = askedAt + TRUSTED_MS
       else one.readAgainAt = clock.now()
       one.failure = failure
@@ -147,7 +163,8 @@ export function createPauses(table: LedgerTable): Pauses {
       const one = known(name)
       one.extensions += 1
       learn(one, Math.max(one.until, until))
-      const update = toUpdate(tableName, { key: pauseKey(name), set: { until, eventId } })
+      one.spans = withOwnPause(one.spans, clock.now(), until)
+      const update = toUpdate(tableName, { key: pauseKey(name), set: { until, eventId, spans: one.spans } })
       try {
         const ConditionExpression = 'attribute_not_exists(#until) OR #until < :until'
         await client.send(new UpdateItemCommand({ ...update, ConditionExpression }))

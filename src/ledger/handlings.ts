@@ -44,7 +44,11 @@ const MAX_ID_BYTES = 2048
 
 /** Reads everything about an event with one consistent query, which every operator's role allows. */
 export async function readEvent(ledger: LedgerTable, id: string): Promise<LedgerEvent> {
-  const items = Buffer.byteLength(id) > MAX_ID_BYTES ? [] : await readPartition(ledger, id)
+  return eventFrom(ledger, id, Buffer.byteLength(id) > MAX_ID_BYTES ? [] : await readPartition(ledger, id))
+}
+
+/** `items`: the whole partition of the event. */
+export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[]): LedgerEvent {
   const rows = new Map(items.flatMap(handlerState).map((row) => [row.name, row]))
   const filled = items.filter((item) => item['data'] !== undefined && parsePartKey(item) !== undefined)
   const letters = Map.groupBy(filled, (item) => parsePartKey(item)?.name ?? '')

@@ -338,11 +338,15 @@ export function toRedriven(found: Handling, act: HistoryEntry, now: number): rea
   return [changeRow(found, { ...mark, history: withEntry(row.history, act) })]
 }
 
-/** From `redriven` back to `dead`, if the message was not sent after all. Its condition is the token of `toRedriven`. */
+/**
+ * From `redriven` back to `dead`, or to the time of an earlier redrive, if the message was not sent after all. Its condition
+ * is the token of `toRedriven`.
+ */
 export function toUnsent(unmarked: Handling, markedAt: number): readonly ItemChange[] {
-  const { row } = unmarked
-  if (row === undefined) return [{ key: partKey(unmarked, 0), set: { due: undefined }, expect: { due: markedAt } }]
-  return [{ key: rowKey(row), set: { due: NEVER }, expect: { token: nextToken(row, markedAt), status: 'dead' } }]
+  const { row, redrivenAt } = unmarked
+  if (row === undefined) return [{ key: partKey(unmarked, 0), set: { due: redrivenAt }, expect: { due: markedAt } }]
+  const expect = { token: nextToken(row, markedAt), status: 'dead' }
+  return [{ key: rowKey(row), set: { due: redrivenAt ?? NEVER }, expect }]
 }
 
 /**

@@ -92,10 +92,11 @@ function rows({ count: amount, capped, oldestMs }: RowCount): string {
   return oldestMs === undefined ? many : `${many}, the oldest ${duration(oldestMs)} old`
 }
 
-function lastPass({ at, checked, unaccounted, unknown }: Verified, now: number): string {
+function lastPass({ at, checked, lookedUp, unaccounted, unknown }: Verified, now: number): string {
   if (at === undefined) return 'has had no whole pass yet'
   const rest = unknown > 0 ? `, ${unknown.toLocaleString('en')} cannot be followed` : ''
-  return `checked ${count(checked, 'delivery', 'deliveries')} ${duration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted${rest}`
+  const how = lookedUp === undefined ? 'counted' : `looked up ${lookedUp.toLocaleString('en')} of`
+  return `${how} ${count(checked, 'delivery', 'deliveries')} ${duration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted${rest}`
 }
 
 function depth({ visible, inFlight, unread }: QueueDepth): string[] {

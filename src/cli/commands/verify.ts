@@ -1,6 +1,5 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
-import { commandLine } from '../../ops/command-line.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
@@ -29,7 +28,7 @@ export function verifyCommand(io: Io): Command {
       'verify --after-seconds 600',
       'verify --repair',
       'verify --repair --yes',
-      'verify --accept --reason "handler was removed" --yes',
+      'verify --accept --reason "handler was removed"',
     ],
     changes: ({ repair, accept }: Options) => repair === true || accept === true,
   }
@@ -46,20 +45,21 @@ export function verifyCommand(io: Io): Command {
     const act = action && { [action]: { by: whoActs(options.by, io), ...given({ reason: options.reason }) } }
     checkVerify(checkSystem('verify', system), { ...request, ...act })
     if (yes) announce(io, target)
-    const found = await verify(system, { ...request, ...(yes && act) }).finally(progress.end)
+    const asking = action === 'repair' ? { ...act, dryRun: !yes } : yes && act
+    const found = await verify(system, { ...request, ...asking }).finally(progress.end)
     const result = { ...found, ok: found.ok && target.leftAlone.length === 0 }
     const tally = createTally()
     for (const { consumer, handlers } of result.noted?.events ?? result.events)
       for (const handler of handlers.length === 0 ? [consumer] : handlers) tally.add(handler, 'unaccounted')
     const { afterSeconds = AFTER_SECONDS.default } = request
-    const asked = { action, yes, afterSeconds, command: commandOf(request) }
+    const asked = { action, afterSeconds, flags: { 'after-seconds': request.afterSeconds, except: request.except } }
     return {
       json: action === undefined ? result : withTarget(result, target, tally),
       text: [describeVerified(result, asked), action && describeTarget(target, tally)],
       ok: result.ok,
     }
   })
-    .option('--repair', 'send the unaccounted events to the handlers that owe them (needs --yes)')
+    .option('--repair', 'send each event again that a handler still owes (needs --yes)')
     .option('--accept', 'stop reporting the unaccounted events (needs --reason and --yes)')
     .option('--after-seconds <seconds>', 'look up events that were sent this long ago; default: 21600, six hours')
     .option('--except <consumer>', 'do not follow the events of this consumer; can be repeated', collect)
@@ -73,10 +73,6 @@ function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept'
   if (yes && !repair && !accept) throw usageError('--yes needs --repair or --accept. `verify` alone changes nothing.')
   if (repair) return 'repair'
   return accept ? 'accept' : undefined
-}
-
-function commandOf({ afterSeconds, except }: VerifyOptions): string {
-  return commandLine('verify', [], { 'after-seconds': afterSeconds, except })
 }
 
 function settingsOf({ afterSeconds, except, perSecond }: Options): VerifyOptions {

@@ -1,13 +1,26 @@
 import type { Concern } from '../../ops/notice.ts'
 import { asResult, readNotedStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
+import { deliveries } from '../../ops/verify/words.ts'
 import { count } from '../../ops/words.ts'
 import type { Answers, DevTools } from './api.ts'
 import { type Cause, findCauses } from './causes.ts'
+import type { VerifyRun } from './verify-runs.ts'
 
-/** The verdict of `status`, and its causes. In `dev`, with what only `dev` knows, and without advice about deployments. */
-export async function readHealth(system: CheckedSystem, dev: DevTools | undefined): Promise<Answers['status']> {
-  const status = await readNotedStatus(system)
+/**
+ * The verdict of `status`, and its causes, with the losses that the page's latest `run` of `verify` has found. In `dev`, with
+ * what only `dev` knows, and without advice about deployments.
+ */
+export async function readHealth(
+  system: CheckedSystem,
+  dev: DevTools | undefined,
+  run?: VerifyRun,
+): Promise<Answers['status']> {
+  const read = await readNotedStatus(system)
+  const { unaccounted = 0 } = run?.result ?? {}
+  const text = `the last check on this page has found ${deliveries(unaccounted)} unaccounted`
+  const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
+  const status = { ...read, concerns: [...lost, ...read.concerns] }
   if (dev === undefined) return { ...asResult(status), causes: findCauses(status) }
   const broken = dev
     .files()

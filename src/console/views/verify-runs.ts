@@ -86,7 +86,8 @@ export function createVerifyRuns(
       const { by, reason, dryRun = false } = request
       if (typeof dryRun !== 'boolean') throw invalidSetting('dryRun', 'must be true or false')
       const afterSeconds = inRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
-      const act = dryRun ? {} : { [action]: { by, ...given({ reason }) } }
+      const signed = { by, ...given({ reason }) }
+      const act = action === 'repair' ? { repair: signed, dryRun } : dryRun ? {} : { accept: signed }
       // A refused request must not replace the result that the page shows.
       checkVerify(system, act)
       return run(afterSeconds, act)

@@ -15,6 +15,12 @@ export function* aboutFillingQueues({
       yield { kind: 'filling', text: `${name} has ${count(queue.inFlight, 'message')} in flight. ${LIMIT}` }
 }
 
+/** A repair cannot tell which of its events are still in the queue, and adds a message for each. */
+export function warnBeforeRepair(name: string, { visible, inFlight }: QueueDepth, more: number): string | undefined {
+  if (visible + inFlight + more < IN_FLIGHT.warning) return undefined
+  return `The repair would add ${count(more, 'message')} to the ${(visible + inFlight).toLocaleString('en')} in the queue of ${name}. ${LIMIT}. If a handler is paused or failing, fix that first.`
+}
+
 /** During a pause, the messages that are visible now will be in flight too. */
 export function warnBeforePause(name: string, { visible, inFlight }: QueueDepth): string | undefined {
   if (visible + inFlight < IN_FLIGHT.warning) return undefined

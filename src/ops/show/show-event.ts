@@ -11,9 +11,10 @@ import type { Copy } from '../letters/judge-copy.ts'
 import { storedLetter } from '../letters/stored-letters.ts'
 import { type PauseState, readPauses } from '../pause/pause.ts'
 import type { RowSummary } from '../row-summary.ts'
+import { findStoredLosses } from '../store/dynamo-verifier-items.ts'
 import { countMessages, type DeadLetterQueue, deadLetterQueues, peek } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { type Owed, readProgress } from '../wiring/owed.ts'
 import { NO_LEDGER } from './list-retries.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
@@ -59,6 +60,8 @@ export type EventView = MaybeUnchecked &
     /** What caused it, and what it caused. */
     readonly chain?: Chain
     readonly forgotten?: true
+    /** Only if nothing is left of it but a loss that the verifier has stored. `sentAt` is in ms since 1970. */
+    readonly lost?: { readonly sentAt?: number }
   }
 
 /**
@@ -87,7 +90,7 @@ export async function showEvent(
   if (event === undefined) return undefined
   const { id, names, row, handlings, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
-  if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return undefined
+  if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
   const findProgress = await readProgress(checked, unchecked)
   const [chain, blockers, pauses] = await Promise.all([
     readChain(checked, event, { ...options, ...paging }, findProgress),
@@ -114,6 +117,18 @@ export async function showEvent(
     ...given({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain }),
     ...given({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
   }
+}
+
+async function showLost(system: CheckedSystem, id: string): Promise<EventView | undefined> {
+  const losses = (await ifAllowed(findStoredLosses(system, id), '', new Set())) ?? []
+  const [first] = losses
+  if (first === undefined) return undefined
+  const { source, type = '', sentAt } = first
+  const owedBy = losses.flatMap(({ handlers, ledgerTable }) =>
+    handlers.map((name) => ({ name, ledgerTable, state: 'not started' as const })),
+  )
+  const event = source === undefined ? undefined : { source, type }
+  return { id, ...given({ event }), owedBy, handlers: [], deadLetters: [], lost: given({ sentAt }) }
 }
 
 /** On a mere suspicion, longer dead-letter queues are not read. */

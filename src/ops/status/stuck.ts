@@ -7,7 +7,7 @@ import type { QueueDepth } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type Loss, openCheck } from '../verify/check.ts'
-import { checkRows } from '../verify/check-rows.ts'
+import { createRowCheck, newLane } from '../verify/check-rows.ts'
 import { emptyTally } from '../verify/findings.ts'
 import { count, shellWord } from '../words.ts'
 
@@ -32,8 +32,8 @@ export async function findStuck(
     for (const { name, queueUrl, inFlight } of suspects) {
       const consumers = system.consumers.filter((one) => one.queueUrl === queueUrl)
       const check = await openCheck({ ...system, consumers }, { afterSeconds: STUCK_SECONDS })
-      const counted = await checkRows(check, page.slice(0, SAMPLE_ROWS))
-      const lost = counted(emptyTally(), { pk: '', blocked: [], owing: [] }).find(isUnfinished)
+      const counted = await createRowCheck(check)(page.slice(0, SAMPLE_ROWS))
+      const lost = counted(emptyTally(), newLane('')).find(isUnfinished)
       if (lost === undefined || (await mayIgnore(lost))) continue
       const text = `${name} has ${count(inFlight, 'message')} in flight, and has not finished ${shellWord(lost.found.id)} within 20 minutes. If it cannot use its ledger, its log says "ledger unavailable"`
       concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor' })
@@ -45,7 +45,7 @@ export async function findStuck(
 }
 
 /** If a handler has finished the event, the ledger was in use. Another one may only have been added since. */
-const isUnfinished = ({ traces }: Loss): boolean => !traces.some(({ row }) => isDone(row))
+const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !traces.some(({ row }) => isDone(row))
 
 /** A released consumer stores no manifest, and no row for a type that it ignores. Any row in its ledger speaks for it. */
 async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {

@@ -12,8 +12,10 @@ import { count, shellWord, time } from '../words.ts'
 export type Verified = {
   /** When its last whole pass ended. Absent before the first one. */
   readonly at?: number
-  /** The deliveries that this pass has checked. */
+  /** The deliveries that this pass has counted. */
   readonly checked: number
+  /** Those of them that it has looked up in a ledger. Absent if the verifier has an older version. */
+  readonly lookedUp?: number
   /** Those that it could not follow, including deliveries to other destinations. `verify` says why. */
   readonly unknown: number
   /** Losses of this and earlier passes that are not handled or accepted, also if their rows have expired. */
@@ -44,9 +46,10 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   return {
     ...(last && { at: last.ended }),
     checked: last?.checked ?? 0,
+    ...(last?.lookedUp !== undefined && { lookedUp: last.lookedUp }),
     unknown: last?.unknown ?? 0,
     unaccounted: totalOf(losses),
-    events: losses.listed.map(eventOf),
+    events: losses.listed.map((loss) => eventOf(loss, system.clock.now())),
     unchecked: last?.unchecked ?? [],
     isLate: late,
   }

@@ -1,4 +1,4 @@
-import { writeAcceptance } from '../../ledger/dynamo-accounts.ts'
+import { writeNote } from '../../ledger/dynamo-accounts.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { judgeDelivery, openHandlers, takers } from '../wiring/judge.ts'
@@ -13,11 +13,11 @@ export function acceptLoss(
   act: Omit<HistoryEntry, 'action'>,
 ): Promise<void> {
   const keepUntil = Number.isFinite(event?.expires) ? (event?.expires ?? 0) : 0
-  return writeAcceptance(recipient.ledger, { id: found.id, queue: queueName(recipient.queueUrl), keepUntil }, act)
+  return writeNote(recipient.ledger, 'accepted', { id: found.id, queue: queueName(recipient.queueUrl), keepUntil }, act)
 }
 
 /** What is needed to look up a loss without its outbox row. `source` and `life` tell apart events with one id. */
-export type EarlierLoss = UnaccountedEvent &
+export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
   Partial<Pick<KeptEvent, 'source' | 'life'>> & {
     /** Only if no handler owed it. A version that ignores its type finishes it, and writes no row. */
     readonly unowed?: Pick<KeptEvent, 'type' | 'first'>
@@ -30,8 +30,9 @@ export type EarlierLoss = UnaccountedEvent &
 export async function stillLost({ recipients, times }: Check, lost: EarlierLoss): Promise<EarlierLoss | undefined> {
   const recipient = recipients.all.find(({ name }) => name === lost.consumer)
   if (recipient === undefined || recipient.unknown !== undefined) return lost
-  const traces = await createReader(recipient).traces(lost)
-  if (traces === undefined) return undefined
+  const account = await createReader(recipient).account(lost)
+  if (account === undefined) return undefined
+  const { traces } = account
   const unowed = traces.length === 0 && lost.unowed && { ...lost.unowed, expires: Number.POSITIVE_INFINITY }
   if (unowed && judgeDelivery(unowed, traces, recipient, times()).status === 'finished') return undefined
   // A version with other handlers may have taken it since.
@@ -39,6 +40,6 @@ export async function stillLost({ recipients, times }: Check, lost: EarlierLoss)
   const took = recipient.manifests.filter(({ version }) => stored.includes(version))
   const type = traces.find(({ row }) => row?.event !== undefined)?.row?.event?.type
   const open = openHandlers(took.length > 0 && type !== undefined ? takers(took, type) : lost.handlers, traces)
-  if ((open.length === 0 && traces.length > 0) || (await isAccepted(recipient, lost, open))) return undefined
+  if ((open.length === 0 && traces.length > 0) || isAccepted(account, lost, open)) return undefined
   return { ...lost, handlers: open.map(({ name }) => name).sort() }
 }

@@ -4,17 +4,15 @@ import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { OpenEntry } from '../../ledger/list-open.ts'
 import { placeInHold } from '../../ledger/state.ts'
 import { itemKey, rowKey } from '../../table/row.ts'
-import { createOrderCheck } from '../letters/overtaken.ts'
-import { storedLetter } from '../letters/stored-letters.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { judgeOpen, openHandlers } from '../wiring/judge.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
-import { type Check, type Loss, tracesOf } from './check.ts'
-import { settleAtAGlance } from './check-rows.ts'
-import { deliveriesOf, type KeptEvent } from './deliveries.ts'
-import { addOvertaken, addUnaccounted, type Tally } from './findings.ts'
-import { createReader, isAccepted, type Reader } from './look-up.ts'
+import type { Check, Loss } from './check.ts'
+import { isSettled } from './check-rows.ts'
+import { type Delivery, deliveriesOf, keptEvent } from './deliveries.ts'
+import { addUnaccounted, type Tally } from './findings.ts'
+import { createReader, glance, isAccepted, type Reader } from './look-up.ts'
 
 /** Counts one entry of the index, and returns its loss. It never waits or throws. */
 type Count = (tally: Tally) => readonly Loss[]
@@ -27,7 +25,6 @@ const NOTHING: Count = () => []
  */
 export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: OpenEntry) => Promise<Count> {
   const sharing = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
-  const checkOrder = createOrderCheck(check.system, [])
   let last: { readonly group: string; readonly reader: Reader } | undefined
 
   const lookUp = async (entry: OpenEntry, recipient: Recipient): Promise<Count> => {
@@ -37,27 +34,27 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
     const hold = state === 'parked' ? placeInHold(entry.row)?.hold : undefined
     if (hold !== undefined && (await last.reader.head(hold))?.id !== id) return NOTHING
 
-    const traces = (await last.reader.traces({ id })) ?? []
+    const account = (await last.reader.account({ id })) ?? { traces: [] }
+    const { traces } = account
     const open = openHandlers([], traces).filter(({ hasLetter }) => hasLetter)
     const { status, handlers } = judgeOpen(open, recipient, check.times())
     // The index has an entry for each handler. The first one stands for the delivery.
-    if (status !== 'unaccounted' || handlers[0] !== name) return NOTHING
-    const kept = await findScanned(check, recipient, id, event)
-    const isLeftToScan = kept !== undefined && (await settleAtAGlance(recipient, [kept], check.times())).size === 0
-    if (isLeftToScan || (await check.isBehind(recipient, event))) return NOTHING
+    if (handlers[0] !== name) return NOTHING
+    const scanned = await findScanned(check, recipient, id, event)
+    if (scanned?.status === 'young') return NOTHING
+    const kept = scanned?.status === 'due' ? scanned.event : undefined
+    if (kept && !isSettled(recipient, kept, (await glance(recipient, [kept])).get(kept), check.times())) return NOTHING
 
-    const accepted = await isAccepted(recipient, { id }, open)
-    const [{ handling } = {}] = tracesOf([name], traces)
-    const letter = handling && storedLetter(check.system, handling)
-    const isOvertaken = !accepted && letter !== undefined && (await checkOrder(letter.item, letter)) === 'yes'
+    const isExcused =
+      !check.wasLost?.(recipient, { id }) && (status === 'waiting' || (await check.isBehind(recipient, event)))
+    const accepted = isAccepted(account, { id }, open)
     return (tally) => {
       const found = { id, consumer: recipient.name, handlers }
       if (kept === undefined) tally.checked += 1
-      if (accepted) tally.accepted += 1
+      if (isExcused) tally.waiting += 1
+      else if (accepted) tally.accepted += 1
       else addUnaccounted(tally, found)
-      if (isOvertaken && event?.group !== undefined)
-        addOvertaken(tally, { consumer: recipient.name, source: event.source, group: event.group, handlers })
-      return accepted ? [] : [{ found, recipient, traces, lane: entry.groupHash }]
+      return accepted ? [] : [{ found, isExcused, recipient, names: event, traces, lane: entry.groupHash }]
     }
   }
 
@@ -72,19 +69,20 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
   }
 }
 
-/** The event, if the scan of the outbox table is going to count its delivery. */
+/** Its delivery, if the scan of the outbox table is going to count it as young, or look it up. */
 async function findScanned(
   check: Check,
   recipient: Recipient,
   id: string,
   names?: EventNames,
-): Promise<KeptEvent | undefined> {
+): Promise<Delivery | undefined> {
   const { dynamo: client, outboxTable: tableName, clock } = check.system
   if (tableName === undefined || names === undefined) return undefined
   const { source, group, sequence, key = names.id ?? id } = names
   const place = rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
   const [image] = await batchRead({ client, tableName, clock }, [itemKey(place)])
-  const deliveries = image === undefined ? [] : deliveriesOf(image, check.system, check.recipients, check.times())
-  const due = deliveries.filter((one) => one.status === 'due')
-  return due.find((one) => one.recipient === recipient && id.startsWith(one.event.id))?.event
+  if (image === undefined || !id.startsWith(keptEvent(image)?.id ?? id)) return undefined
+  return deliveriesOf(image, check, check.times()).find(
+    (one) => one.recipient === recipient && one.status !== 'unknown',
+  )
 }

@@ -1,87 +1,116 @@
 import { isFifo } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
-import { placeInHold, stateOf } from '../../ledger/state.ts'
+import { groupHash } from '../../ledger/open-index.ts'
+import { isDone } from '../../ledger/state.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
-import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
+import { isOrderedKey, type RowKey } from '../../table/row.ts'
 import { isDenied } from '../unchecked.ts'
-import { typesIn } from '../wiring/handler-names.ts'
-import { currentOf, judgeDelivery, type Times, type Trace, takers } from '../wiring/judge.ts'
+import {
+  isOf,
+  judgeDelivery,
+  lastChange,
+  type Standing,
+  type Times,
+  type Trace,
+  type Verdict,
+} from '../wiring/judge.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
 import { type Check, type Loss, tracesOf } from './check.ts'
 import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
-import { addOvertaken, addUnaccounted, addUnknown, type Tally } from './findings.ts'
-import { createReader, glance, isAccepted, READS_AT_ONCE, type Reader, type ReadTrace } from './look-up.ts'
+import { addUnaccounted, addUnknown, type Tally } from './findings.ts'
+import { createLookAhead } from './look-ahead.ts'
+import {
+  type Account,
+  createReader,
+  glance,
+  type Handled,
+  isAccepted,
+  isPassed,
+  READS_AT_ONCE,
+  type Reader,
+} from './look-up.ts'
 
 /** What the earlier events of the group in progress mean for the later ones. Consumers are named by their queue. */
 export type Lane = {
   pk: string
   /** Queues in which one of them waits. */
   blocked: string[]
-  /** The handlers that still owe one of them, and its type. */
-  owing: Owing[]
+  /** When one of them last ran, in ms since 1970. Absent in a pass that an older version has begun. */
+  moved?: Record<string, number>
+  /** Always empty. After a rollback, the verifier of an older version needs it to go on. */
+  owing: never[]
 }
 
-type Owing = { readonly name: string; readonly type: string }
+export const newLane = (pk: string): Lane => ({ pk, blocked: [], moved: {}, owing: [] })
 
 type Due = Extract<Delivery, { readonly status: 'due' }>
-type Seen = { readonly traces: readonly ReadTrace[]; readonly isBehind?: boolean; readonly isAccepted?: boolean }
+type Seen = Account & Pick<Standing, 'isBehind' | 'isPassed'>
 type Looked = Seen | 'forgotten' | 'denied'
 
-/**
- * Looks up a page of the outbox table. The function that it returns counts the page, and returns its losses in order.
- * That never waits or throws, so a page is counted whole or not at all.
- */
-export async function checkRows(
-  check: Check,
-  images: readonly RowImage[],
-): Promise<(tally: Tally, lane: Lane) => readonly Loss[]> {
-  const times = check.times()
-  const rows = images.map((image) => ({
-    key: keyOf(image) ?? { pk: '', sk: '' },
-    deliveries: deliveriesOf(image, check.system, check.recipients, times),
-  }))
-  const due = rows.flatMap(({ deliveries }) => deliveries.filter((one) => one.status === 'due'))
-  const looked = new Map<Delivery, Looked>()
-  for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
-    const reader = createReader(recipient)
-    const events = own.map(({ event }) => event)
-    const settled = await settleAtAGlance(recipient, events, times)
-    await eachAtOnce(own, READS_AT_ONCE, async (delivery) => {
-      const traces = settled.get(delivery.event)
-      looked.set(delivery, traces ? { traces } : await lookClosely(check, reader, delivery, times))
-    })
-  }
-  return (tally, lane) =>
-    rows.flatMap(({ key, deliveries }) => {
-      if (lane.pk !== key.pk) Object.assign(lane, { pk: key.pk, blocked: [], owing: [] })
-      return deliveries.flatMap((one) => count({ check, times, tally, lane, key }, one, looked.get(one)) ?? [])
-    })
-}
+/** Counts a page, and returns its losses in order. It never waits or throws, so a page is counted whole or not at all. */
+type Count = (tally: Tally, lane: Lane) => readonly Loss[]
 
-/** The events that need no closer look. This sees only the rows of handlers that a manifest names. */
-export async function settleAtAGlance(
-  recipient: Recipient,
-  events: readonly KeptEvent[],
-  times: Times,
-): Promise<ReadonlyMap<KeptEvent, readonly Trace[]>> {
-  const isSettled = ([event, traces]: readonly [KeptEvent, readonly Trace[]]): boolean =>
-    // A version without manifests may have had further handlers.
-    (traces.length === 0 || traces.some(({ row }) => row?.version !== undefined)) &&
-    ['finished', 'ignored'].includes(judgeDelivery(event, traces, recipient, times).status)
-  return new Map([...(await glance(recipient, events))].filter(isSettled))
-}
-
-async function lookClosely(check: Check, reader: Reader, { recipient, event }: Due, times: Times): Promise<Looked> {
-  try {
-    const traces = await reader.traces(event)
-    if (traces === undefined) return 'forgotten'
-    const { status, handlers } = judgeDelivery(event, traces, recipient, times)
-    if (status !== 'unaccounted') return { traces }
-    return {
-      traces,
-      isBehind: await check.isBehind(recipient, event),
-      isAccepted: await isAccepted(recipient, event, tracesOf(handlers, traces)),
+/** Looks up the pages of the outbox table. Pass them in the order of the scan. */
+export function createRowCheck(check: Check): (images: readonly RowImage[]) => Promise<Count> {
+  const lookAhead = createLookAhead(check)
+  return async (images) => {
+    const times = check.times()
+    const rows = images.map((image) => ({
+      image,
+      key: keyOf(image) ?? { pk: '', sk: '' },
+      deliveries: deliveriesOf(image, check, times),
+    }))
+    const due = rows.flatMap(({ deliveries }) => deliveries.filter((one) => one.status === 'due'))
+    const looked = new Map<Delivery, Looked>()
+    for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
+      const reader = createReader(recipient)
+      const glanced = await glance(
+        recipient,
+        own.map(({ event }) => event),
+      )
+      const open = own.filter(({ event }) => !isSettled(recipient, event, glanced.get(event), times))
+      for (const delivery of own) looked.set(delivery, { traces: glanced.get(delivery.event) ?? [] })
+      // Later events are read first. Otherwise an event and the next one could both run between the two reads.
+      const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, glanced)
+      await eachAtOnce(open, READS_AT_ONCE, async (delivery) => {
+        looked.set(delivery, await lookClosely(check, reader, delivery, times, handled.get(delivery.event.key.pk)))
+      })
     }
+    return (tally, lane) =>
+      rows.flatMap(({ key, deliveries }) => {
+        if (lane.pk !== key.pk) Object.assign(lane, newLane(key.pk))
+        return deliveries.flatMap((one) => count({ check, times, tally, lane, key }, one, looked.get(one)) ?? [])
+      })
+  }
+}
+
+/** Whether an event needs no closer look after a {@link glance}, which sees only handlers that a manifest names. */
+export function isSettled(
+  recipient: Recipient,
+  event: KeptEvent,
+  traces: readonly Trace[] | undefined,
+  times: Times,
+): boolean {
+  if (!traces?.every(({ row }) => row !== undefined && isDone(row) && isOf(event, row))) return false
+  // A version without manifests may have had further handlers.
+  if (traces.length > 0 && traces.every(({ row }) => row?.version === undefined)) return false
+  return ['finished', 'ignored'].includes(judgeDelivery(event, traces, recipient, times).status)
+}
+
+async function lookClosely(
+  check: Check,
+  reader: Reader,
+  { recipient, event }: Due,
+  times: Times,
+  last: Handled | undefined,
+): Promise<Looked> {
+  try {
+    const account = await reader.account(event)
+    if (account === undefined) return 'forgotten'
+    const seen = { ...account, isPassed: isPassed(event, account, last) }
+    if (seen.isPassed) return seen
+    const { status } = judgeDelivery(event, account.traces, recipient, { ...times, since: event.sentAt })
+    return status === 'unaccounted' ? { ...seen, isBehind: await check.isBehind(recipient, event, last) } : seen
   } catch (error) {
     if (!isDenied(error)) throw error
     check.unchecked.add(deniedText(recipient))
@@ -104,66 +133,49 @@ function count(counting: Counting, delivery: Delivery, looked: Looked | undefine
   if (delivery.status === 'unknown') addUnknown(tally, delivery.why)
   else if (delivery.status === 'young') {
     tally.waiting += 1
-    noteLater(counting, delivery.recipient, takers(currentOf(delivery.recipient), delivery.type))
+    tally.young = (tally.young ?? 0) + 1
   } else if (looked === undefined || looked === 'denied') addUnknown(tally, 'denied')
   else return countSeen(counting, delivery.recipient, delivery.event, looked)
   return undefined
 }
 
 function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Loss | undefined {
-  const { check, times, tally, lane, key } = counting
-  const { traces } = seen
-  const isBehind = seen.isBehind === true || lane.blocked.includes(recipient.queueUrl)
-  const verdict = judgeDelivery(event, traces, recipient, { ...times, isBehind })
-  const { status, handlers, blocks, skipped = [] } = verdict
-  const isInOrder = isOrderedKey(key) && isFifo(recipient.queueUrl)
-  if (blocks && isInOrder && !lane.blocked.includes(recipient.queueUrl)) lane.blocked.push(recipient.queueUrl)
+  const { check, tally, key } = counting
+  const { status, handlers, skipped = [], lacksManifest } = judgeInLane(counting, recipient, event, seen)
   for (const name of skipped) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
-  const handled = traces.filter(({ row }) => stateOf(row) === 'handled').map(({ name }) => name)
-  noteLater(counting, recipient, status === 'waiting' ? [...handled, ...handlers] : handled)
-
-  if (status === 'unaccounted' && seen.isAccepted) {
+  const isOwed = status === 'waiting' || status === 'unaccounted'
+  const isExcused = status === 'waiting' && !check.wasLost?.(recipient, event)
+  const accepted = isOwed && isAccepted(seen, event, tracesOf(handlers, seen.traces))
+  if (accepted && !isExcused) {
     tally.accepted += 1
     return undefined
   }
-  if (verdict.lacksManifest) check.unchecked.add(withoutManifest(recipient))
+  if (lacksManifest) check.unchecked.add(withoutManifest(recipient))
   if (status === 'ignored') addUnknown(tally, 'ignored')
-  if (status === 'waiting') tally.waiting += 1
-  if (status !== 'unaccounted') return undefined
+  if (isExcused) tally.waiting += 1
+  if (!isOwed || accepted) return undefined
 
   const found = { id: event.id, consumer: recipient.name, handlers }
-  addUnaccounted(tally, found)
-  // A hold parks the later events, and an event that is still in the queue keeps its place.
-  const isHeld = (name: string): boolean => traces.some((one) => one.name === name && placeInHold(one.row))
-  const { type } = event
-  const isNew = (name: string): boolean => !lane.owing.some((one) => one.name === name && one.type === type)
-  if (isInOrder && !blocks && !isBehind)
-    lane.owing.push(...handlers.filter((name) => !isHeld(name) && isNew(name)).map((name) => ({ name, type })))
-  return { found, recipient, event, traces, lane: key.pk }
+  if (!isExcused) addUnaccounted(tally, found)
+  const { source, group } = event
+  const lane = group === undefined ? key.pk : groupHash({ source, group })
+  return { found, isExcused, recipient, event, names: event, traces: seen.traces, lane }
 }
 
-/** These handlers have run an event, or are going to, before a repair can bring them an earlier one. */
-function noteLater({ tally, lane, key }: Counting, recipient: Recipient, later: readonly string[]): void {
-  const { name: consumer } = recipient
-  const handlers = outOfOrder(recipient, lane.owing, later)
-  const names = handlers.length === 0 ? undefined : rowNames(key)
-  if (names !== undefined && 'group' in names)
-    addOvertaken(tally, { consumer, source: names.source, group: names.group, handlers })
-}
-
-/**
- * The handlers that a replay must run to restore the order. Handlers of different types often write the same item, as for
- * "lent" and "returned", so they count together. One that takes the type of each lost event has seen it, or owes it.
- */
-function outOfOrder(recipient: Recipient, owing: readonly Owing[], later: readonly string[]): readonly string[] {
-  const typesOf = (name: string): readonly string[] => typesIn(recipient.current, name) ?? []
-  const own = owing.filter(({ name }) => typesOf(name).length > 0)
-  const ofOtherTypes = later.filter((name) => {
-    const types = typesOf(name)
-    return types.length > 0 && own.some(({ type }) => !types.includes(type))
+/** Judges an event, and notes what it means for the later ones of its group. */
+function judgeInLane({ times, lane, key }: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Verdict {
+  const { queueUrl } = recipient
+  const moved = lane.moved?.[queueUrl] ?? 0
+  const verdict = judgeDelivery(event, seen.traces, recipient, {
+    ...times,
+    since: Math.max(event.sentAt, moved),
+    isBehind: seen.isBehind === true || lane.blocked.includes(queueUrl),
+    isPassed: seen.isPassed === true,
   })
-  const same = later.filter((name) => owing.some((one) => one.name === name))
-  return ofOtherTypes.length === 0 ? same : [...same, ...own.map(({ name }) => name), ...ofOtherTypes]
+  if (!isOrderedKey(key) || !isFifo(queueUrl)) return verdict
+  if (verdict.blocks && !lane.blocked.includes(queueUrl)) lane.blocked.push(queueUrl)
+  lane.moved = { ...lane.moved, [queueUrl]: Math.max(moved, lastChange(seen.traces)) }
+  return verdict
 }
 
 function withoutManifest({ name, current }: Recipient): string {

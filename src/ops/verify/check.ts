@@ -1,12 +1,13 @@
+import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import type { Times } from '../wiring/judge.ts'
-import { type Recipient, type Recipients, readRecipients } from '../wiring/recipients.ts'
-import type { KeptEvent } from './deliveries.ts'
+import { OVERDUE_MS, type Times } from '../wiring/judge.ts'
+import { type Recipient, readRecipients } from '../wiring/recipients.ts'
+import type { KeptEvent, Scope } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
 import { createQueueCheck, type IsBehind, type ReadTrace } from './look-up.ts'
 
-export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: 21_600, unit: 'seconds' }
+export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: OVERDUE_MS / 1000, unit: 'seconds' }
 
 export type CheckOptions = {
   /** How long an event may take before it is looked up, 0 to 14 days. Default: 21600, which is six hours. */
@@ -16,20 +17,22 @@ export type CheckOptions = {
 }
 
 /** What all steps of one run share. */
-export type Check = {
-  readonly system: CheckedSystem
-  readonly recipients: Recipients
+export type Check = Scope & {
   readonly times: () => Times
   readonly isBehind: IsBehind
   readonly unchecked: Unchecked
 }
 
-/** An unaccounted delivery, with all that is needed to repair or accept it. */
+/** A delivery that a handler still owes, with all that is needed to repair or accept it. */
 export type Loss = {
   readonly found: UnaccountedEvent
+  /** It may wait for a known reason, so it is not reported. That is a guess, and a repair sends it too. */
+  readonly isExcused: boolean
   readonly recipient: Recipient
   /** Absent if only a letter has the event. */
   readonly event?: KeptEvent
+  /** Absent if its message is no event. */
+  readonly names: Pick<EventNames, 'source' | 'type' | 'group' | 'sequence'> | undefined
   /** All rows and letters of the consumer. */
   readonly traces: readonly ReadTrace[]
   /** The same for events that have to stay in order. */

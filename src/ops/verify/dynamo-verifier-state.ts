@@ -1,10 +1,10 @@
-import { gunzipSync, gzipSync } from 'node:zlib'
-import { QueryCommand } from '@aws-sdk/client-dynamodb'
-import { OutboxError } from '../../base/errors.ts'
+import { gzipSync } from 'node:zlib'
 import { VERIFIER_PK } from '../../table/definition.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { numberValue, updateItem } from '../store/dynamo-update.ts'
+import { readVerifierItem, VERIFIER_FORMAT } from '../store/dynamo-verifier-items.ts'
 import type { CheckedSystem } from '../system.ts'
+import { createPageWriter, readPages, releasePages } from './dynamo-loss-pages.ts'
 import type { Findings } from './findings.ts'
 import type { KeptLosses } from './kept-losses.ts'
 import type { Pass } from './pass.ts'
@@ -17,6 +17,8 @@ export type VerifierState = {
   readonly losses: KeptLosses
   /** Its last whole pass. */
   readonly last?: Pick<Findings, 'checked' | 'waiting' | 'unknown'> & {
+    /** Absent if an older version has made it. */
+    readonly lookedUp?: number
     readonly began: number
     readonly ended: number
     readonly unchecked: readonly string[]
@@ -31,49 +33,63 @@ export type VerifierState = {
   readonly accepted?: Omit<HistoryEntry, 'action'>
 }
 
-export type StoredState = { readonly state: VerifierState; readonly revision: number }
-
-const FORMAT = '1'
-
-/**
- * One query. Undefined if no verifier has run in the client's Region. Throws `INVALID_USE` for a state in another
- * format, so that no one overwrites its losses, and errors of the AWS SDK unchanged.
- */
-export async function readVerifierState({ dynamo, outboxTable }: CheckedSystem): Promise<StoredState | undefined> {
-  if (outboxTable === undefined) return undefined
-  const query = {
-    TableName: outboxTable,
-    ConsistentRead: true,
-    KeyConditionExpression: 'pk = :pk',
-    ExpressionAttributeValues: { ':pk': { S: VERIFIER_PK } },
-  }
-  let page = await dynamo.send(new QueryCommand(query))
-  while (page.Items?.length) {
-    const region = await dynamo.config.region()
-    const { state, revision, v } = page.Items.find(({ sk }) => sk?.S === region) ?? {}
-    if (state?.B !== undefined && v?.N === FORMAT)
-      return { state: JSON.parse(gunzipSync(state.B).toString()), revision: Number(revision?.N) }
-    if (revision !== undefined)
-      throw new OutboxError('INVALID_USE', 'A newer version has stored the result of `verify`. Update dynamodb-outbox.')
-    if (page.LastEvaluatedKey === undefined) break
-    page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: page.LastEvaluatedKey }))
-  }
-  return undefined
+export type StoredState = {
+  readonly state: VerifierState
+  /** 0: there is none yet. */
+  readonly revision: number
+  /** The keys of the items that have its further losses. */
+  readonly pages?: readonly string[]
 }
 
-/** Replaces the state that was read as `revision`, or 0 for none. Undefined if another process has written since. */
+/** It lists the first 1,000 losses, and counts the others. Throws as {@link readVerifierItem} does. */
+export const readVerifierState = readVerifierItem<VerifierState>
+
+/** As {@link readVerifierState}, but it lists all losses. Only such a state may be written back. */
+export async function readWholeState(system: CheckedSystem): Promise<StoredState | undefined> {
+  const stored = await readVerifierState(system)
+  if (stored === undefined) return undefined
+  const { state, revision } = stored
+  const pages: string[] = []
+  return { state: await mapLosses(state, (losses) => readPages(system, losses, pages)), revision, pages }
+}
+
+async function mapLosses(
+  state: VerifierState,
+  map: (losses: KeptLosses) => Promise<KeptLosses>,
+): Promise<VerifierState> {
+  const { losses, running } = state
+  return {
+    ...state,
+    losses: await map(losses),
+    ...(running && { running: { ...running, found: await map(running.found) } }),
+  }
+}
+
+/** Replaces the state that was read. Undefined if another process has written since. */
 export async function writeVerifierState(
-  { dynamo, outboxTable }: CheckedSystem,
-  revision: number,
+  system: CheckedSystem,
+  { revision, pages: before = [] }: StoredState,
   state: VerifierState,
 ): Promise<StoredState | undefined> {
+  const { dynamo, outboxTable } = system
+  const pages: string[] = []
+  const packed = await mapLosses(state, createPageWriter(system, { revision, before, pages }))
   const other = await updateItem(dynamo, {
     tableName: outboxTable,
     key: { pk: VERIFIER_PK, sk: await dynamo.config.region() },
-    set: { v: { N: FORMAT }, revision: numberValue(revision + 1), state: { B: gzipSync(JSON.stringify(state)) } },
+    set: {
+      v: { N: VERIFIER_FORMAT },
+      revision: numberValue(revision + 1),
+      state: { B: gzipSync(JSON.stringify(packed)) },
+    },
     ...(revision === 0
       ? { condition: 'attribute_not_exists(#revision)' }
       : { condition: '#revision = :read', values: { ':read': numberValue(revision) } }),
   })
-  return other === undefined ? { state, revision: revision + 1 } : undefined
+  if (other !== undefined) return undefined
+  await releasePages(
+    system,
+    before.filter((key) => !pages.includes(key)),
+  )
+  return { state, revision: revision + 1, pages }
 }

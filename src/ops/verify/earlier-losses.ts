@@ -5,11 +5,11 @@ import { ifAllowed } from '../unchecked.ts'
 import { count } from '../words.ts'
 import { acceptLoss } from './accept.ts'
 import type { Check, Loss } from './check.ts'
-import { readVerifierState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
+import { readWholeState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
 import {
   type CountedLosses,
   collectLosses,
-  eventOf,
+  createFinder,
   type KeptLoss,
   type KeptLosses,
   noLosses,
@@ -21,6 +21,8 @@ import { READS_AT_ONCE } from './look-up.ts'
 
 /** The losses that the verifier has stored, for one call of `verify`. */
 export type EarlierLosses = {
+  /** Absent if none is listed. */
+  readonly wasLost?: NonNullable<Check['wasLost']>
   /** Gets the losses that the call finds itself. */
   readonly note: (losses: readonly Loss[]) => void
   /** After a whole pass: those that it has not found, usually because their rows have expired. */
@@ -37,7 +39,7 @@ const MOST_TRIES = 5
 export async function openEarlierLosses(check: Check): Promise<EarlierLosses | undefined> {
   const { system } = check
   const what = `the losses of earlier days: that needs dynamodb:Query on table ${system.outboxTable}`
-  const { state } = (await ifAllowed(readVerifierState(system), what, check.unchecked)) ?? {}
+  const { state } = (await ifAllowed(readWholeState(system), what, check.unchecked)) ?? {}
   if (state === undefined) return undefined
   const [found, again] = [noLosses(), new Set<KeptLoss>()]
   const isOwn = (loss: KeptLoss | CountedLosses): boolean => isInSight(check, state, loss)
@@ -45,7 +47,10 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
     [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss)),
     ({ consumer }) => consumer,
   )
+  const find = createFinder(check, state.losses)
+  const wasLost: Check['wasLost'] = (recipient, event) => find(recipient, event) !== undefined
   return {
+    ...(state.losses.listed.length > 0 && { wasLost }),
     notes: [...others].map(([consumer, some]) => {
       const amount = some.reduce((sum, one) => sum + ('count' in one ? one.count : 1), 0)
       return `The verifier has found ${count(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
@@ -77,8 +82,9 @@ async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEn
   const nameOf = ({ id, consumer, ledgerTable }: KeptLoss): string => `${consumer} ${ledgerTable} ${id}`
   const names = new Set(shown.listed.map(nameOf))
   for (let tries = 0; tries < MOST_TRIES; tries++) {
-    const { state, revision = 0 } = (await readVerifierState(system)) ?? {}
-    if (state === undefined) return
+    const stored = await readWholeState(system)
+    if (stored === undefined) return
+    const { state } = stored
     const open = await stillOpen(check, state.losses.listed)
     // The verifier may have stored a loss since, which the operator has not seen.
     const { own = [], others = [] } = Object.groupBy(open, (loss) =>
@@ -86,13 +92,13 @@ async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEn
     )
     await eachAtOnce(own, READS_AT_ONCE, async (loss) => {
       const recipient = recipientOf(check, loss)
-      if (recipient !== undefined) await acceptLoss({ found: eventOf(loss), recipient }, act)
+      if (recipient !== undefined) await acceptLoss({ found: loss, recipient }, act)
     })
     const losses = { listed: others, counted: state.losses.counted.filter((some) => !isInSight(check, state, some)) }
     // A pass in progress has counted what is accepted now, so it begins again.
     const next = { ...state, losses, accepted: act, running: undefined }
     const last = state.last && { last: { ...state.last, sight: undefined } }
-    if (await writeVerifierState(system, revision, { ...next, ...last })) return
+    if (await writeVerifierState(system, stored, { ...next, ...last })) return
   }
   throw new OutboxError('UNAVAILABLE', 'The verifier keeps changing its stored result. Accept the events again.')
 }

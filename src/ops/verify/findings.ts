@@ -9,14 +9,30 @@ export type UnaccountedEvent = {
   readonly consumer: string
   /** As `consumer/handler`. Empty if no known version of the consumer has a handler for its type. */
   readonly handlers: readonly string[]
+  /**
+   * Only if its outbox row has expired: what the verifier has kept of it. `sentAt` is in ms since 1970. Key, group and data
+   * are not kept, because `forget` could not reach them.
+   */
+  readonly expired?: { readonly source?: string; readonly type?: string; readonly sentAt?: number }
 }
 
-/** A group in which these handlers run later events before an unaccounted one. */
+/** A FIFO group in which a repaired event can run after a later one. */
 export type OvertakenGroup = {
   readonly consumer: string
   readonly source: string
   readonly group: string
+  /** Those in `late`, and the handlers that take only the types of later events. They often write the same item. */
   readonly handlers: readonly string[]
+  /** The handlers that get the repaired event. */
+  readonly late?: readonly string[]
+  /** When the repaired event was written, in ms since 1970. Absent if its outbox row has expired. */
+  readonly from?: number
+  /** The event behind which the repaired one has to wait: a later one in the queue, or the dead letter of a hold. */
+  readonly blockedBy?: {
+    readonly id: string
+    readonly handler: string
+    readonly state: 'waiting' | 'retrying' | 'dead'
+  }
 }
 
 /** All numbers count deliveries: one event to one destination. */
@@ -32,8 +48,10 @@ export type Findings = MaybeUnchecked & {
   readonly unaccounted: number
   /** The first 1,000 of these. */
   readonly events: readonly UnaccountedEvent[]
-  /** Still on the way: sent within `afterSeconds`, paused, retrying or waiting on time, or behind such an event in a FIFO group. */
+  /** Those in `young`, and those that are paused, retrying or waiting on time, or behind such an event in a FIFO group. */
   readonly waiting: number
+  /** Sent within `afterSeconds`, and not looked up. Absent if there are none. */
+  readonly young?: number
   /** Cannot be followed. It also counts deliveries to other destinations. */
   readonly unknown: number
   /** For each current handler, the events that a version without it took, although it had run before. */
@@ -42,7 +60,7 @@ export type Findings = MaybeUnchecked & {
   readonly unknownBecause?: Readonly<Partial<Record<UnknownReason, number>>>
   /** Would be unaccounted, but an operator has accepted that. Absent if there are none. */
   readonly accepted?: number
-  /** The first 100 groups in which a repair would run an event after later ones. Absent if there are none. */
+  /** Each group that has a later event than one that a repair sends. Absent if there are none. */
   readonly overtaken?: readonly OvertakenGroup[]
   /** Things to know that do not change `ok`, such as a handled type that no route sends. Absent if there are none. */
   readonly notes?: readonly string[]
@@ -53,17 +71,19 @@ export type Tally = {
   checked: number
   unaccounted: number
   waiting: number
+  /** Absent in a pass that an older version has begun. */
+  young?: number
   accepted: number
   readonly events: UnaccountedEvent[]
   readonly unknown: Partial<Record<UnknownReason, number>>
   readonly skipped: Record<string, number>
-  readonly overtaken: OvertakenGroup[]
+  /** Always empty. After a rollback, the verifier of an older version needs it to go on. */
+  readonly overtaken: never[]
   readonly unchecked: string[]
   readonly notes: string[]
 }
 
 export const MOST_EVENTS = 1000
-export const MOST_GROUPS = 100
 
 export function emptyTally(): Tally {
   const lists = { events: [], overtaken: [], unchecked: [], notes: [] }
@@ -87,17 +107,8 @@ export function addNote({ notes }: Tally, note: string): void {
   if (!notes.includes(note)) notes.push(note)
 }
 
-export function addOvertaken({ overtaken }: Tally, found: OvertakenGroup): void {
-  const at = overtaken.findIndex(
-    ({ consumer, source, group }) => consumer === found.consumer && source === found.source && group === found.group,
-  )
-  const handlers = [...new Set([...(overtaken[at]?.handlers ?? []), ...found.handlers])].sort()
-  if (at >= 0) overtaken[at] = { ...found, handlers }
-  else if (overtaken.length < MOST_GROUPS) overtaken.push({ ...found, handlers })
-}
-
 export function findingsOf(tally: Tally): Findings {
-  const { checked, unaccounted, waiting, accepted, events, skipped, overtaken, unchecked } = tally
+  const { checked, unaccounted, waiting, young, accepted, events, skipped, unchecked } = tally
   const unknown = Object.values(tally.unknown).reduce((sum, some) => sum + some, 0)
   return {
     ok: unaccounted === 0 && unchecked.length === 0,
@@ -110,7 +121,7 @@ export function findingsOf(tally: Tally): Findings {
     ...given({
       unknownBecause: unknown > 0 ? { ...tally.unknown } : undefined,
       accepted: accepted || undefined,
-      overtaken: ifAny(overtaken),
+      young,
       notes: ifAny(tally.notes),
       unchecked: ifAny(unchecked),
     }),

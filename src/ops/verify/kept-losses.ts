@@ -1,5 +1,7 @@
 import { given } from '../../base/options.ts'
+import { pagesOf } from '../../base/pages.ts'
 import { eachAtOnce } from '../../base/pool.ts'
+import type { Identity } from '../wiring/judge.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { type EarlierLoss, stillLost } from './accept.ts'
 import type { Check, Loss } from './check.ts'
@@ -8,14 +10,15 @@ import { MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { READS_AT_ONCE } from './look-up.ts'
 
 /** A loss as the verifier remembers it. It has no key, group or data, so `forget` need not look here. */
-export type KeptLoss = EarlierLoss & {
-  /** Tells apart consumers with the same name. */
-  readonly ledgerTable: string
-  /** The start of the hour in which its outbox row expires, in ms since 1970. Absent if no row expires with it. */
-  readonly expires?: number
-}
+export type KeptLoss = EarlierLoss &
+  Partial<Pick<KeptEvent, 'type' | 'sentAt'>> & {
+    /** Tells apart consumers with the same name. */
+    readonly ledgerTable: string
+    /** The start of the hour in which its outbox row expires, in ms since 1970. Absent if no row expires with it. */
+    readonly expires?: number
+  }
 
-/** Losses beyond the first 1,000: those of one consumer whose rows expire in the same hour. */
+/** Losses without an id: those of one consumer whose rows expire in the same hour. */
 export type CountedLosses = Pick<KeptLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
 
 /** Plain JSON. */
@@ -24,6 +27,8 @@ export type KeptLosses = { readonly listed: KeptLoss[]; readonly counted: Counte
 type Owner = Pick<KeptLoss, 'consumer' | 'ledgerTable'>
 
 const HOUR_MS = 3_600_000
+/** Further losses are only counted. Looking up so many takes a minute or two. */
+export const MOST_KEPT = 100_000
 
 export const noLosses = (): KeptLosses => ({ listed: [], counted: [] })
 
@@ -31,8 +36,9 @@ export function totalOf({ listed, counted }: KeptLosses): number {
   return counted.reduce((sum, { count }) => sum + count, listed.length)
 }
 
-export function eventOf({ id, consumer, handlers }: KeptLoss): UnaccountedEvent {
-  return { id, consumer, handlers }
+export function eventOf(loss: KeptLoss, now: number): UnaccountedEvent {
+  const { id, consumer, handlers, source, type, sentAt } = loss
+  return { id, consumer, handlers, ...(hasExpired(loss, now) && { expired: given({ source, type, sentAt }) }) }
 }
 
 /** The consumer that has a loss, if the system still has it. Its ledger may have been restored under another name. */
@@ -46,43 +52,52 @@ export function recipientOf({ recipients }: Check, { consumer, ledgerTable }: Ow
  * twice.
  */
 export function collectLosses(check: Check, before: KeptLosses, found: KeptLosses, again = new Set<KeptLoss>()) {
-  const known = Map.groupBy(before.listed, ({ id }) => id)
+  const find = createFinder(check, before)
   return (losses: readonly Loss[]): void => {
-    for (const { found: lost, recipient, event } of losses) {
-      const same = known.get(lost.id)?.find((one) => recipientOf(check, one) === recipient && mayBe(one, event))
+    for (const { found: lost, isExcused, recipient, event } of losses) {
+      if (isExcused) continue
+      const same = find(recipient, event ?? lost)
       if (same !== undefined) again.add(same)
       else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(event && keptOf(event, lost)) })
     }
   }
 }
 
-/** A loss that only a letter has shown is known by its id alone. */
-function mayBe({ source, life }: KeptLoss, event: KeptEvent | undefined): boolean {
-  return source === undefined || event === undefined || (source === event.source && life === event.life)
+/** Finds the listed loss of a delivery. One that only a letter has shown is known by its id alone. */
+export function createFinder(check: Check, { listed }: KeptLosses) {
+  const known = Map.groupBy(listed, ({ id }) => id)
+  return (recipient: Recipient, event: Identity): KeptLoss | undefined => {
+    const mayBe = ({ source, life }: KeptLoss): boolean =>
+      source === undefined || event.source === undefined || (source === event.source && life === event.life)
+    return known.get(event.id)?.find((one) => recipientOf(check, one) === recipient && mayBe(one))
+  }
 }
 
-function keptOf({ source, life, type, first, expires }: KeptEvent, { handlers }: UnaccountedEvent): Partial<KeptLoss> {
+function keptOf(event: KeptEvent, { handlers }: UnaccountedEvent): Partial<KeptLoss> {
+  const { source, life, type, first, sentAt, expires } = event
   return given({
     source,
     life,
+    type,
+    sentAt,
     expires: Number.isFinite(expires) ? Math.floor(expires / HOUR_MS) * HOUR_MS : undefined,
     unowed: handlers.length === 0 ? { type, first } : undefined,
   })
 }
 
 function addLoss({ listed, counted }: KeptLosses, loss: KeptLoss): void {
-  if (listed.length < MOST_EVENTS) listed.push(loss)
+  if (listed.length < MOST_KEPT) listed.push(loss)
   else addCount(counted, loss, 1)
 }
 
-function addCount(counted: CountedLosses[], of: Omit<CountedLosses, 'count'>, count: number): void {
+export function addCount(counted: CountedLosses[], of: Omit<CountedLosses, 'count'>, count: number): void {
   const { consumer, ledgerTable, expires } = of
   const same = counted.find((one) => isSameKind(one, of))
   if (same !== undefined) same.count += count
   else counted.push({ consumer, ledgerTable, count, ...(expires !== undefined && { expires }) })
 }
 
-function isSameKind(one: Omit<CountedLosses, 'count'>, other: Omit<CountedLosses, 'count'>): boolean {
+export function isSameKind(one: Omit<CountedLosses, 'count'>, other: Omit<CountedLosses, 'count'>): boolean {
   return one.expires === other.expires && one.consumer === other.consumer && one.ledgerTable === other.ledgerTable
 }
 
@@ -113,8 +128,18 @@ export function mergeLosses(check: Check, before: KeptLosses, found: KeptLosses,
   return merged
 }
 
-/** Leaves out what was handled, closed, forgotten or accepted since. It asks only the ledgers. */
-export async function stillOpen(check: Check, listed: readonly KeptLoss[]): Promise<KeptLoss[]> {
+/**
+ * Leaves out what was handled, closed, forgotten or accepted since. It asks only the ledgers. Once it has found `enough`
+ * that are open, it keeps the rest without asking.
+ */
+export async function stillOpen(check: Check, listed: readonly KeptLoss[], enough = MOST_KEPT): Promise<KeptLoss[]> {
+  const open: KeptLoss[] = []
+  for (const page of pagesOf(listed, MOST_EVENTS))
+    open.push(...(open.length < enough ? await lookUp(check, page) : page))
+  return open
+}
+
+async function lookUp(check: Check, listed: readonly KeptLoss[]): Promise<readonly KeptLoss[]> {
   const open: (KeptLoss | undefined)[] = []
   await eachAtOnce(listed.entries(), READS_AT_ONCE, async ([n, loss]) => {
     const recipient = recipientOf(check, loss)

@@ -1,9 +1,9 @@
 import { isFifo } from '../../base/options.ts'
 import { sourcedId } from '../../event/event.ts'
-import { glanceAtRows, type HoldHead, readAcceptance, readHoldHead } from '../../ledger/dynamo-accounts.ts'
+import { glanceAtRows, type HoldHead, readHoldHead, readNotedEvent } from '../../ledger/dynamo-accounts.ts'
 import { type Handling, readEvent } from '../../ledger/handlings.ts'
 import { groupHash } from '../../ledger/open-index.ts'
-import { isActive, isDone, placeInHold } from '../../ledger/state.ts'
+import { isActive, placeInHold, stateOf } from '../../ledger/state.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
@@ -12,6 +12,7 @@ import {
   type Identity,
   isOf,
   judgeOpen,
+  lastChange,
   seenSince,
   type Times,
   type Trace,
@@ -27,10 +28,7 @@ export const READS_AT_ONCE = 8
 /** A trace that was read consistently. */
 export type ReadTrace = Trace & { readonly handling?: Handling }
 
-/**
- * Reads the finished rows of many events, cheaply and perhaps a moment old. An event is missing in the result if one of
- * its rows is anything else, or the role may not read in batches.
- */
+/** Reads the rows of many events, cheaply and perhaps a moment old. It is empty if the role may not read in batches. */
 export async function glance(
   recipient: Recipient,
   events: readonly KeptEvent[],
@@ -41,22 +39,27 @@ export async function glance(
   const rows = recipient.current && (await ifAllowed(glanceAtRows(recipient.ledger, keys), '', new Set()))
   if (rows === undefined) return new Map()
   const byId = Map.groupBy(rows, ({ id }) => id)
-  const found = events.map((event) => [event, byId.get(event.id) ?? []] as const)
-  return new Map(
-    found
-      .filter(([event, own]) => own.every((row) => isDone(row) && isOf(event, row)))
-      .map(([event, own]) => [event, own.map((row) => ({ name: row.name, row }))]),
-  )
+  return new Map(events.map((event) => [event, (byId.get(event.id) ?? []).map((row) => ({ name: row.name, row }))]))
+}
+
+/** What a consumer's ledger has about an event. Times are in ms since 1970. */
+export type Account = {
+  /** All its rows and letters. */
+  readonly traces: readonly ReadTrace[]
+  /** When an operator has last accepted its loss. */
+  readonly accepted?: number | undefined
+  /** When a repair has last sent it. Only noted in FIFO groups. */
+  readonly repaired?: number | undefined
 }
 
 /** Reads for one consumer. What it remembers gets old, so create a new one for each page. */
 export type Reader = {
-  /** All its rows and letters of an event. Undefined if the event is forgotten. */
-  readonly traces: (event: Identity) => Promise<readonly ReadTrace[] | undefined>
+  /** Undefined if the event is forgotten. */
+  readonly account: (event: Identity) => Promise<Account | undefined>
   readonly head: (hold: string) => Promise<HoldHead | undefined>
 }
 
-export function createReader({ ledger, owns }: Recipient): Reader {
+export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
   const heads = new Map<string, Promise<HoldHead | undefined>>()
   const head: Reader['head'] = (hold) => {
     const reading = heads.get(hold) ?? readHoldHead(ledger, hold)
@@ -68,7 +71,8 @@ export function createReader({ ledger, owns }: Recipient): Reader {
     const hold = isActive(row) ? placeInHold(row)?.hold : undefined
     const first = hold === undefined ? undefined : await head(hold)
     const redrives = (row?.history ?? []).filter(({ action }) => action === 'redrive').map(({ at }) => at)
-    const sentAgainAt = Math.max(redrivenAt, ...redrives)
+    // The history of a dead row also has the redrives that SQS has refused.
+    const sentAgainAt = redrivenAt || Math.max(0, ...redrives)
     return {
       name,
       row,
@@ -79,60 +83,93 @@ export function createReader({ ledger, owns }: Recipient): Reader {
       headSince: first?.id === id ? first.since : undefined,
     }
   }
-  const traces: Reader['traces'] = async (event) => {
+  const account: Reader['account'] = async (event) => {
     const { id, ownId = id, source } = event
-    const found = await readEvent(ledger, id)
+    const found = await readNotedEvent(ledger, id, queueUrls.map(queueName))
     const isTaken = source !== undefined && found.handlings.some((one) => (one.event?.source ?? source) !== source)
     const beside = isTaken ? await readEvent(ledger, sourcedId({ id: ownId, source })) : undefined
     const { forgotten, forgottenAt = 0 } = beside ?? found
     if (forgotten && forgottenAt >= (event.life ?? 0)) return undefined
     const all = [...found.handlings, ...(beside?.handlings ?? [])]
-    return Promise.all(all.filter((one) => owns(one.name) && isOf(event, one.row ?? one)).map(traceOf))
+    const own = all.filter((one) => owns(one.name) && isOf(event, one.row ?? one))
+    return { traces: await Promise.all(own.map(traceOf)), accepted: found.accepted, repaired: found.repaired }
   }
-  return { traces, head }
+  return { account, head }
 }
 
 /** Whether an operator has accepted the loss. That ends for a letter that is sent again, or whose turn comes later. */
-export async function isAccepted(
-  recipient: Recipient,
-  { id, life = 0 }: Identity,
-  open: readonly Trace[],
-): Promise<boolean> {
-  const at = await readAcceptance(recipient.ledger, id, recipient.queueUrls.map(queueName))
+export function isAccepted({ accepted }: Account, { life = 0 }: Identity, open: readonly Trace[]): boolean {
   return (
-    at !== undefined &&
-    life <= at &&
-    open.every(({ sentAgainAt = 0, headSince = 0 }) => Math.max(sentAgainAt, headSince) <= at)
+    accepted !== undefined &&
+    life <= accepted &&
+    open.every(({ sentAgainAt = 0, headSince = 0 }) => Math.max(sentAgainAt, headSince) <= accepted)
   )
+}
+
+/** The last event of a FIFO group that a consumer has handled, and when, in ms since 1970. */
+export type Handled = { readonly sequence: number; readonly at: number }
+
+/** The later one of `before`, and of the events that {@link glance} has seen handled. */
+export function lastHandled(
+  seen: Iterable<readonly [KeptEvent, readonly Trace[]]>,
+  before?: Handled,
+): Handled | undefined {
+  let last = before
+  for (const [event, traces] of seen) {
+    const { sequence = -1 } = event
+    const handled = traces.filter(({ row }) => row !== undefined && stateOf(row) === 'handled' && isOf(event, row))
+    if (handled.length > 0 && sequence > (last?.sequence ?? -1)) last = { sequence, at: lastChange(handled) }
+  }
+  return last
+}
+
+/**
+ * Whether its group has gone on without an unfinished event. SQS would not allow that if the message were still there.
+ * It proves nothing for an event that was sent again, because that goes to the end of its group.
+ */
+export function isPassed(
+  { sequence = Number.POSITIVE_INFINITY, life = 0, wasRedriven }: Partial<KeptEvent>,
+  { traces, repaired }: Account,
+  last: Handled | undefined,
+): boolean {
+  if (last === undefined || last.sequence <= sequence || wasRedriven || repaired !== undefined) return false
+  const wasSentAgain = ({ row, hasLetter, sentAgainAt = 0 }: Trace): boolean =>
+    sentAgainAt > 0 || (row?.round ?? 0) > life || (hasLetter === true && isActive(row))
+  return lastChange(traces) <= last.at && !traces.some(wasSentAgain)
 }
 
 /** Whether an earlier event of its group waits in the consumer's queue. */
 export type IsBehind = (
   recipient: Recipient,
   event: Partial<Pick<KeptEvent, 'source' | 'group' | 'sequence'>> | undefined,
+  last?: Handled,
 ) => Promise<boolean>
+
+type Waiting = { readonly groupHash: string; readonly sequence: number; readonly traces: readonly Trace[] }
 
 /**
  * Asks the index `open`, because the outbox row of the waiting event may have expired. It reads a consumer's retries
  * once, and only when an event of it seems to be lost.
  */
 export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): IsBehind {
-  const known = new Map<Recipient, Promise<ReadonlyMap<string, number>>>()
-  const readFirstWaiting = async (recipient: Recipient): Promise<ReadonlyMap<string, number>> => {
-    const first = new Map<string, number>()
+  const known = new Map<Recipient, Promise<ReadonlyMap<string, readonly Waiting[]>>>()
+  const readWaiting = async (recipient: Recipient): Promise<ReadonlyMap<string, readonly Waiting[]>> => {
+    const waiting: Waiting[] = []
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
       const { name, row, event: { sequence } = {} } = entry
       if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
-      if (judgeOpen([{ name, row }], recipient, timesNow()).blocks)
-        first.set(entry.groupHash, Math.min(sequence, first.get(entry.groupHash) ?? sequence))
+      const traces = [{ name, row }]
+      if (judgeOpen(traces, recipient, timesNow()).blocks)
+        waiting.push({ groupHash: entry.groupHash, sequence, traces })
     }
-    return first
+    return Map.groupBy(waiting, (one) => one.groupHash)
   }
-  return async (recipient, { source, group, sequence } = {}) => {
+  return async (recipient, { source, group, sequence } = {}, last = undefined) => {
     if (source === undefined || group === undefined || sequence === undefined || !isFifo(recipient.queueUrl))
       return false
-    const reading = known.get(recipient) ?? readFirstWaiting(recipient)
+    const reading = known.get(recipient) ?? readWaiting(recipient)
     known.set(recipient, reading)
-    return ((await reading).get(groupHash({ source, group })) ?? sequence) < sequence
+    const waiting = (await reading).get(groupHash({ source, group })) ?? []
+    return waiting.some((one) => one.sequence < sequence && !isPassed(one, one, last))
   }
 }

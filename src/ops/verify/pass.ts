@@ -6,9 +6,10 @@ import type { ProgressOptions } from '../progress.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
+import { shellWord } from '../words.ts'
 import type { Check, Loss } from './check.ts'
 import { createLetterCheck } from './check-letters.ts'
-import { checkRows, type Lane } from './check-rows.ts'
+import { createRowCheck, type Lane, newLane } from './check-rows.ts'
 import { addNote, addUnchecked, emptyTally, type Tally } from './findings.ts'
 
 /** How far one pass over the letters and the outbox table has come. It is plain JSON, so another process can go on. */
@@ -31,15 +32,17 @@ export function beginPass(now: number): Pass {
     began: now,
     tally: emptyTally(),
     letters: {},
-    lane: { pk: '', blocked: [], owing: [] },
+    lane: newLane(''),
     seen: 0,
     whole: false,
   }
 }
 
 export type Visit = ProgressOptions & {
-  /** Gets the losses of each step after they were counted, those of a group in order. */
+  /** Gets the losses of each step after they were counted, those of a group in order, and the excused ones too. */
   readonly onLosses?: (losses: readonly Loss[]) => unknown
+  /** Gets the items of the outbox table, after their losses. */
+  readonly onRows?: (images: readonly RowImage[]) => void
 }
 
 /** So many rows are looked up and counted in one step. */
@@ -51,7 +54,7 @@ const ROWS_IN_STEP = 500
  */
 export async function continuePass(check: Check, pass: Pass, visit: Visit = {}): Promise<void> {
   const { system, unchecked } = check
-  const { signal, onProgress, onLosses } = visit
+  const { signal, onProgress, onLosses, onRows } = visit
   const noteUnchecked = (): void => {
     for (const what of unchecked) addUnchecked(pass.tally, what)
   }
@@ -82,19 +85,26 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
   }
 
   if (system.outboxTable === undefined) unchecked.add('which events were sent: the system has no `outboxTable`')
+  const checkRows = createRowCheck(check)
   for await (const images of pass.whole ? [] : stepsOf(system, pass.after)) {
     if (signal?.aborted) return
-    const count = await checkRows(check, images)
+    const count = await checkRows(images)
     pass.after = keyOf(images.at(-1))
     await endStep(images.length, count(pass.tally, pass.lane))
+    onRows?.(images)
   }
   noteUnchecked()
   pass.whole = true
 }
 
 /** A version that has not run yet may have such a handler again, unless the deployment declares its handlers. */
-function removedHandlers({ found, recipient }: Loss): readonly string[] {
+function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly string[] {
   const { name, current, handlers: deployed = current && handlerNames(current) } = recipient
+  if (isExcused) return []
+  if (found.handlers.length === 0 && event !== undefined && current?.ignore.includes(event.type) === false)
+    return [
+      `The newest known version of ${name} has no handler for the type ${shellWord(event.type)}. Deploy one before you repair, or accept these events.`,
+    ]
   return found.handlers
     .filter((handler) => !handler.endsWith('/-') && deployed?.includes(handler) === false)
     .map(

@@ -1,8 +1,10 @@
 import { batchRead } from '../../aws/batch-read.ts'
 import { OutboxError } from '../../base/errors.ts'
+import { given, isFifo } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import { encodeRerun } from '../../event/codec.ts'
 import { sha256 } from '../../event/event.ts'
+import { writeNote } from '../../ledger/dynamo-accounts.ts'
 import { nextRound, stateOf } from '../../ledger/state.ts'
 import { type OutgoingMessage, outgoingMessage } from '../../relay/destinations.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
@@ -12,24 +14,58 @@ import { createRedrive } from '../letters/resolve-letters.ts'
 import { storedLetter } from '../letters/stored-letters.ts'
 import { createPace } from '../pace.ts'
 import { deliveredRow, identityOf } from '../store/row-event.ts'
+import { queueName } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
-import { type Loss, tracesOf } from './check.ts'
+import { ifAllowed } from '../unchecked.ts'
+import { type Check, type Loss, tracesOf } from './check.ts'
+import { deployedFor } from './deployed.ts'
 import { READS_AT_ONCE } from './look-up.ts'
 
 /**
  * Why a repair has not sent an event to all handlers that owe it. `removed`: the deployment no longer declares one of
- * them. `gone`: its outbox row has expired, or was forgotten. `refused`: the queue did not accept it, or an earlier event
- * of its group.
+ * them for its type. `gone`: its outbox row has expired, or was forgotten. `refused`: the queue did not accept it, or an
+ * earlier event of its group. `unknown`: it is a stored loss that can no longer be followed. `stopped`: the signal aborted.
  */
-export type UnrepairedReason = 'removed' | 'gone' | 'refused'
+export type UnrepairedReason = 'removed' | 'gone' | 'refused' | 'unknown' | 'stopped'
+
+type Reasons = Readonly<Partial<Record<UnrepairedReason, number>>>
+
+/** What a repair has done. All numbers count deliveries. */
+export type RepairCounts = {
+  /** Unaccounted ones that were sent again. They stay unaccounted until their handlers have run. */
+  readonly repaired: number
+  /** Why other unaccounted ones were not, with the number for each reason. Absent if there are none. */
+  readonly unrepaired?: Reasons
+  /** Those in `waiting` that were looked up and sent again, because they may be lost too. Absent if there are none. */
+  readonly resent?: number
+  /** Why others of these were not. Absent if there are none. */
+  readonly notResent?: Reasons
+}
 
 type Outcome = 'sent' | UnrepairedReason
+
+/** Counts the outcomes of a repair. */
+export function createOutcomes() {
+  type Counts = Partial<Record<Outcome, number>>
+  const [lost, excused]: [Counts, Counts] = [{}, {}]
+  const ifSome = (reasons: Reasons): Reasons | undefined => (Object.keys(reasons).length > 0 ? reasons : undefined)
+  return {
+    add: (outcome: Outcome, { isExcused = false, amount = 1 }): void => {
+      const counts = isExcused ? excused : lost
+      if (amount > 0) counts[outcome] = (counts[outcome] ?? 0) + amount
+    },
+    counts: (): RepairCounts => {
+      const [{ sent: repaired = 0, ...unrepaired }, { sent: resent, ...notResent }] = [lost, excused]
+      return { repaired, ...given({ unrepaired: ifSome(unrepaired), resent, notResent: ifSome(notResent) }) }
+    },
+  }
+}
 
 type Repairing = {
   readonly act: Omit<HistoryEntry, 'action'>
   readonly perSecond: number
   readonly signal: AbortSignal | undefined
-  readonly report: (outcome: Outcome) => void
+  readonly report: (outcome: Outcome, loss: Loss) => void
 }
 
 /**
@@ -37,9 +73,10 @@ type Repairing = {
  * this, to repeat it, and to run it twice at once. Throws `UNAVAILABLE` if a queue does not answer.
  */
 export function createRepair(
-  system: CheckedSystem,
+  check: Check,
   { act, perSecond, signal, report }: Repairing,
 ): (losses: readonly Loss[]) => Promise<void> {
+  const { system } = check
   const { dynamo: client, outboxTable: tableName = '', clock } = system
   const pace = createPace(clock, perSecond, signal)
   const redrive = createRedrive(system, { action: 'redrive', ...act }, undefined)
@@ -68,31 +105,34 @@ export function createRepair(
       const message = { ...outgoingMessage(row), deduplicationId, ...(rerun !== undefined && { rerun }) }
       if (!(await send(system, recipient.queueUrl, message))) return 'refused'
     }
+    // Its message now stands behind later ones of its group, so those no longer prove that it is lost.
+    if (event.group !== undefined && isFifo(recipient.queueUrl)) {
+      const noted = { id: event.id, queue: queueName(recipient.queueUrl) }
+      await ifAllowed(writeNote(recipient.ledger, 'repaired', noted, act), '', new Set())
+    }
     return 'sent'
   }
 
   const repair = async (loss: Loss): Promise<Outcome> => {
-    const { found, recipient, traces } = loss
+    const { traces } = loss
+    const { handlers: deployed, isSent, isWhole } = deployedFor(check, loss)
+    if (!isSent) return 'removed'
     if (traces.length === 0) return sendRow(loss, [])
-    const deployed = found.handlers.filter(
-      (name) => name.endsWith('/-') || (recipient.handlers?.includes(name) ?? true),
-    )
     const { letters = [], rows = [] } = Object.groupBy(deployed, (name) =>
       tracesOf([name], traces)[0]?.hasLetter ? 'letters' : 'rows',
     )
     const outcomes = [await sendLetters(loss, letters), rows.length === 0 ? 'sent' : await sendRow(loss, rows)]
-    return outcomes.find((one) => one !== 'sent') ?? (deployed.length < found.handlers.length ? 'removed' : 'sent')
+    return outcomes.find((one) => one !== 'sent') ?? (isWhole ? 'sent' : 'removed')
   }
 
   return async (losses) => {
     const lanes = Map.groupBy(losses, ({ recipient, lane }) => `${recipient.queueUrl} ${lane}`)
     await eachAtOnce(lanes, READS_AT_ONCE, async ([lane, some]) => {
       for (const loss of some) {
-        await pace()
-        if (signal?.aborted) return
-        const outcome = stuck.has(lane) ? 'refused' : await repair(loss)
+        if (!signal?.aborted) await pace()
+        const outcome = signal?.aborted ? 'stopped' : stuck.has(lane) ? 'refused' : await repair(loss)
         if (outcome === 'refused') stuck.add(lane)
-        report(outcome)
+        report(outcome, loss)
       }
     })
   }

@@ -2,10 +2,17 @@ import { VERIFIER } from '../../deployment/deployed-settings.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { deniedText } from '../wiring/recipients.ts'
 import { type Check, openCheck } from './check.ts'
-import { readVerifierState, type StoredState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
-import { findingsOf } from './findings.ts'
+import {
+  readVerifierState,
+  readWholeState,
+  type StoredState,
+  type VerifierState,
+  writeVerifierState,
+} from './dynamo-verifier-state.ts'
+import { findingsOf, MOST_EVENTS } from './findings.ts'
 import { collectLosses, hasExpired, mergeLosses, noLosses, stillOpen, totalOf } from './kept-losses.ts'
 import { beginPass, continuePass } from './pass.ts'
+import { lookedUp } from './words.ts'
 
 export type VerifierRun = {
   /** No step begins after this time, in ms since 1970. */
@@ -36,11 +43,11 @@ const STORE_EVERY_MS = 60_000
 export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: VerifierRun): Promise<VerifierReport> {
   const system = checkSystem('runVerifier', outbox)
   const { clock } = system
-  const read = (await readVerifierState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
+  const read = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
   const check = await openOwnCheck(system, queueUrls)
   const state = await review(check, read.state)
   const isSame = JSON.stringify(state) === JSON.stringify(read.state)
-  let stored = isSame ? read : await writeVerifierState(system, read.revision, state)
+  let stored = isSame ? read : await writeVerifierState(system, read, state)
   while (stored?.state.running !== undefined && clock.now() < until)
     stored = await advance(check, stored, stored.state.running, Math.min(until, clock.now() + STORE_EVERY_MS))
   return reportOf((stored ?? (await readVerifierState(system)) ?? read).state, clock.now())
@@ -69,12 +76,14 @@ async function openOwnCheck(system: CheckedSystem, queueUrls: readonly string[])
 /** Drops the losses that are over, and begins a pass if one is due. */
 async function review(check: Check, state: VerifierState): Promise<VerifierState> {
   const { losses, last } = state
-  const listed = await stillOpen(check, losses.listed)
   const { now } = check.times()
+  const isNewDay = last === undefined || now - last.began >= DAY_MS
+  // A long list is looked up whole once a day. In between, its first open losses keep the alarm on anyway.
+  const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MOST_EVENTS)
   // Only a pass can tell that the losses without an id were repaired too, or that a missing permission was granted.
   const wasRepaired = listed.length < losses.listed.length && losses.counted.some((some) => !hasExpired(some, now))
   const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== sightOf(check)
-  const isDue = last === undefined || now - last.began >= DAY_MS || wasRepaired || seesMore
+  const isDue = isNewDay || wasRepaired || seesMore
   const running = state.running ?? (isDue ? { pass: beginPass(now), found: noLosses() } : undefined)
   return { ...state, losses: { ...losses, listed }, running }
 }
@@ -89,11 +98,12 @@ function sightOf({ recipients }: Check): string {
 /** Goes on until `end`, and stores the result. Undefined if another process has written in the meantime. */
 async function advance(
   check: Check,
-  { state, revision }: StoredState,
+  stored: StoredState,
   { pass, found }: NonNullable<VerifierState['running']>,
   end: number,
 ): Promise<StoredState | undefined> {
   const { system } = check
+  const { state } = stored
   const stop = new AbortController()
   const onProgress = (): void => {
     if (system.clock.now() >= end) stop.abort()
@@ -105,10 +115,10 @@ async function advance(
     if (pass.whole) next = await conclude(check, state, { pass, found })
   } catch (error) {
     // The first error says more than one of this write.
-    await writeVerifierState(system, revision, state).catch(() => {})
+    await writeVerifierState(system, stored, state).catch(() => {})
     throw error
   }
-  return writeVerifierState(system, revision, next)
+  return writeVerifierState(system, stored, next)
 }
 
 async function conclude(
@@ -116,14 +126,24 @@ async function conclude(
   state: VerifierState,
   { pass, found }: NonNullable<VerifierState['running']>,
 ): Promise<VerifierState> {
-  const { checked, waiting, unknown, unknownBecause, unchecked = [] } = findingsOf(pass.tally)
+  const findings = findingsOf(pass.tally)
+  const { checked, waiting, unknown, unknownBecause, unchecked = [] } = findings
   const { listed, counted } = mergeLosses(check, state.losses, found, unchecked.length > 0 && !!unknownBecause?.denied)
   const consumers = check.recipients.all.map(({ name }) => name)
   const times = { began: pass.began, ended: check.times().now }
   return {
     ...state,
-    losses: { listed: await stillOpen(check, listed), counted },
-    last: { ...times, checked, waiting, unknown, unchecked, consumers, sight: sightOf(check) },
+    losses: { listed: await stillOpen(check, listed, MOST_EVENTS), counted },
+    last: {
+      ...times,
+      checked,
+      lookedUp: lookedUp(findings),
+      waiting,
+      unknown,
+      unchecked,
+      consumers,
+      sight: sightOf(check),
+    },
     running: undefined,
   }
 }

@@ -2,19 +2,26 @@ import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, given, inRange, invalidSetting } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import { PER_SECOND } from '../pace.ts'
+import { warnBeforeRepair } from '../pause/in-flight.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { signature } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanConsent, type ScanEstimate } from '../store/scan.ts'
+import { readQueueDepth } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
+import { ifAny } from '../unchecked.ts'
+import type { MaybeWarned } from '../wiring/handler-names.ts'
+import type { Recipient } from '../wiring/recipients.ts'
 import { acceptLoss } from './accept.ts'
-import { AFTER_SECONDS, type CheckOptions, type Loss, openCheck } from './check.ts'
-import { openEarlierLosses } from './earlier-losses.ts'
+import { AFTER_SECONDS, type Check, type CheckOptions, type Loss, openCheck } from './check.ts'
+import { deployedFor } from './deployed.ts'
+import { type EarlierLosses, openEarlierLosses } from './earlier-losses.ts'
 import { addNote, addUnchecked, type Findings, findingsOf, MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
-import { eventOf, hasExpired, totalOf } from './kept-losses.ts'
+import { eventOf, hasExpired, type KeptLosses, noLosses, totalOf } from './kept-losses.ts'
 import { READS_AT_ONCE } from './look-up.ts'
-import { beginPass, continuePass } from './pass.ts'
-import { createRepair, type UnrepairedReason } from './repair.ts'
+import { createOrderWatch } from './overtaken-groups.ts'
+import { beginPass, continuePass, type Pass, type Visit } from './pass.ts'
+import { createOutcomes, createRepair, type RepairCounts } from './repair.ts'
 
 type Signed = {
   /** Who does this. 1–64 printable ASCII characters. */
@@ -26,8 +33,13 @@ type Signed = {
 export type VerifyOptions = ProgressOptions &
   ScanConsent &
   CheckOptions & {
-    /** Sends each unaccounted event again, to the handlers that owe it: `{ by, reason }`. Default: nothing is sent. */
+    /**
+     * Sends each event that was looked up and is still owed again, to the handlers that owe it: `{ by, reason }`. That
+     * includes those in `waiting`. Default: nothing is sent.
+     */
     readonly repair?: Signed
+    /** With `repair`: sends nothing, and returns its numbers as `planned`. Default: false. */
+    readonly dryRun?: boolean
     /**
      * Notes that each unaccounted event is accepted as it is: `{ by, reason }`, both required. It closes no row, so a
      * queued event still runs. Default: nothing is written.
@@ -41,6 +53,7 @@ const OPTIONS = {
   afterSeconds: true,
   except: true,
   repair: true,
+  dryRun: true,
   accept: true,
   perSecond: true,
   onEstimate: true,
@@ -49,25 +62,26 @@ const OPTIONS = {
 } satisfies Record<keyof VerifyOptions, true>
 const SIGNED = { by: true, reason: true } satisfies Record<keyof Signed, true>
 
-export type VerifyResult = Findings & {
-  /** Only with `repair`: deliveries that were sent again. They are unaccounted until their handlers have run. */
-  readonly repaired?: number
-  /** Why others were not, with the number for each reason. Absent if there are none. */
-  readonly unrepaired?: Readonly<Partial<Record<UnrepairedReason, number>>>
-  /** Only with `accept`: what this call has accepted, and the first 1,000 events. They count as `accepted`. */
-  readonly noted?: { readonly count: number; readonly events: readonly UnaccountedEvent[] }
-}
+/** It has the numbers of a repair only with `repair`. */
+export type VerifyResult = Findings &
+  MaybeWarned &
+  Partial<RepairCounts> & {
+    /** Only with `dryRun`: what the repair would do. */
+    readonly planned?: RepairCounts
+    /** Only with `accept`: what this call has accepted, and the first 1,000 events. They count as `accepted`. */
+    readonly noted?: { readonly count: number; readonly events: readonly UnaccountedEvent[] }
+  }
 
 const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets the price and can agree.'
 
 /**
  * Checks whether each event has reached each handler that owes it, and names those that have not. It reads all rows that
  * the outbox table still keeps, if `onEstimate` agrees, and looks each up where the relay has sent it. It also finds
- * redriven and parked events whose message never came. It never asks SQS, so a long backlog looks the same as a loss.
+ * redriven and parked events whose message never came. It cannot see into a queue, so a long backlog looks the same as a loss.
  * With `verify: true` on the outbox, it includes the losses that the verifier has stored, also if their rows have expired.
  *
  * Without `repair` or `accept`, it writes nothing. You can stop it at any time, and run it twice at the same time. A
- * repair can run an event after later ones of its group: call it without `repair` first, and look at `overtaken`.
+ * repair can run an event after later ones of its group: call it with `dryRun` first, and look at `overtaken`.
  *
  * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate`, `UNAVAILABLE` if a queue does not answer, and errors of
  * the AWS SDK unchanged.
@@ -75,7 +89,7 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
 export async function verify(outbox: OutboxSystem, options: VerifyOptions): Promise<VerifyResult> {
   const system = checkSystem('verify', outbox)
   checkVerify(system, options)
-  const { repair, accept, perSecond = PER_SECOND.default, signal, onProgress, onEstimate } = options
+  const { accept, onEstimate } = options
   const pass = beginPass(system.clock.now())
   const { tally } = pass
   if (system.outboxTable !== undefined) {
@@ -86,65 +100,104 @@ export async function verify(outbox: OutboxSystem, options: VerifyOptions): Prom
     }
   }
 
-  let repaired = 0
-  const unrepaired: Partial<Record<UnrepairedReason, number>> = {}
-  const report = (outcome: 'sent' | UnrepairedReason): void => {
-    if (outcome === 'sent') repaired += 1
-    else unrepaired[outcome] = (unrepaired[outcome] ?? 0) + 1
-  }
-  const noted = { count: 0, events: [] as UnaccountedEvent[] }
-  const acceptAll = (who: Signed) => (losses: readonly Loss[]) =>
-    eachAtOnce(losses, READS_AT_ONCE, async (loss) => {
-      await acceptLoss(loss, signature({ ...who, at: system.clock.now() }))
-      noted.count += 1
-      if (noted.events.length < MOST_EVENTS) noted.events.push(loss.found)
-    })
-  const act = repair
-    ? createRepair(system, { act: signature({ ...repair, at: pass.began }), perSecond, signal, report })
-    : accept && acceptAll(accept)
+  const opened = await openCheck(system, options)
+  const earlier = await openEarlierLosses(opened)
+  const run = { check: { ...opened, ...given({ wasLost: earlier?.wasLost }) }, pass, earlier, options }
+  return accept === undefined ? findAndRepair(run) : acceptAll(run, accept)
+}
 
-  const check = await openCheck(system, options)
-  const earlier = await openEarlierLosses(check)
+type Run = {
+  readonly check: Check
+  readonly pass: Pass
+  readonly earlier: EarlierLosses | undefined
+  readonly options: VerifyOptions
+}
+
+/** Makes one pass, and adds the stored losses that it has not found. Returns those. */
+async function findLosses({ check, pass, earlier, options }: Run, visit: Visit): Promise<KeptLosses> {
+  const { signal, onProgress } = options
+  const { tally } = pass
   const onLosses = (losses: readonly Loss[]): unknown => {
     earlier?.note(losses)
-    return act?.(losses)
+    return visit.onLosses?.(losses)
   }
-  await continuePass(check, pass, given({ signal, onProgress, onLosses }))
+  await continuePass(check, pass, { ...visit, ...given({ signal, onProgress }), onLosses })
   if (!pass.whole) addUnchecked(tally, 'the rest of the table: the call was stopped')
-  else if (earlier !== undefined) {
-    const rest = await earlier.rest()
-    const isGone = (one: { readonly expires?: number }): boolean => hasExpired(one, system.clock.now())
-    const gone = totalOf({ listed: rest.listed.filter(isGone), counted: rest.counted.filter(isGone) })
-    const events = rest.listed.map(eventOf)
-    tally.checked += gone
-    tally.unaccounted += totalOf(rest)
-    tally.events.push(...events.slice(0, MOST_EVENTS - tally.events.length))
-    for (const note of earlier.notes) addNote(tally, note)
-    if (gone > 0 && !repair && !accept)
-      addNote(tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
-    if (repair && gone > 0) unrepaired.gone = (unrepaired.gone ?? 0) + gone
-    if (accept) {
-      await earlier.accept(signature({ ...accept, at: system.clock.now() }))
-      noted.count += totalOf(rest)
-      noted.events.push(...events.slice(0, MOST_EVENTS - noted.events.length))
+  if (!pass.whole || earlier === undefined) return noLosses()
+  const rest = await earlier.rest()
+  const { now } = check.times()
+  tally.checked += countGone(rest, now)
+  tally.unaccounted += totalOf(rest)
+  tally.events.push(...rest.listed.slice(0, MOST_EVENTS - tally.events.length).map((loss) => eventOf(loss, now)))
+  for (const note of earlier.notes) addNote(tally, note)
+  return rest
+}
+
+function countGone({ listed, counted }: KeptLosses, now: number): number {
+  const isGone = (one: { readonly expires?: number }): boolean => hasExpired(one, now)
+  return totalOf({ listed: listed.filter(isGone), counted: counted.filter(isGone) })
+}
+
+/** Without `repair`, it only names the groups whose order one would change. */
+async function findAndRepair(run: Run): Promise<VerifyResult> {
+  const { check, pass, options } = run
+  const { repair, dryRun, perSecond = PER_SECOND.default, signal } = options
+  const [outcomes, order] = [createOutcomes(), createOrderWatch(check)]
+  const messages = new Map<Recipient, number>()
+  const signed = repair && !dryRun && signature({ ...repair, at: pass.began })
+  const send = signed && createRepair(check, { act: signed, perSecond, signal, report: outcomes.add })
+  const onLosses = async (losses: readonly Loss[]): Promise<void> => {
+    for (const loss of losses) {
+      const { handlers, isSent, isWhole } = deployedFor(check, loss)
+      if (isSent) order.noteLate(loss, handlers)
+      if (isSent) messages.set(loss.recipient, (messages.get(loss.recipient) ?? 0) + 1)
+      if (!send) outcomes.add(isWhole ? 'sent' : 'removed', loss)
     }
+    if (send) await send(losses)
   }
-  if (accept === undefined)
-    return {
-      ...findingsOf(tally),
-      ...given({
-        repaired: repair && repaired,
-        unrepaired: Object.keys(unrepaired).length > 0 ? unrepaired : undefined,
-      }),
-    }
-  const accepted = tally.accepted + noted.count
-  return { ...findingsOf({ ...tally, unaccounted: 0, events: [], overtaken: [], accepted }), noted }
+  const rest = await findLosses(run, { onLosses, onRows: order.noteRows })
+  const gone = countGone(rest, check.times().now)
+  outcomes.add('gone', { amount: gone })
+  outcomes.add('unknown', { amount: totalOf(rest) - gone })
+  if (gone > 0 && repair === undefined)
+    addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
+  const findings = { ...findingsOf(pass.tally), ...given({ overtaken: ifAny(await order.groups()) }) }
+  if (repair === undefined) return findings
+  if (!dryRun) return { ...findings, ...outcomes.counts() }
+  const warnings = await Promise.all(
+    Array.from(messages, async ([{ name, queueUrl }, more]) =>
+      warnBeforeRepair(name, await readQueueDepth(check.system.sqs, queueUrl), more),
+    ),
+  )
+  return {
+    ...findings,
+    planned: outcomes.counts(),
+    ...given({ warnings: ifAny(warnings.flatMap((one) => one ?? [])) }),
+  }
+}
+
+async function acceptAll(run: Run, who: Signed): Promise<VerifyResult> {
+  const { check, pass, earlier } = run
+  const sign = () => signature({ ...who, at: check.times().now })
+  const onLosses = (losses: readonly Loss[]): Promise<void> =>
+    eachAtOnce(
+      losses.filter(({ isExcused }) => !isExcused),
+      READS_AT_ONCE,
+      (loss) => acceptLoss(loss, sign()),
+    )
+  await findLosses(run, { onLosses })
+  if (pass.whole) await earlier?.accept(sign())
+  const { unaccounted: count, events, accepted } = pass.tally
+  const findings = findingsOf({ ...pass.tally, unaccounted: 0, events: [], accepted: accepted + count })
+  return { ...findings, noted: { count, events } }
 }
 
 /** Throws `INVALID_SETTING` for wrong options, before the first request. */
 export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions): void {
   checkOptions('verify', options, OPTIONS)
-  const { except = [], repair, accept } = options
+  const { except = [], repair, accept, dryRun = false } = options
+  if (dryRun !== false && (dryRun !== true || repair === undefined))
+    throw invalidSetting('dryRun', 'must be true or false, and needs `repair`. Without `accept`, nothing is accepted')
   inRange('afterSeconds', options.afterSeconds, AFTER_SECONDS)
   inRange('perSecond', options.perSecond, PER_SECOND)
   const names = consumers.map(({ name }) => name)

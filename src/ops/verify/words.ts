@@ -1,8 +1,10 @@
+import { commandLine } from '../command-line.ts'
+import type { Notice } from '../notice.ts'
+import { COUNT_NAMES } from '../state-names.ts'
 import type { UnknownReason } from '../wiring/recipients.ts'
-import { count, shellWord } from '../words.ts'
-import type { Findings, OvertakenGroup } from './findings.ts'
-import type { UnrepairedReason } from './repair.ts'
-import type { VerifyResult } from './verify.ts'
+import { count, duration, groupText, shellWord, time } from '../words.ts'
+import type { Findings, OvertakenGroup, UnaccountedEvent } from './findings.ts'
+import type { RepairCounts, UnrepairedReason } from './repair.ts'
 
 /* How the command and the console say a result of `verify`. This file also runs in the browser. */
 
@@ -18,36 +20,110 @@ const UNKNOWN = {
 } satisfies Record<UnknownReason, string>
 
 const UNREPAIRED = {
-  removed: 'the deployment no longer has the handler. Deploy it again, or accept the loss with --accept',
-  gone: 'the outbox table no longer has the event. Accept the loss with --accept',
+  removed: 'the deployment no longer has the handler for the type. Deploy it again, or accept the loss',
+  gone: 'the outbox table no longer has the event. Restore its effect from your own data, then accept the loss',
   refused: 'the queue did not accept the event, or an earlier one of its group',
+  unknown: 'the verifier has stored the loss, but its row or its consumer can no longer be followed',
+  stopped: 'the repair was stopped. Run it again',
 } satisfies Record<UnrepairedReason, string>
+
+const number = (amount: number): string => amount.toLocaleString('en')
 
 export function deliveries(amount: number): string {
   return count(amount, 'delivery', 'deliveries')
 }
 
-export function unknownTexts({ unknownBecause = {} }: Findings): readonly string[] {
-  return Object.entries(unknownBecause).map(
-    ([why, amount]) => `Cannot be followed: ${amount.toLocaleString('en')} (they ${UNKNOWN[why as UnknownReason]}).`,
-  )
+/** How many of the deliveries in `checked` were looked up in a ledger. */
+export function lookedUp({ checked, young = 0, unknownBecause = {} }: Findings): number {
+  const { except = 0, denied = 0, decoded = 0, 'too-old': tooOld = 0 } = unknownBecause
+  return checked - young - except - denied - decoded - tooOld
 }
 
-export function skippedTexts({ skipped }: Findings): readonly string[] {
-  return Object.entries(skipped).map(
-    ([handler, events]) =>
-      `${handler} did not get ${count(events, 'event')} that a version without it took. To send such events, use \`replay --missing --handler ${handler}\` with their --source.`,
-  )
+/** The deliveries that were looked up, and wait for a known reason. */
+export function excused({ waiting, young = 0 }: Findings): number {
+  return waiting - young
 }
 
-export function unrepairedTexts({ unrepaired = {} }: VerifyResult): readonly string[] {
-  return Object.entries(unrepaired).map(
-    ([why, amount]) => `${amount} not sent: ${UNREPAIRED[why as UnrepairedReason]}.`,
-  )
+export function headline(findings: Findings): string {
+  return `Looked up ${number(lookedUp(findings))} of ${deliveries(findings.checked)}: ${number(findings.unaccounted)} unaccounted.`
 }
 
-/** The replay that restores the newest state of a group after a repair, without `dynamodb-outbox` in front. */
-export function restoreCommand({ consumer, source, group, handlers }: OvertakenGroup): string {
-  const into = handlers.every((name) => name.startsWith(`${consumer}/`)) ? '' : ` --into ${shellWord(consumer)}`
-  return `replay --source ${shellWord(source)} --group ${shellWord(group)} --handler ${handlers.join(' ')}${into} --again --yes`
+/** One sentence for each other count that is not 0. */
+export function countTexts(findings: Findings, afterSeconds: number): readonly string[] {
+  const { young = 0, accepted = 0, unknownBecause = {}, skipped } = findings
+  return [
+    young > 0 && `Not looked up: ${number(young)} (sent in the last ${duration(afterSeconds * 1000)}).`,
+    excused(findings) > 0 &&
+      `Probably ${COUNT_NAMES.excused}: ${number(excused(findings))} (retrying, waiting, paused, or behind such an event).`,
+    accepted > 0 && `Accepted: ${number(accepted)}.`,
+    ...Object.entries(unknownBecause).map(
+      ([why, amount]) => `Cannot be followed: ${number(amount)} (they ${UNKNOWN[why as UnknownReason]}).`,
+    ),
+    ...Object.entries(skipped).map(
+      ([handler, events]) =>
+        `${handler} did not get ${count(events, 'event')} that a version without it took. If it needs them, see "Events that verify cannot follow" in docs/operate/lost-events.md.`,
+    ),
+  ].filter((text) => text !== false)
+}
+
+export const LOST_TEXT =
+  'The verifier has found that this event was lost, and its outbox row has expired since. Its key, group and data are gone: look for it in your own data, by its type and the time at which it was sent.'
+
+/** What is left of an event whose outbox row has expired, such as `order.placed of shop, sent 2026-11-30 20:15:00Z`. */
+export function expiredText({ source, type, sentAt }: NonNullable<UnaccountedEvent['expired']>): string {
+  const what = `${type ?? 'an event'}${source === undefined ? '' : ` of ${source}`}`
+  return sentAt === undefined ? what : `${what}, sent ${time(sentAt)}`
+}
+
+/** What a repair has done, or would do. */
+export function repairTexts(
+  { repaired, resent, unrepaired, notResent }: RepairCounts,
+  isDone: boolean,
+): readonly string[] {
+  const sent = isDone ? 'sent' : 'would be sent'
+  const reasons = (all: RepairCounts['unrepaired'] = {}, which = ''): readonly string[] =>
+    Object.entries(all).map(
+      ([why, amount]) =>
+        `${number(amount)}${which} ${isDone ? 'not sent' : 'would not be sent'}: ${UNREPAIRED[why as UnrepairedReason]}.`,
+    )
+  const alsoSent = `${number(resent ?? 0)} more ${sent} that may still be ${COUNT_NAMES.excused}. No handler runs an event twice for that.`
+  return [
+    `${deliveries(repaired)} ${sent} again.`,
+    ...(resent === undefined ? [] : [alsoSent]),
+    ...reasons(unrepaired),
+    ...reasons(notResent, ` ${COUNT_NAMES.excused}`),
+  ]
+}
+
+export function orderWarning(groups: number): string {
+  return `In ${count(groups, 'group')}, a repaired event can run after later ones. It can then overwrite a newer state, or set a timer that a later event has canceled. Check these groups when the handlers have run.`
+}
+
+export const REPLAY_WARNING =
+  'A replay runs finished events again. It suits only handlers that keep the latest state: one that adds, charges or sends would do so twice. Each command below is a dry run.'
+
+/** What to know about one group, with the dry run of its replay. */
+export function groupNotice(overtaken: OvertakenGroup): Notice<'overtaken'> {
+  const { consumer, source, group, handlers, late = handlers, from, blockedBy } = overtaken
+  const others = handlers.filter((name) => !late.includes(name))
+  const text = [
+    `In ${groupText(overtaken)}, ${late.join(', ') || consumer} can get an event late.`,
+    others.length > 0 && `It may overwrite what ${others.join(', ')} wrote.`,
+    blockedBy && blockerText(blockedBy),
+  ]
+  const into = late.every((name) => name.startsWith(`${consumer}/`)) ? undefined : consumer
+  const flags = { source, group, handler: late, into, from: from && new Date(from).toISOString(), again: true }
+  const command = late.length > 0 && { command: commandLine('replay', [], flags) }
+  return { kind: 'overtaken', text: text.filter(Boolean).join(' '), ...command }
+}
+
+function blockerText({ id, handler, state }: NonNullable<OvertakenGroup['blockedBy']>): string {
+  return state === 'dead'
+    ? `It is parked last behind the dead letter ${shellWord(id)} of ${handler}.`
+    : `It queues behind ${shellWord(id)}, which is ${state} in ${handler}. If that event waits for the repaired one, neither runs: see "A redrive waits behind a later event" in the runbook.`
+}
+
+/** The groups that are blocked come first, because they do not go on by themselves. */
+export function worstFirst(groups: readonly OvertakenGroup[]): readonly OvertakenGroup[] {
+  return groups.toSorted((a, b) => Number(b.blockedBy !== undefined) - Number(a.blockedBy !== undefined))
 }

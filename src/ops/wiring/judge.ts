@@ -1,5 +1,7 @@
 import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
+import type { PauseEnd } from '../../ledger/dynamo-pauses.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { timeOutside } from '../../ledger/pause-spans.ts'
 import { isActive, isDone, nextTry, stateOf } from '../../ledger/state.ts'
 import { covers } from '../system.ts'
 
@@ -24,10 +26,23 @@ export type Versions = {
   readonly current: Manifest | undefined
   /** The names under which it writes ledger rows. */
   readonly names: readonly string[]
-  readonly pauseEnds: readonly { readonly name: string; readonly end: number }[]
+  readonly pauseEnds: readonly PauseEnd[]
 }
 
 export type Times = { readonly now: number; readonly afterMs: number }
+
+/** What is known about the message of an event, beside its rows. */
+export type Standing = {
+  /** When it was sent, or when the event before it in its FIFO group last ran, in ms since 1970. */
+  readonly since?: number
+  /** An earlier event of its FIFO group waits in the queue. */
+  readonly isBehind?: boolean
+  /** A later event of its FIFO group was handled, so the message is gone. */
+  readonly isPassed?: boolean
+}
+
+/** How long an event may take by default, in ms. */
+export const OVERDUE_MS = 21_600_000
 
 /** An event as it was sent. Times are in ms since 1970. */
 export type SentEvent = {
@@ -54,12 +69,11 @@ export type Verdict = {
 /** An operator needs time to repair an event, and after that its row is gone. */
 const LAST_CALL_MS = 2 * 86_400_000
 
-/** `isBehind`: an earlier event of its FIFO group waits in the queue. */
 export function judgeDelivery(
   event: SentEvent,
   traces: readonly Trace[],
   versions: Versions,
-  times: Times & { readonly isBehind?: boolean },
+  times: Times & Standing,
 ): Verdict {
   if (traces.length === 0) {
     const ran = seenSince(versions, event.first)
@@ -75,14 +89,14 @@ export function judgeDelivery(
     versions.current === undefined || [...stored].some((one) => !took.some(({ version }) => version === one))
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
+  const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
   // A paused handler writes no row. So it may keep the message in the queue even if it does not owe the event.
-  const blocks = takers(versions.manifests, event.type).some(
-    (name) => !traces.some((trace) => trace.name === name) && waitsForPause(name, versions, times),
-  )
+  const rowless = takers(versions.manifests, event.type).filter((name) => !traces.some((one) => one.name === name))
+  const blocks = !times.isPassed && waitsForPause(rowless, open, versions, standing)
   if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
 
   const verdict = {
-    ...judgeOpen(open, versions, times),
+    ...judgeOpen(open, versions, standing),
     ...(blocks && { status: 'waiting' as const, blocks }),
     ...more,
   }
@@ -92,16 +106,11 @@ export function judgeDelivery(
 }
 
 /** For handlers that have not finished an event. They share one message, so if one of them waits, all do. */
-export function judgeOpen(
-  open: readonly Trace[],
-  versions: Versions,
-  times: Times & { readonly isBehind?: boolean },
-): Verdict {
+export function judgeOpen(open: readonly Trace[], versions: Versions, times: Times & Standing): Verdict {
   const handlers = open.map(({ name }) => name).sort()
+  if (times.isPassed) return { status: 'unaccounted', handlers, blocks: false }
   const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
-  const isPaused = (handlers.length === 0 ? versions.names : handlers).some((name) =>
-    waitsForPause(name, versions, times),
-  )
+  const isPaused = waitsForPause(handlers.length === 0 ? versions.names : handlers, open, versions, times)
   // A redrive goes to the end of the queue, so it keeps nothing waiting before it has run.
   const blocks = isPaused || onTime.some(({ row }) => isActive(row))
   return { status: blocks || onTime.length > 0 || times.isBehind ? 'waiting' : 'unaccounted', handlers, blocks }
@@ -136,12 +145,30 @@ export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince 
   }
 }
 
-/** After a pause, the consumer gets as long for its backlog as for a new event. */
-export function waitsForPause(name: string, versions: Versions, { now, afterMs }: Times): boolean {
-  if (!versions.pauseEnds.some((pause) => covers(pause.name, name) && now < pause.end + afterMs)) return false
+/** When one of these rows last changed, in ms since 1970. 0 if there is none. */
+export function lastChange(traces: readonly Trace[]): number {
+  return Math.max(0, ...traces.map(({ row }) => row?.changed ?? 0))
+}
+
+/**
+ * Whether a pause of one of these handlers explains why `open` have not run. After it, the consumer gets time for its
+ * backlog. But a pause only stops an event's clock. If it set the clock back, short pauses would hide a loss for days.
+ */
+function waitsForPause(
+  names: readonly string[],
+  open: readonly Trace[],
+  versions: Versions,
+  { now, afterMs, since = 0 }: Times & Standing,
+): boolean {
+  if (versions.pauseEnds.length === 0) return false
   // The pause of a handler that was removed keeps no message in the queue.
   const running = [...seenSince(versions, now - afterMs), ...currentOf(versions)]
-  return running.length === 0 || !/\/[^-]/.test(name) || takers(running).includes(name)
+  const live = names.filter((name) => running.length === 0 || !/\/[^-]/.test(name) || takers(running).includes(name))
+  const pauses = versions.pauseEnds.filter((pause) => live.some((name) => covers(pause.name, name)))
+  if (!pauses.some(({ end }) => now < end + afterMs)) return false
+  const due = Math.max(since, ...open.map((trace) => expectedAt(trace) ?? 0))
+  const spans = pauses.flatMap((pause) => pause.spans)
+  return timeOutside(spans, due, now) < Math.max(OVERDUE_MS, afterMs)
 }
 
 /** The current handlers that a version without them has passed by, although they had run before. */

@@ -49,7 +49,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     await examine(page, 'finished')
     await open(page, 'Verify')
     await checkAll(page, 'Every event is accounted for')
-    await shows(page, 'Checked 4 deliveries')
+    await shows(page, 'Looked up 4 of 4 deliveries')
     say('an order fails in shipping with file and line, and its chain finishes after the fix')
   } finally {
     await stop(dev)

@@ -50,6 +50,8 @@ it('the verifier finds a purged queue, and the loss stays in `status` until it i
     await runVerifier(drill.system, { until: drill.clock.now() + MINUTE, queueUrls: [drill.queue.url] })
     expect((await drill.type('status', 1)).words).toContain(`1 unaccounted event, such as ${id} in shop`)
   }
-  await (await drill.read('operate/runbook.md#unverified'))('verify --accept')
+  await (await drill.read('operate/runbook.md#unverified'))('verify --accept', 1)
+  expect((await drill.type(`show ${id}`)).words).toMatch(/state lost .*type order.placed sent /)
+  await drill.type('verify --accept --reason entered --yes')
   expect((await drill.type('status')).words).toContain('0 unaccounted')
 })

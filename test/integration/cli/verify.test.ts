@@ -29,9 +29,10 @@ async function open() {
 it('names a loss, repairs it only with --yes, and then exits with 0', async () => {
   const { type, id, run, runs, where } = await open()
   const young = await runCommand(['verify', ...where])
-  expect(young).toMatchObject({ code: 0, out: expect.stringContaining('Still on the way: 2 (sent in the last 6 h') })
-  expect(young.out).not.toContain('Every event')
-  expect(young.out.replace(/\s+/g, ' ')).toMatch(/last 6 h.* were not looked up\. .* --after-seconds 0/)
+  expect(young).toMatchObject({ code: 0, out: expect.stringMatching(/^Looked up 0 of 2 deliveries: 0 unaccounted.\n/) })
+  expect(young.out).toContain('Not looked up: 2 (sent in the last 6 h)')
+  expect(young.out).not.toMatch(/Every event|on the way/)
+  expect(young.out).toContain('  dynamodb-outbox verify --after-seconds 0 --outbox-table')
   const found = await type()
   expect(found).toMatchObject({ code: 1, words: expect.stringContaining(`${id} shop shop/pay`) })
   expect(found.words).toContain('a long backlog looks the same')
@@ -39,7 +40,13 @@ it('names a loss, repairs it only with --yes, and then exits with 0', async () =
 
   const plan = await type('--repair')
   expect(plan.words).toContain('1 delivery would be sent again. Add --yes')
-  expect(plan.out).toContain("replay --source shop --group 'customer 7' --handler shop/pay")
+  expect(plan.words).toMatch(
+    /overwrite a newer state, or set a timer .* suits only handlers that keep the latest state/,
+  )
+  expect(plan.out).toMatch(
+    /replay --source shop --group 'customer 7' --handler shop\/pay --from \S+ --again --outbox-table/,
+  )
+  expect(plan.out).not.toMatch(/dynamodb-outbox .*--yes/)
   expect(plan.words).toMatch(/System: .* Region: eu-central-1. shop\/pay: 1 unaccounted/)
   await run()
   expect(runs).toEqual(['pay 2'])
@@ -56,10 +63,39 @@ it('suggests next steps that check the same events', async () => {
   await world.write({ key: '1' })
   await world.relayPending()
   const same = 'verify --after-seconds 0 --except audit'
-  const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out.replace(/\s+/g, ' ')
+  const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out
+  const printed = (flags: string) => `\n  dynamodb-outbox ${same}${flags} --outbox-table ${world.system.outboxTable} `
   const found = await type(same)
-  expect(found).toContain(`dynamodb-outbox ${same} --repair --outbox-table`)
-  expect(await type(`${same} --repair --yes`)).toContain(`check again: dynamodb-outbox ${same} --outbox-table`)
+  expect(found).toContain(printed(' --repair'))
+  expect(found).toContain(printed(" --accept --reason 'not needed'"))
+  expect(await type(`${same} --repair --yes`)).toContain(printed(''))
+})
+
+it('repairs a purge during a pause, and exits with 0 as for any paused system', async () => {
+  const { handler, runs } = createRecorder()
+  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')] } })
+  const type = (line: string) => runCommand([...line.split(' '), ...world.where])
+  await world.write({ key: 'first' })
+  await world.run()
+  await type('pause shop --yes')
+  world.deploy()
+  await world.write({ key: 'purged' })
+  await world.run()
+  world.queue.purge()
+  await world.write({ key: 'queued' })
+  await world.run()
+  const check = 'verify --after-seconds 0'
+  expect((await type(check)).out).toContain('Probably on the way: 2')
+  expect(await type(check)).toMatchObject({ code: 0, out: expect.stringContaining(`${check} --repair `) })
+  expect(await type(`${check} --repair`)).toMatchObject({
+    code: 0,
+    out: expect.stringContaining('2 more would be sent'),
+  })
+  const { code, out } = await type(`${check} --repair --yes --json`)
+  expect([code, JSON.parse(out)]).toMatchObject([0, { ok: true, repaired: 0, resent: 2 }])
+  await type('resume shop --yes')
+  await world.run(3_600_000)
+  expect(runs.toSorted()).toEqual(['pay first', 'pay purged', 'pay queued'])
 })
 
 it('accepts a loss only with --reason and --yes', async () => {

@@ -110,6 +110,21 @@ it('dev repairs after a dry run, which sends nothing and names the overtaken gro
   expect(await check(0)).toMatchObject({ result: { ok: true } })
 })
 
+it('the overview names the losses of the last check, until a check finds none', async () => {
+  const world = await openWatched()
+  for (const key of ['1', '2', '3']) await world.lose({ key })
+  const { ask, check } = pageOf({ system: world.system, ...DEV })
+  await check(0)
+  expect((await ask('status')).body).toMatchObject({
+    concerns: [{ kind: 'unaccounted' }],
+    causes: [{ mood: 'bad', text: expect.stringContaining('3 deliveries unaccounted'), next: { screen: '/verify' } }],
+  })
+  await ask('repair', { afterSeconds: 0 })
+  await world.run()
+  await check(0)
+  expect((await ask('status')).body).toMatchObject({ concerns: [], causes: [] })
+})
+
 it('dev accepts only with a reason, and records the console as its author', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })

@@ -42,11 +42,41 @@ const STEPS = [
   [2, step('verify', {})],
 ] as const
 
+/** One version runs, and an operator does what the output says. */
+const ADVICE_STEPS = [
+  [
+    14,
+    step('write', {
+      type: one('a', 'a', 'b'),
+      group: one('g', 'g', 'h', undefined),
+      handler: one('ship', 'ship', 'mail', 'track'),
+      trouble: one(undefined, undefined, undefined, 'dies', 'waits', 'pauses'),
+    }),
+  ],
+  [4, step('run', {})],
+  [3, step('receive', {})],
+  [2, step('purge', {})],
+  [2, step('pause', { name: one('c', 'c/ship', 'c/mail', 'c/track') })],
+  [1, step('resume', {})],
+  [1, step('fix', {})],
+  [2, step('redrive', {})],
+  [3, step('wait', {})],
+  [1, step('advice', { line: one('verify', 'verify --after-seconds 0 --repair --yes', 'verify --repair --yes') })],
+] as const
+
 type ValueOf<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never
 export type Step = ValueOf<(typeof STEPS)[number][1]>
 export type Plan = { readonly first: number; readonly steps: readonly Step[] }
 
 const steps = fc.oneof(...STEPS.map(([weight, arbitrary]) => ({ weight, arbitrary: arbitrary as fc.Arbitrary<Step> })))
+export type AdviceStep = ValueOf<(typeof ADVICE_STEPS)[number][1]>
+export const advicePlans: fc.Arbitrary<readonly AdviceStep[]> = fc.array(
+  fc.oneof(
+    ...ADVICE_STEPS.map(([weight, arbitrary]) => ({ weight, arbitrary: arbitrary as fc.Arbitrary<AdviceStep> })),
+  ),
+  { minLength: 4, maxLength: 24, size: 'max' },
+)
+
 export const plans: fc.Arbitrary<Plan> = fc.record({
   first: version,
   steps: fc.array(steps, { minLength: 4, maxLength: 30, size: 'max' }),

@@ -82,12 +82,12 @@ async function take(world: World, step: Step): Promise<unknown> {
   }
 }
 
-async function run(world: World): Promise<void> {
+export async function run(world: World): Promise<void> {
   for (let turns = 0; await world.deliver(); turns += 1) expect(turns, 'deliveries without a wait').toBeLessThan(1000)
 }
 
 /** The consumer gets each message within three and a half hours of its time. */
-async function runFor(world: World, hours: number): Promise<void> {
+export async function runFor(world: World, hours: number): Promise<void> {
   await run(world)
   for (let passed = 0; passed < hours; passed += 3.5) {
     world.skip(3.5 * HOUR)
@@ -95,7 +95,7 @@ async function runFor(world: World, hours: number): Promise<void> {
   }
 }
 
-async function settle(world: World): Promise<void> {
+export async function settle(world: World): Promise<void> {
   const isEmpty = (): boolean => world.queue.depth().visible + world.queue.depth().invisible === 0
   for (let hours = 0; !isEmpty(); hours += 3.5) {
     expect(hours, 'hours until the queue is empty').toBeLessThan(48)

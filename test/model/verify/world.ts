@@ -20,16 +20,21 @@ import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { fastClient } from '../../support/fast-client.ts'
 import { sqsRecord } from '../stage/sqs-record.ts'
 import { silent } from '../stage/stage.ts'
-import { type Step, VERSIONS } from './plan.ts'
+import { type AdviceStep, VERSIONS } from './plan.ts'
 
 export const HOUR = 3_600_000
 const context = { getRemainingTimeInMillis: () => 600_000 }
+
+type Written = Omit<Extract<AdviceStep, { do: 'write' }>, 'do' | 'handler'> & { readonly handler: string }
 
 /** What the model itself has seen of one event that was routed to the consumer. It never reads the ledger. */
 export type Entry = {
   readonly id: string
   readonly type: string
-  readonly troubles: Map<string, 'dies' | 'waits'>
+  readonly group: string | undefined
+  readonly troubles: Map<string, NonNullable<Written['trouble']>>
+  /** The handlers in which it has become a dead letter. */
+  readonly died: Set<string>
   /** The versions that have received one of its messages. */
   readonly versions: Set<number>
   /** The handlers that a message was for, whether they ran or not. */
@@ -86,14 +91,21 @@ export function openWorld(first: number) {
 
   /** While a message that names no handlers is delivered: the handlers that its version has for it. */
   let takers: readonly string[] = []
+  /** Each run that has ended well, in order. */
+  const finished: { readonly name: string; readonly entry: Entry }[] = []
   const handle = (name: string) => (event: Event) => {
     const entry = entryOf(event.id)
     const trouble = entry.troubles.get(name)
     // `ship` may run an event that another version has parked.
     if (name !== 'ship' && !entry.outcomes.has(name)) for (const taker of takers) entry.owed.add(taker)
     entry.runs.push(name)
-    entry.outcomes.set(name, trouble ?? 'finished')
-    if (trouble !== undefined) throw trouble === 'dies' ? permanentError('no') : retryLater({ seconds: 4 * 3600 })
+    entry.outcomes.set(name, trouble === 'pauses' ? 'waits' : (trouble ?? 'finished'))
+    if (trouble === 'dies') entry.died.add(name)
+    if (trouble === 'dies') throw permanentError('no')
+    if (trouble === 'waits') throw retryLater({ seconds: 4 * 3600 })
+    // The pause ends just before the next turn of the consumer, which has one every three and a half hours.
+    if (trouble === 'pauses') throw retryLater({ seconds: 3.5 * 3600 - 120, all: true })
+    finished.push({ name, entry })
   }
   const start = (version: number) => ({
     version,
@@ -150,6 +162,8 @@ export function openWorld(first: number) {
     system,
     queue,
     record,
+    finished,
+    now: clock.now,
     entryOf,
     deliver,
     purge,
@@ -162,12 +176,22 @@ export function openWorld(first: number) {
     route: (types: readonly string[]): void => {
       routed = types
     },
-    write: async ({ type, group, handler, trouble }: Extract<Step, { do: 'write' }>): Promise<void> => {
+    write: async ({ type, group, handler, trouble }: Written): Promise<void> => {
       const { events } = await outbox.transact({ events: [{ source: 'shop', type, group, data: null }] })
       const id = events[0]?.id ?? ''
       const troubles = new Map(trouble === undefined ? [] : [[handler, trouble]])
       const sets = { versions: new Set<number>(), asked: new Set<string>(), owed: new Set<string>() }
-      const entry: Entry = { id, type, troubles, ...sets, outcomes: new Map(), runs: [], wasPurged: false }
+      const entry: Entry = {
+        id,
+        type,
+        group,
+        troubles,
+        died: new Set(),
+        ...sets,
+        outcomes: new Map(),
+        runs: [],
+        wasPurged: false,
+      }
       ;(routed.includes(type) ? record : unrouted).set(id, entry)
       const to = createSqsPublisher({ client: sqs.client, queueUrl: sqs.queueUrl })
       const routes = [{ type: routed, to }, { to: [] }]

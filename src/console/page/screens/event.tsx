@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useLocation, useRoute } from 'preact-iso/router'
 import { nameInOutbox } from '../../../ops/state-names.ts'
+import { LOST_TEXT } from '../../../ops/verify/words.ts'
 import { count } from '../../../ops/words.ts'
 import type { EventDetails } from '../../views/api.ts'
 import { Act, Command, EventLink, eventAddress, Failure, groupAddress, State, Unchecked, useAbout } from '../parts.tsx'
@@ -43,6 +44,7 @@ function EventOf() {
                 In {handler}, it waits behind <EventLink id={id} />.
               </p>
             ))}
+            {event.lost && <p class="failure">{LOST_TEXT}</p>}
             {event.notes.map((note) => (
               <p key={note}>{note}.</p>
             ))}

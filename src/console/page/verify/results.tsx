@@ -1,9 +1,7 @@
-import { COUNT_NAMES } from '../../../ops/state-names.ts'
 import type { Verified } from '../../../ops/status/verified.ts'
 import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
-import { deliveries, skippedTexts, unknownTexts, unrepairedTexts } from '../../../ops/verify/words.ts'
-import { duration } from '../../../ops/words.ts'
+import { countTexts, deliveries, excused, expiredText, headline, repairTexts } from '../../../ops/verify/words.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
 import { eventAddress, Failure, Table, Time, Unchecked } from '../parts.tsx'
 import { Overtaken, Settle } from './settle.tsx'
@@ -12,11 +10,11 @@ const MOST_LISTED = 10
 
 export function RunResult({ run, again }: { readonly run: VerifyRun; readonly again: () => Promise<void> }) {
   const { result, error, ended, afterSeconds } = run
-  const [mood, headline] = result === undefined ? ['bad', 'The check has failed'] : judge(result)
+  const [mood, verdict] = result === undefined ? ['bad', 'The check has failed'] : judge(result)
   return (
     <section class={`verdict ${mood}`}>
       <div class="line">
-        <h2 aria-live="polite">{headline}</h2>
+        <h2 aria-live="polite">{verdict}</h2>
         <small>
           checked <Time at={ended} />
         </small>
@@ -25,14 +23,12 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
       {result && <Counts result={result} afterSeconds={afterSeconds} />}
       {result?.repaired !== undefined && (
         <>
-          <p>
-            <b>{deliveries(result.repaired)} sent again.</b> Check again when the handlers have run.
-          </p>
-          {unrepairedTexts(result).map((text) => (
-            <p key={text} class="failure">
-              {text}
+          {repairTexts({ ...result, repaired: result.repaired }, true).map((text) => (
+            <p key={text}>
+              <b>{text}</b>
             </p>
           ))}
+          <p>Check again when the handlers have run.</p>
           <Overtaken groups={result.overtaken} />
         </>
       )}
@@ -42,7 +38,9 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
         </p>
       )}
       {result && <Losses {...result} />}
-      {result && result.unaccounted > 0 && <Settle afterSeconds={afterSeconds} again={again} />}
+      {result && result.unaccounted + excused(result) > 0 && (
+        <Settle afterSeconds={afterSeconds} again={again} isOnlyExcused={result.unaccounted === 0} />
+      )}
     </section>
   )
 }
@@ -56,20 +54,17 @@ function judge({ ok, unaccounted, waiting, unknown }: VerifyResult): readonly [m
 }
 
 function Counts({ result, afterSeconds }: { readonly result: VerifyResult; readonly afterSeconds: number }) {
-  const { checked, waiting, accepted = 0, notes = [], unchecked } = result
-  const young = afterSeconds === 0 ? '' : `sent in the last ${duration(afterSeconds * 1000)}, `
+  const { notes = [], unchecked } = result
   const lines = [
-    `Checked ${deliveries(checked)}. A delivery is one event for one consumer.`,
-    waiting > 0 &&
-      `Still ${COUNT_NAMES.excused}: ${waiting.toLocaleString('en')} (${young}retrying, waiting, paused, or behind such an event).`,
-    accepted > 0 && `Accepted: ${accepted.toLocaleString('en')}.`,
-    ...unknownTexts(result),
-    ...skippedTexts(result),
+    `${headline(result)} A delivery is one event for one consumer.`,
+    ...countTexts(result, afterSeconds),
     ...notes,
   ]
   return (
     <>
-      {lines.map((line) => line && <p key={line}>{line}</p>)}
+      {lines.map((line) => (
+        <p key={line}>{line}</p>
+      ))}
       <Unchecked parts={unchecked} />
     </>
   )
@@ -77,7 +72,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
 
 /** What the verifier has stored. It has no counts but these. */
 export function StoredResult({ verified }: { readonly verified: Verified }) {
-  const { at, checked, unaccounted, unknown, unchecked, isLate } = verified
+  const { at, checked, lookedUp, unaccounted, unknown, unchecked, isLate } = verified
   const isWhole = at !== undefined && !isLate && unchecked.length === 0
   const found = at === undefined ? 'no pass has ended yet' : 'no loss was found'
   return (
@@ -96,7 +91,12 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
           VerifierLate in the runbook.
         </p>
       )}
-      {at !== undefined && <p>Checked {deliveries(checked)}. A loss stays here until it is handled or accepted.</p>}
+      {at !== undefined && (
+        <p>
+          {lookedUp === undefined ? 'Counted' : `Looked up ${lookedUp.toLocaleString('en')} of`} {deliveries(checked)}.
+          A loss stays here until it is handled or accepted.
+        </p>
+      )}
       {unknown > 0 && <p>Cannot be followed: {unknown.toLocaleString('en')}. Check now to see why.</p>}
       <Unchecked parts={unchecked} />
       <Losses {...verified} />
@@ -136,6 +136,9 @@ function LossTable({ events }: { readonly events: readonly UnaccountedEvent[] })
         Event: ({ id }) => <a href={eventAddress(id)}>{id}</a>,
         Consumer: ({ consumer }) => consumer,
         'Owed by': ({ handlers }) => handlers.join(', ') || 'no known handler',
+        ...(events.some(({ expired }) => expired) && {
+          'Row has expired': ({ expired }: UnaccountedEvent) => expired && expiredText(expired),
+        }),
       }}
     />
   )

@@ -1,7 +1,15 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
+import { commandLine } from '../../../ops/command-line.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
-import { deliveries, restoreCommand } from '../../../ops/verify/words.ts'
+import {
+  deliveries,
+  groupNotice,
+  orderWarning,
+  REPLAY_WARNING,
+  repairTexts,
+  worstFirst,
+} from '../../../ops/verify/words.ts'
 import { Act, Command, useAbout } from '../parts.tsx'
 import { act } from '../server.ts'
 
@@ -12,25 +20,33 @@ type SettleProps = {
   /** That of the check which has found the events. Default: that of `verify`. */
   readonly afterSeconds?: number
   readonly again?: () => Promise<void>
+  /** Nothing is unaccounted, but events wait that a purge may have deleted. */
+  readonly isOnlyExcused?: boolean
 }
 
 /** Repairs or accepts unaccounted events after a dry run. For a deployed system, it shows the commands instead. */
-export function Settle({ afterSeconds, again }: SettleProps) {
+export function Settle({ afterSeconds, again, isOnlyExcused }: SettleProps) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)
-  const age = afterSeconds === undefined ? [] : ['--after-seconds', String(afterSeconds)]
+  const age = { 'after-seconds': afterSeconds }
+  const why = isOnlyExcused && <p>If a queue was purged, those on the way may be lost too.</p>
   if (!isDev)
     return (
       <div class="buttons">
+        {why}
         <p>To send them again, start with this dry run. Add --yes to do it.</p>
-        <Command args={['verify', '--repair', ...age]} />
-        <p>To stop reporting them, put in your reason:</p>
-        <Command args={['verify', '--accept', '--reason', '', ...age]} />
+        <Command args={commandLine('verify', [], { repair: true, ...age })} />
+        {!isOnlyExcused && (
+          <>
+            <p>Or give them up, so that no repair sends them. This is a dry run too:</p>
+            <Command args={commandLine('verify', [], { accept: true, reason: 'not needed', ...age })} />
+          </>
+        )}
       </div>
     )
   const dryRun = async (action: Action): Promise<void> => {
     const found = await act<VerifyResult>(action, { afterSeconds, dryRun: true })
-    if (found.unaccounted > 0) plan.value = { action, found }
+    if (found.unaccounted > 0 || found.planned?.resent) plan.value = { action, found }
     else await again?.()
   }
   const close = async (): Promise<void> => {
@@ -39,7 +55,9 @@ export function Settle({ afterSeconds, again }: SettleProps) {
   }
   return (
     <div class="buttons">
-      <Act run={() => dryRun('repair')}>Repair …</Act> <Act run={() => dryRun('accept')}>Accept …</Act>
+      {why}
+      <Act run={() => dryRun('repair')}>Repair …</Act>{' '}
+      {!isOnlyExcused && <Act run={() => dryRun('accept')}>Accept …</Act>}
       {plan.value && <Confirm plan={plan.value} afterSeconds={afterSeconds} close={close} />}
     </div>
   )
@@ -62,7 +80,8 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
   }
   const owing = found.events.flatMap(({ consumer, handlers }) => (handlers.length === 0 ? [consumer] : handlers))
   const counts = Array.from(Map.groupBy(owing, String), ([name, { length }]) => `${length} in ${name}`)
-  const what = deliveries(found.unaccounted)
+  const { planned, warnings = [] } = found
+  const what = deliveries(planned ? planned.repaired + (planned.resent ?? 0) : found.unaccounted)
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={close}>
       <h2 id="question">{action === 'repair' ? `Send ${what} again?` : `Stop reporting ${what}?`}</h2>
@@ -70,8 +89,13 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
         {counts.join(', ')}
         {found.unaccounted > found.events.length && ', and more'}
       </p>
-      {action === 'repair' ? (
-        <Overtaken groups={found.overtaken} />
+      {planned ? (
+        <>
+          {[...repairTexts(planned, false), ...warnings].map((text) => (
+            <p key={text}>{text}</p>
+          ))}
+          <Overtaken groups={found.overtaken} />
+        </>
       ) : (
         <p>Nothing is sent. An event that is still in its queue runs as usual.</p>
       )}
@@ -88,18 +112,30 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
   )
 }
 
-/** The groups in which a repair changes the order, each with the command that restores its newest state. */
+const MOST_GROUPS = 5
+
+/** The groups in which a repair can change the order, each with the dry run of its replay. */
 export function Overtaken({ groups = [] }: { readonly groups: VerifyResult['overtaken'] }) {
   if (groups.length === 0) return null
+  const lines = worstFirst(groups)
+    .map(groupNotice)
+    .map(({ text, command }, n) => (
+      <div key={n}>
+        <p>{text}</p>
+        {command && <Command args={command} />}
+      </div>
+    ))
   return (
     <>
-      <p class="failure">
-        In these groups, later events run before the repaired ones. If a handler keeps only the latest state, restore it
-        after the repair:
-      </p>
-      {groups.map(restoreCommand).map((command) => (
-        <Command key={command} args={command} />
-      ))}
+      <p class="failure">{orderWarning(groups.length)}</p>
+      <p class="failure">{REPLAY_WARNING}</p>
+      {lines.slice(0, MOST_GROUPS)}
+      {lines.length > MOST_GROUPS && (
+        <details>
+          <summary>{(lines.length - MOST_GROUPS).toLocaleString('en')} more</summary>
+          {lines.slice(MOST_GROUPS)}
+        </details>
+      )}
     </>
   )
 }

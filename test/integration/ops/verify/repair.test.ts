@@ -49,11 +49,17 @@ describe('repair', () => {
     for (const group of ['in-order', 'overtaken']) await world.lose({ type: 'lent', group })
     await world.deliver({ type: 'returned', group: 'overtaken' })
     const overtaken = [
-      { consumer: 'shop', source: 'shop', group: 'overtaken', handlers: ['shop/lend', 'shop/take-back'] },
+      {
+        consumer: 'shop',
+        source: 'shop',
+        group: 'overtaken',
+        handlers: ['shop/lend', 'shop/take-back'],
+        late: ['shop/lend'],
+      },
     ]
-    expect((await world.check({ afterSeconds: 0 })).overtaken).toEqual(overtaken)
+    expect((await world.check({ afterSeconds: 0 })).overtaken).toMatchObject(overtaken)
     world.skip(LATER)
-    expect((await world.check()).overtaken).toEqual(overtaken)
+    expect((await world.check()).overtaken).toMatchObject(overtaken)
   })
 
   it('names a handler that shares another type with the owing one, and none that has seen the lost event', async () => {
@@ -68,8 +74,8 @@ describe('repair', () => {
     await redrive(world.system, ALL)
     world.queue.purge()
     world.skip(LATER)
-    expect((await world.check()).overtaken).toEqual([
-      { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'] },
+    expect((await world.check()).overtaken).toMatchObject([
+      { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'], late: ['shop/lend'] },
     ])
   })
 
@@ -225,8 +231,10 @@ describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) =
       if (round === 1) expect(await world.check({ accept: ANN })).toMatchObject({ noted: { count: 1 } })
       expect(await world.check()).toMatchObject({ unaccounted: round - 1 })
     }
-    expect((await world.check()).overtaken).toBeUndefined()
+    expect((await world.check()).overtaken).toMatchObject([{ group: 'g' }])
     await pause(world.system, { name: 'shop', ...ANN })
+    expect(await world.check({ repair: ANN })).toMatchObject({ repaired: 1 })
+    world.skip(LATER)
     expect(await world.check()).toMatchObject({ ok: true })
   })
 

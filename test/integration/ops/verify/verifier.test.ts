@@ -1,8 +1,9 @@
-import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { gunzipSync } from 'node:zlib'
+import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { describeStatus } from '../../../../src/cli/commands/status.ts'
 import { render } from '../../../../src/cli/report.ts'
-import { pause } from '../../../../src/ops/index.ts'
+import { pause, showEvent } from '../../../../src/ops/index.ts'
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { VERIFIER_PK } from '../../../../src/table/definition.ts'
 import { awsError } from '../../../support/faults.ts'
@@ -166,13 +167,21 @@ describe('a stored loss', () => {
 
   it('stays after its row has expired, until it is accepted', async () => {
     const world = await openWatched()
+    const sentAt = world.clock.now()
     const [id = ''] = await loseSome(world, 1)
     await world.invoke()
     expect(await world.check()).toMatchObject({ checked: 2, unaccounted: 1 })
     await world.expire(id)
     world.skip(8 * DAY)
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
-    const events = [{ id, consumer: 'shop', handlers: ['shop/pay'] }]
+    const expired = { source: 'shop', type: 'order.placed', sentAt: expect.closeTo(sentAt, -4.5) }
+    const events = [{ id, consumer: 'shop', handlers: ['shop/pay'], expired }]
+    const view = await showEvent(world.system, { id })
+    expect(view).toMatchObject({
+      event: { type: 'order.placed' },
+      owedBy: [{ name: 'shop/pay' }],
+      lost: { sentAt: expired.sentAt },
+    })
     const status = await world.status()
     expect(status).toMatchObject({ verified: { events }, concerns: [{ kind: 'unaccounted', command: 'verify' }] })
     expect(render(describeStatus({ ...status, notes: [] }, 'outbox'), { width: 200, systemFlags: '' })).toMatch(
@@ -190,6 +199,47 @@ describe('a stored loss', () => {
     expect(JSON.stringify(await world.scan(world.ledger.tableName))).toContain(ANN.reason)
     world.skip(DAY)
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  })
+
+  it('has no key, group or data', async () => {
+    const world = await openWatched()
+    await world.lose({ key: 'ann@example.com', group: 'ann@example.com', data: 'ann@example.com' })
+    await world.deliver({ group: 'ann@example.com' })
+    world.skip(LATER)
+    await world.invoke()
+    const [item] = (await world.scan(world.system.outboxTable)).filter(({ pk }) => pk?.S === VERIFIER_PK)
+    const stored = gunzipSync(item?.['state']?.B ?? '').toString()
+    expect([stored.includes('order.placed'), stored.includes('ann@')]).toEqual([true, false])
+  })
+
+  it.for([
+    ['a pause has just ended', {}],
+    ['it is younger than `afterSeconds`', { afterSeconds: 86_400 }],
+  ] as const)('is sent by a repair, also if %s', async ([, options]) => {
+    const world = await openWatched()
+    await loseSome(world, 1)
+    await world.invoke()
+    await pause(world.system, { name: 'shop/pay', by: 'ann', until: world.clock.now() + MINUTE })
+    world.skip(2 * MINUTE)
+    const repair = { ...options, repair: ANN }
+    expect(await world.check({ ...repair, dryRun: true })).toMatchObject({ unaccounted: 1, planned: { repaired: 1 } })
+    expect(world.queue.depth().visible).toBe(0)
+    expect(await world.check(repair)).toMatchObject({ unaccounted: 1, repaired: 1 })
+    await world.run(MINUTE)
+    expect(world.runs).toEqual(['pay first', 'pay lost-0'])
+  })
+
+  it('has a reason if a repair can no longer follow it', async () => {
+    const world = await openWatched()
+    await loseSome(world, 1)
+    await world.invoke()
+    world.deploy({ decodeFirst: true, decode: () => undefined })
+    await world.deliver({})
+    expect(await world.check({ repair: ANN })).toMatchObject({
+      unaccounted: 1,
+      repaired: 0,
+      unrepaired: { unknown: 1 },
+    })
   })
 
   it('ends with the next invocation after its repair was handled, and not while it only waits', async () => {
@@ -237,8 +287,7 @@ describe('losses beyond the first 1,000', { timeout: 60_000 }, () => {
       if (!ids.includes(pk)) return send()
       if (name === 'UpdateItem') return void table.resolved.add(pk)
       const note = { pk: { S: pk }, sk: { S: '! accepted shop.fifo' }, accepted: { M: { at: { N: '1' } } } }
-      const asksForNote = String(input['KeyConditionExpression']).includes(':accepted')
-      return { Items: asksForNote && table.resolved.has(pk) ? [note] : [] }
+      return { Items: table.resolved.has(pk) ? [note] : [] }
     })
     world.skip(LATER)
     const system = { ...world.system, dynamo: client }
@@ -246,9 +295,37 @@ describe('losses beyond the first 1,000', { timeout: 60_000 }, () => {
     return { ids, table, system }
   }
 
-  it('stay as a count after their rows have expired, until they are accepted', async () => {
+  const pagesIn = async (world: World) =>
+    (await world.scan(world.system.outboxTable)).filter(({ losses }) => losses !== undefined)
+
+  /** Without their page, the losses are only counted, as an older verifier has stored them. */
+  async function deletePages(world: World): Promise<void> {
+    const { dynamo, outboxTable: TableName } = world.system
+    for (const { pk, sk } of await pagesIn(world))
+      await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } as never }))
+  }
+
+  it('end or are named one by one, also after their rows have expired', async () => {
+    const world = await openWatched()
+    const { ids, table, system } = await loseMany(world)
+    table.copies = []
+    world.skip(8 * DAY)
+    expect(await world.invoke(system)).toMatchObject({ unaccounted: 1002 })
+    expect((await world.status()).verified).toMatchObject({ unaccounted: 1002, events: { length: 1000 } })
+    expect(await showEvent(world.system, { id: ids.at(-1) ?? '' })).toHaveProperty('lost')
+    table.resolved = new Set(ids.slice(0, -1))
+    expect(await world.invoke(system)).toMatchObject({ unaccounted: 1 })
+    expect((await world.status()).verified?.events).toMatchObject([{ id: ids.at(-1) }])
+    table.resolved = new Set(ids)
+    expect(await world.invoke(system)).toMatchObject({ unaccounted: 0 })
+    const expiries = (await pagesIn(world)).map(({ expires }) => Number(expires?.N) * 1000)
+    expect(expiries).toEqual([expect.closeTo(world.clock.now() + 60 * MINUTE, -5)])
+  })
+
+  it('without ids, stay as a count after their rows have expired, until they are accepted', async () => {
     const world = await openWatched()
     const { table, system } = await loseMany(world)
+    await deletePages(world)
     world.skip(DAY)
     expect(await world.invoke({ ...system, consumers: [] })).toMatchObject({ unaccounted: 1002 })
     world.skip(7 * DAY)
@@ -262,9 +339,10 @@ describe('losses beyond the first 1,000', { timeout: 60_000 }, () => {
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('stay if the pass loses its access before it comes to them', async () => {
+  it('without ids, stay if the pass loses its access before it comes to them', async () => {
     const world = await openWatched()
     const { ids, system } = await loseMany(world)
+    await deletePages(world)
     const dynamo = through(system.dynamo, ({ name, input }, send) =>
       name === 'Query' && ids.slice(-2).some((id) => JSON.stringify(input).includes(id))
         ? Promise.reject(awsError('AccessDeniedException'))
@@ -274,9 +352,10 @@ describe('losses beyond the first 1,000', { timeout: 60_000 }, () => {
     expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
   })
 
-  it('end on the same day if they are resolved', async () => {
+  it('without ids, end on the same day if they are resolved', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
+    await deletePages(world)
     table.resolved = new Set(ids.slice(0, -1))
     expect(await world.invoke(system)).toMatchObject({ unaccounted: 1 })
     expect((await world.status()).verified?.events).toMatchObject([{ id: ids.at(-1) }])

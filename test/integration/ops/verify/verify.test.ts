@@ -17,7 +17,7 @@ describe('what is owed', () => {
     await world.deliver({ key: 'handled' })
     const id = await world.lose({ key: 'lost' })
     await world.run()
-    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, waiting: 4 })
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, waiting: 4, young: 4 })
     world.skip(LATER)
     const before = await world.scan(world.ledger.tableName)
     const events = [lost(id, 'shop/mail', 'shop/pay')]

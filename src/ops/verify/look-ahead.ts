@@ -1,0 +1,62 @@
+import { isFifo } from '../../base/options.ts'
+import { formatSequence } from '../../event/event.ts'
+import type { RowImage } from '../../table/read-row.ts'
+import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
+import { readGroupItems } from '../store/dynamo-outbox-rows.ts'
+import { ifAllowed } from '../unchecked.ts'
+import type { Trace } from '../wiring/judge.ts'
+import type { Recipient } from '../wiring/recipients.ts'
+import type { Check } from './check.ts'
+import { type Delivery, type KeptEvent, keptEvent } from './deliveries.ts'
+import { glance, type Handled, lastHandled } from './look-up.ts'
+
+type Row = { readonly image: RowImage; readonly key: RowKey; readonly deliveries: readonly Delivery[] }
+
+/**
+ * Finds the last event that a consumer has handled in each of these partitions of the outbox table. `rows`: a page of the
+ * scan. `glanced`: those of its events that were read already.
+ */
+type LookAhead = (
+  recipient: Recipient,
+  partitions: ReadonlySet<string>,
+  rows: readonly Row[],
+  glanced: ReadonlyMap<KeptEvent, readonly Trace[]>,
+) => Promise<ReadonlyMap<string, Handled | undefined>>
+
+const ROWS_IN_READ = 500
+
+/** A group can go on behind the page. That rest is read once, however many pages it has. */
+export function createLookAhead({ system }: Check): LookAhead {
+  const rests = new Map<Recipient, { readonly pk: string; readonly last: Handled | undefined }>()
+
+  const readRest = async (recipient: Recipient, key: RowKey): Promise<Handled | undefined> => {
+    const names = rowNames(key)
+    if (names === undefined || !('group' in names)) return undefined
+    let last: Handled | undefined
+    for (let after: number | undefined = names.sequence; after !== undefined; ) {
+      const images = await readGroupItems(system, names, { from: formatSequence(after + 1), limit: ROWS_IN_READ })
+      last = lastHandled(await glance(recipient, eventsOf(images)), last)
+      after = images.length < ROWS_IN_READ ? undefined : Number(images.at(-1)?.['sk']?.S)
+    }
+    return last
+  }
+
+  return async (recipient, partitions, rows, glanced) => {
+    const own = rows.filter(({ key }) => partitions.has(key.pk) && isOrderedKey(key))
+    if (own.length === 0 || !isFifo(recipient.queueUrl)) return new Map()
+    const isYoung = (one: Delivery): boolean => one.recipient === recipient && one.status === 'young'
+    const young = eventsOf(own.filter(({ deliveries }) => deliveries.some(isYoung)).map(({ image }) => image))
+    const seen = Map.groupBy([...glanced, ...(await glance(recipient, young))], ([{ key }]) => key.pk)
+    const end = rows.at(-1)?.key
+    if (end !== undefined && partitions.has(end.pk) && rests.get(recipient)?.pk !== end.pk)
+      rests.set(recipient, { pk: end.pk, last: await ifAllowed(readRest(recipient, end), '', new Set()) })
+    const rest = rests.get(recipient)
+    return new Map(
+      Array.from(partitions, (pk) => [pk, lastHandled(seen.get(pk) ?? [], rest?.pk === pk ? rest.last : undefined)]),
+    )
+  }
+}
+
+function eventsOf(images: readonly RowImage[]): readonly KeptEvent[] {
+  return images.flatMap((image) => keptEvent(image) ?? [])
+}

@@ -1,0 +1,130 @@
+import { given, isFifo } from '../../base/options.ts'
+import type { OpenEntry } from '../../ledger/list-open.ts'
+import { groupHash } from '../../ledger/open-index.ts'
+import { placeInHold } from '../../ledger/state.ts'
+import { keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
+import { groupKey, rowNames } from '../../table/row.ts'
+import { readSent } from '../../table/sent.ts'
+import { openEntries } from '../store/open-lists.ts'
+import { currentOf, takers } from '../wiring/judge.ts'
+import type { Recipient } from '../wiring/recipients.ts'
+import type { Check, Loss } from './check.ts'
+import type { OvertakenGroup } from './findings.ts'
+
+/*
+ * Which groups a repair can reorder. It does not ask what became of the later events: one that looks lost too may be in the
+ * queue, and one that is parked runs first as well. Group names may be personal data, so the verifier stores none of this.
+ */
+
+export type OrderWatch = {
+  /** Gets each loss that a repair sends to these handlers, before the rows of its group. */
+  readonly noteLate: (loss: Loss, handlers: readonly string[]) => void
+  readonly noteRows: (images: readonly RowImage[]) => void
+  /** After the pass. If there are any, it reads the index `open` for what blocks them. */
+  readonly groups: () => Promise<readonly OvertakenGroup[]>
+}
+
+type Watched = Pick<OvertakenGroup, 'source' | 'group'> & {
+  readonly recipient: Recipient
+  /** The lowest sequence that is sent. */
+  first: number
+  readonly late: Set<string>
+  readonly lateTypes: Set<string>
+  /** Undefined until the scan has seen a later event. */
+  laterTypes?: Set<string>
+  /** The earliest time at which one of its rows from `first` on was written. The clocks of writers differ. */
+  from?: number
+  /** The scan has seen the row of `first`. Otherwise the rows of later events may be gone too. */
+  isKept?: boolean
+}
+
+export function createOrderWatch({ recipients }: Check): OrderWatch {
+  const watched = new Map<string, Watched[]>()
+
+  const noteLate: OrderWatch['noteLate'] = ({ recipient, names }, handlers) => {
+    const { source = '', type = '', group, sequence } = names ?? {}
+    if (group === undefined || sequence === undefined || !isFifo(recipient.queueUrl)) return
+    const pk = groupKey({ source, group })
+    const all = watched.get(pk) ?? []
+    const fresh = { source, group, recipient, first: sequence, late: new Set<string>(), lateTypes: new Set<string>() }
+    const one = all.find((other) => other.recipient === recipient) ?? fresh
+    if (one === fresh) watched.set(pk, [...all, one])
+    one.first = Math.min(one.first, sequence)
+    one.lateTypes.add(type)
+    const own = handlers.flatMap((name) => (name.endsWith('/-') ? takers(currentOf(recipient), type) : name))
+    for (const name of own) one.late.add(name)
+  }
+
+  /** Without `sent`, the row is still pending, or an older relay has sent it. */
+  const goesTo = (recipient: Recipient, image: RowImage): boolean =>
+    readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).includes(recipient)) ??
+    (recipient.current === undefined || takers([recipient.current], textOf(image['type'])).length > 0)
+
+  const noteRow = (one: Watched, image: RowImage, sequence: number): void => {
+    if (sequence < one.first) return
+    one.from = Math.min(one.from ?? Number.POSITIVE_INFINITY, numberOf(image['created']) ?? 0)
+    if (sequence === one.first) one.isKept = true
+    else if (goesTo(one.recipient, image))
+      one.laterTypes = (one.laterTypes ?? new Set()).add(textOf(image['type']) ?? '')
+  }
+
+  return {
+    noteLate,
+    noteRows: (images) => {
+      for (const image of images) {
+        const key = keyOf(image)
+        const names = key !== undefined && watched.has(key.pk) ? rowNames(key) : undefined
+        if (key === undefined || names === undefined || !('group' in names)) continue
+        for (const one of watched.get(key.pk) ?? []) noteRow(one, image, names.sequence)
+      }
+    },
+    groups: async () => {
+      const named = [...watched.values()].flat().filter(({ laterTypes, isKept }) => laterTypes !== undefined || !isKept)
+      const blockers = await findBlockers(named)
+      return named.map((one) => describe(one, blockers.get(one)))
+    },
+  }
+}
+
+function describe(one: Watched, blockedBy: OvertakenGroup['blockedBy']): OvertakenGroup {
+  const { recipient, source, group, late, lateTypes, laterTypes = [], from, isKept } = one
+  const takersOf = (type: string): readonly string[] => takers(currentOf(recipient), type)
+  const others = [...laterTypes]
+    .flatMap(takersOf)
+    .filter((name) => ![...lateTypes].every((type) => takersOf(type).includes(name)))
+  return {
+    consumer: recipient.name,
+    source,
+    group,
+    handlers: [...new Set([...late, ...others])].sort(),
+    late: [...late].sort(),
+    ...given({ from: (isKept && from) || undefined, blockedBy }),
+  }
+}
+
+type Blockers = Map<Watched, NonNullable<OvertakenGroup['blockedBy']>>
+
+async function findBlockers(named: readonly Watched[]): Promise<Blockers> {
+  const blockers: Blockers = new Map()
+  for (const [{ ledger, owns }, own] of Map.groupBy(named, ({ recipient }) => recipient)) {
+    const byHash = new Map(own.map((one) => [groupHash(one), one]))
+    for await (const entry of allOpen(ledger)) {
+      const one = byHash.get(entry.groupHash)
+      const state = one !== undefined && owns(entry.name) && !blockers.has(one) && blockingState(entry, one)
+      if (state) blockers.set(one, { id: entry.id, handler: entry.name, state })
+    }
+  }
+  return blockers
+}
+
+async function* allOpen(ledger: Recipient['ledger']): AsyncGenerator<OpenEntry> {
+  for (const list of ['retrying', 'dead'] as const) yield* openEntries(ledger, { list }, new Set())
+}
+
+function blockingState(
+  { name, state, row, event, redrivenAt }: OpenEntry,
+  { first, late }: Watched,
+): 'waiting' | 'retrying' | 'dead' | false {
+  if (state === 'waiting' || state === 'retrying') return (event?.sequence ?? first) > first && state
+  return state === 'dead' && redrivenAt === undefined && placeInHold(row) !== undefined && late.has(name) && state
+}

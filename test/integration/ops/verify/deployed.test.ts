@@ -1,0 +1,59 @@
+import { expect, it } from 'vitest'
+import { deployedFor } from '../../../../src/ops/verify/deployed.ts'
+import { ANN, createRecorder, openVerified } from '../../../support/verified.ts'
+
+async function loseAndDeploy(after: Record<string, string>) {
+  const { handler, runs } = createRecorder()
+  const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+  await world.deliver({})
+  await world.lose({ type: 'parcel.lost', key: 'lost' })
+  world.skip(60_000)
+  world.release({ handlers: Object.entries(after).map(([name, type]) => handler(name, type)) })
+  const consumers = world.system.consumers.map((one) => ({
+    ...one,
+    handlers: Object.keys(after).map((name) => `shop/${name}`),
+  }))
+  return { ...world, runs, declared: { ...world.system, consumers } }
+}
+
+const REPAIR = { afterSeconds: 0, repair: ANN }
+
+it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }])(
+  'a repair sends no type that the declared handlers %j do not take, and its dry run says so',
+  async (after) => {
+    const world = await loseAndDeploy(after)
+    await world.deliver({})
+    const counts = { repaired: 0, unrepaired: { removed: 1 } }
+    expect((await world.check({ ...REPAIR, dryRun: true }, world.declared)).planned).toEqual(counts)
+    expect(await world.check(REPAIR, world.declared)).toMatchObject(counts)
+    expect(world.queue.depth().visible).toBe(0)
+    // Without a declaration, a newer version may take it.
+    expect(await world.check(REPAIR)).toMatchObject({
+      repaired: 1,
+      notes: [expect.stringContaining('no handler for the type parcel.lost')],
+    })
+  },
+)
+
+it('a repair reaches a renamed handler that has not run yet', async () => {
+  const world = await loseAndDeploy({ pay: 'order.placed', trace: 'parcel.lost' })
+  expect(await world.check(REPAIR, world.declared)).toMatchObject({ repaired: 1 })
+  await world.run()
+  expect(world.runs.at(-1)).toBe('trace lost')
+})
+
+it.for([
+  [['a'], false],
+  [['a', 'b'], true],
+  [undefined, true],
+] as const)('before the declared version has run, the route for %j decides on the type b', ([type, isSent]) => {
+  const queueUrl = 'http://127.0.0.1/1/shop.fifo'
+  const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
+  const loss = {
+    found: { handlers: [] },
+    recipient: { queueUrl, handlers: ['shop/pay'] },
+    names: { type: 'b' },
+    traces: [],
+  }
+  expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
+})

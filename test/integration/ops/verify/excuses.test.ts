@@ -1,0 +1,194 @@
+import type { SQSClient } from '@aws-sdk/client-sqs'
+import { describe, expect, it } from 'vitest'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
+import { discard, pause, redrive, resume } from '../../../../src/ops/index.ts'
+import { awsError } from '../../../support/faults.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { through } from '../../../support/through.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
+
+const ALL = { select: { all: true }, ...ANN } as const
+const PAY = { name: 'shop/pay' }
+
+describe('a pause', () => {
+  /** Its handler pauses itself as often as `pauses.left` says. */
+  async function openPausing(seconds: number) {
+    const pauses = { left: 0 }
+    const pay = on('order.placed', 'pay', () => {
+      if (pauses.left-- > 0) throw retryLater({ seconds, all: true })
+    })
+    const world = await openVerified({ shop: { handlers: [pay] } })
+    await world.deliver({})
+    return { ...world, pauses }
+  }
+
+  it.for([4 * HOUR, 30 * MINUTE])('of a second every %i ms delays the report of a loss by seconds', async (gap) => {
+    const world = await openPausing(1)
+    const id = await world.lose({})
+    const start = world.clock.now()
+    while (world.clock.now() + gap < start + LATER) {
+      world.skip(gap - MINUTE)
+      world.pauses.left = 1
+      await world.write({})
+      await world.run(MINUTE)
+    }
+    expect(await world.check()).toMatchObject({ ok: true })
+    world.skip(start + LATER - world.clock.now())
+    expect(await world.check()).toMatchObject({ events: [{ id }] })
+  })
+
+  it('that a handler renews during an outage excuses the events that it has never tried', async () => {
+    const world = await openPausing(3600)
+    world.pauses.left = 100
+    for (const group of ['g', 'h']) await world.deliver({ group })
+    await world.run(12 * HOUR)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 2 })
+  })
+
+  it('excuses no event that was overdue when it began, unless `afterSeconds` is longer', async () => {
+    const world = await openWatched()
+    const id = await world.lose({})
+    world.skip(5 * HOUR)
+    await world.lose({})
+    world.skip(2 * HOUR)
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(DAY)
+    for (const afterSeconds of [0, 21_600])
+      expect(await world.check({ afterSeconds })).toMatchObject({ events: [{ id }], waiting: 1 })
+    expect(await world.check({ afterSeconds: 8 * 3600 })).toMatchObject({ ok: true, waiting: 2 })
+    await resume(world.system, PAY)
+    expect(await world.check()).toMatchObject({ events: [{ id }], waiting: 1 })
+  })
+
+  it.for(['is resumed', 'runs out'])('that %s still counts during the next one', async (end) => {
+    const world = await openWatched()
+    await pause(world.system, { ...PAY, ...ANN, ...(end === 'runs out' && { until: world.clock.now() + DAY }) })
+    world.skip(MINUTE)
+    await world.deliver({})
+    world.skip(DAY)
+    if (end === 'is resumed') await resume(world.system, PAY)
+    world.skip(HOUR)
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(DAY)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  })
+
+  it('excuses an event that had waited behind a retry of its group until then', async () => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    retrying.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    await world.write({ type: 'parcel.lost', group: 'g' })
+    await world.run(LATER)
+    await pause(world.system, { name: 'shop/track', ...ANN })
+    retrying.clear()
+    await world.run(LATER)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  })
+})
+
+describe('a later handled event', () => {
+  it.for([
+    ['on the same page', {}, true],
+    ['on a later page', { Limit: 1 }, true],
+    ['on a standard queue', {}, false],
+  ] as const)('%s, and the pause of a lost one', async ([, paging, fifo]) => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
+    const id = await world.lose({ group: 'g' })
+    world.skip(HOUR)
+    await world.deliver({ group: 'g' })
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(LATER - HOUR)
+    const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
+    expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({ young: 1, events: fifo ? [{ id }] : [] })
+  })
+
+  it('disproves the retry of a purged event, and what stood behind it, until a repair has sent it', async () => {
+    const world = await openWatched()
+    world.retrying.add('pay 1')
+    const ids = [await world.deliver({ key: '1', group: 'g' })]
+    world.queue.purge()
+    world.skip(MINUTE)
+    await world.deliver({ key: '2', group: 'g' })
+    ids.push(await world.lose({ key: '3', group: 'g' }))
+    const events = ids.map((id) => ({ id }))
+    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ events, repaired: 2 })
+    await world.run(MINUTE)
+    expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
+  })
+
+  it('does not disprove a redrive', async () => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(MINUTE)
+    await redrive(world.system, ALL)
+    await world.run(LATER)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  })
+})
+
+describe.for(['a redriven letter', 'the parked head of a hold'])('the purged message of %s', (kind) => {
+  it.for(['repair', 'redrive'])('is still lost after SQS has denied a %s', async (action) => {
+    const { handler, refusing, runs } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+    refusing.add('pay 1')
+    for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
+    refusing.clear()
+    await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
+    world.queue.purge()
+    world.skip(LATER)
+    const send = (command: { readonly input: object }) =>
+      JSON.stringify(command.input).includes('MessageBody')
+        ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
+        : world.system.sqs.send(command as never)
+    const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
+    await expect(action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL)).rejects.toThrow()
+    expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
+    await world.run(MINUTE)
+    expect(runs.at(-1)).toBe('pay 2')
+  })
+})
+
+describe('a repair during a pause', () => {
+  it('sends no dead letter, parked event or accepted loss', async () => {
+    const { handler, refusing } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+    refusing.add('pay 1')
+    for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
+    await world.lose({})
+    await world.check({ afterSeconds: 0, accept: ANN })
+    await pause(world.system, { ...PAY, ...ANN })
+    const result = await world.check({ afterSeconds: 0, repair: ANN })
+    expect([result.repaired, result.resent, world.queue.depth().visible]).toEqual([0, undefined, 0])
+  })
+
+  it('sends a redriven letter whose outbox row has expired, and accepts none that waits', async () => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.expire(await world.deliver({ key: '1' }))
+    world.refusing.clear()
+    await pause(world.system, { ...PAY, ...ANN })
+    await redrive(world.system, ALL)
+    world.queue.purge()
+    expect(await world.check({ accept: ANN })).toMatchObject({ noted: { count: 0 } })
+    expect(await world.check({ repair: ANN })).toMatchObject({ ok: true, repaired: 0, resent: 1 })
+    await resume(world.system, PAY)
+    await world.run(MINUTE)
+    expect(world.runs).toEqual(['pay first', 'pay 1'])
+  })
+
+  it('warns in its dry run if it would fill the queue', async () => {
+    const world = await openWatched()
+    await pause(world.system, { ...PAY, ...ANN })
+    await world.lose({})
+    const planWith = (inFlight: number) => {
+      const send = async () => ({ Attributes: { ApproximateNumberOfMessagesNotVisible: String(inFlight) } })
+      const system = { ...world.system, sqs: { send } as unknown as SQSClient }
+      return world.check({ afterSeconds: 0, repair: ANN, dryRun: true }, system)
+    }
+    expect(await planWith(59_998)).not.toHaveProperty('warnings')
+    expect(await planWith(59_999)).toMatchObject({ ok: true, warnings: [expect.stringContaining('add 1 message to')] })
+  })
+})

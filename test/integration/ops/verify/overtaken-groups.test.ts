@@ -1,0 +1,93 @@
+import { PutItemCommand } from '@aws-sdk/client-dynamodb'
+import { expect, it } from 'vitest'
+import { describeVerified } from '../../../../src/cli/render-verified.ts'
+import { render } from '../../../../src/cli/report.ts'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
+import { replay, type VerifyResult } from '../../../../src/ops/index.ts'
+import { MINUTE } from '../../../support/on-call.ts'
+import { ANN, createRecorder, openVerified, openWatched } from '../../../support/verified.ts'
+
+const PLAN = { afterSeconds: 0, repair: ANN, dryRun: true }
+
+const printed = (result: VerifyResult): string =>
+  render(describeVerified(result, { action: 'repair', afterSeconds: 0, flags: {} }), { width: 999, systemFlags: '' })
+
+it.for(['is queued', 'is not sent yet', 'is lost too'])('a group is named if its later event %s', async (state) => {
+  const world = await openWatched()
+  await world.deliver({ key: '1', group: 'g' })
+  await world.lose({ key: '2', group: 'g' })
+  await world.write({ key: '4', group: 'g' })
+  if (state !== 'is not sent yet') await world.relayPending()
+  if (state === 'is lost too') world.queue.purge()
+  expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
+})
+
+it('a group is not named for a later event that only another consumer gets', async () => {
+  const { handler } = createRecorder()
+  const world = await openVerified({
+    shop: { handlers: [handler('pay')] },
+    mail: { handlers: [handler('thank', 'paid')] },
+  })
+  await world.deliver({})
+  await world.lose({ group: 'g' })
+  await world.deliver({ type: 'paid', group: 'g' })
+  await world.write({ type: 'paid', group: 'g' })
+  expect(await world.check(PLAN)).not.toHaveProperty('overtaken')
+})
+
+it('an event that was lost between parked ones names its group, and the dead letter that holds it', async () => {
+  const { handler, refusing } = createRecorder()
+  const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+  refusing.add('pay 1')
+  const id = await world.deliver({ key: '1', group: 'g' })
+  await world.deliver({ key: '2', group: 'g' })
+  await world.lose({ key: '3', group: 'g' })
+  await world.deliver({ key: '4', group: 'g' })
+  const blockedBy = { id, handler: 'shop/pay', state: 'dead' }
+  expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', blockedBy }])
+})
+
+it('a later event that waits for the lost one is named, before and after the repair', async () => {
+  const ship = on('order.paid', 'ship', () => Promise.reject(retryLater({ seconds: 60 })))
+  const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
+  await world.lose({ group: 'g' })
+  const id = await world.deliver({ type: 'order.paid', group: 'g' })
+  for (const dryRun of [true, false]) {
+    const result = await world.check({ ...PLAN, dryRun })
+    expect(result.overtaken).toMatchObject([{ blockedBy: { id, handler: 'shop/ship', state: 'waiting' } }])
+    expect(printed(result)).toContain(`It queues behind ${id}, which is waiting in shop/ship`)
+  }
+})
+
+it('all of 150 groups are named, and the command prints the first ones', async () => {
+  const world = await openWatched()
+  const ids = [await world.lose({ group: 'GROUP' }), await world.lose({ group: 'GROUP' })]
+  const { dynamo, outboxTable: TableName } = world.system
+  const rows = (await world.scan(TableName)).filter(({ id }) => ids.includes(id?.S ?? ''))
+  const copies = Array.from({ length: 149 }, (_, n) => JSON.parse(JSON.stringify(rows).replaceAll('GROUP', `g${n}`)))
+  await Promise.all(copies.flat().map((Item) => dynamo.send(new PutItemCommand({ TableName, Item }))))
+  const result = await world.check(PLAN)
+  expect(new Set(result.overtaken?.map(({ group }) => group)).size).toBe(150)
+  expect(printed(result)).toMatch(/In 150 groups.*… and 140 more \(--json lists all\)/s)
+})
+
+it('the replay of a group is for the handler that got the late event, from that event on', async () => {
+  const { handler, runs, retrying } = createRecorder()
+  const world = await openVerified({ shop: { handlers: [handler('index'), handler('charge')] } })
+  await world.deliver({ key: '1', group: 'g' })
+  world.skip(MINUTE)
+  retrying.add('index 2')
+  await world.deliver({ key: '2', group: 'g' })
+  world.queue.purge()
+  retrying.clear()
+  await world.deliver({ key: '3', group: 'g' })
+  const result = await world.check({ ...PLAN, dryRun: false })
+  await world.run(300 * MINUTE)
+  const [, name = '', from = ''] =
+    /replay --source shop --group g --handler (\S+) --from (\S+) --again\n/.exec(printed(result)) ?? []
+  runs.length = 0
+  const selection = { source: 'shop', group: 'g', handlers: [name], from: Date.parse(from) }
+  await replay({ ...world.system, clock: world.clock }, { ...selection, ...ANN })
+  await world.run(MINUTE)
+  expect(runs).toEqual(['index 2', 'index 3'])
+})

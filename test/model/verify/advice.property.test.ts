@@ -1,0 +1,113 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { listDeadLetters, pause, redrive, resume, verify } from '../../../src/ops/index.ts'
+import { runs } from '../runs.ts'
+import { followAdvice } from './operator.ts'
+import { type AdviceStep, advicePlans, EVERY_HANDLER, VERSIONS } from './plan.ts'
+import { run, runFor, settle } from './play.ts'
+import { type Entry, HOUR, openWorld, type World } from './world.ts'
+
+/* Each handler adds: an event that it finishes twice is counted twice. */
+
+const WHO = { by: 'ann', reason: 'test' }
+const PAUSED = ['c', 'c/ship', 'c/mail', 'c/track']
+
+type Story = {
+  readonly world: World
+  readonly warned: Set<string>
+  /** When the plan began, in ms since 1970. */
+  readonly began: number
+}
+
+async function take({ world, warned, began }: Story, step: AdviceStep): Promise<unknown> {
+  const { system, record } = world
+  world.skip(60_000)
+  switch (step.do) {
+    case 'write':
+      return world.write(step)
+    case 'run':
+      return run(world)
+    case 'receive':
+      return world.deliver()
+    case 'purge':
+      return world.purge()
+    case 'pause':
+      return pause(system, { name: step.name, ...WHO })
+    case 'resume':
+      return Promise.all(PAUSED.map((name) => resume(system, { name })))
+    case 'fix':
+      for (const { troubles } of record.values()) troubles.clear()
+      return undefined
+    case 'redrive':
+      return redrive(system, { select: { all: true }, ...WHO })
+    case 'wait': {
+      // Two days before its row expires, any waiting event is reported.
+      if (world.now() - began > 72 * HOUR) return undefined
+      await runFor(world, 7)
+      if ([...record.values()].some(({ wasPurged }) => wasPurged)) return undefined
+      const found = await verify(system, { onEstimate: () => true })
+      return expect(found.ok, `nothing was lost, but ${JSON.stringify(found)}`).toBe(true)
+    }
+    case 'advice':
+      for (const group of await followAdvice(system, step.line)) warned.add(group)
+      return undefined
+  }
+}
+
+/** Redrives only what has died, so that it makes up for no repair. */
+async function redriveDead({ system }: World): Promise<boolean> {
+  const { items } = await listDeadLetters(system)
+  const dead = items.filter(({ state, redriven }) => state === 'dead' && !redriven)
+  for (const { id, handler } of dead) await redrive(system, { select: { ids: [id], handler }, ...WHO })
+  return dead.length > 0
+}
+
+/** The groups in which an event has finished after a later one, although no dead letter explains that. */
+function reordered({ finished, record }: World): readonly string[] {
+  const entries = [...record.values()]
+  const hasDied = (name: string, one: Entry): boolean =>
+    name === 'ship' ? entries.some(({ group, died }) => group === one.group && died.has(name)) : one.died.has(name)
+  return finished.flatMap(({ name, entry }, n) => {
+    const isLater = (other: Entry) => other.group === entry.group && entries.indexOf(other) > entries.indexOf(entry)
+    const before = finished.slice(0, n).filter((one) => isLater(one.entry))
+    // `ship` holds its group, so it keeps its own order even behind a dead letter.
+    const counted = hasDied(name, entry) ? before.filter((one) => name === 'ship' && one.name === name) : before
+    return entry.group !== undefined && counted.length > 0 ? [entry.group] : []
+  })
+}
+
+/** Returns whether something was lost, and whether a group was reordered. */
+async function play(steps: readonly AdviceStep[]): Promise<readonly [boolean, boolean]> {
+  const world = openWorld(EVERY_HANDLER)
+  const story = { world, warned: new Set<string>(), began: world.now() }
+  // A consumer that has never run is not `ok`.
+  await world.write({ type: 'a', group: undefined, handler: 'ship', trouble: undefined })
+  await run(world)
+  const ending = [{ do: 'advice', line: 'verify' }, { do: 'fix' }, { do: 'resume' }] as const
+  for (const step of [...steps, ...ending]) await take(story, step)
+  do await settle(world)
+  while (await redriveDead(world))
+
+  for (const entry of world.record.values())
+    for (const [name, type] of Object.entries(VERSIONS[EVERY_HANDLER] ?? {})) {
+      const { length } = world.finished.filter((one) => one.entry === entry && one.name === name)
+      expect(length, `how often ${name} has counted ${entry.id}`).toBe(Number(type === entry.type))
+    }
+  const groups = reordered(world)
+  expect([...story.warned], 'the warnings').toEqual(expect.arrayContaining([...groups]))
+  return [[...world.record.values()].some(({ wasPurged }) => wasPurged), groups.length > 0]
+}
+
+it('an operator who follows all advice loses nothing, counts nothing twice, and is warned of each reordered group', {
+  timeout: 600_000,
+}, async () => {
+  const played: (readonly [boolean, boolean])[] = []
+  await fc.assert(
+    fc.asyncProperty(advicePlans, async (steps) => void played.push(await play(steps))),
+    runs(60),
+  )
+  // Otherwise some of the rules would check nothing.
+  if (played.length < 60) return
+  expect(played.filter(([wasLost]) => !wasLost).length).toBeGreaterThan(played.length / 10)
+  expect(played.filter(([, wasReordered]) => wasReordered).length).toBeGreaterThan(played.length / 20)
+})
