@@ -1,3 +1,4 @@
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { type Pulse, readPulse } from '../../../src/ops/status/status.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
@@ -51,6 +52,8 @@ it('the verifier finds a purged queue, and the loss stays in `status` until it i
     expect((await drill.type('status', 1)).words).toContain(`1 unaccounted event, such as ${id} in shop`)
   }
   await (await drill.read('operate/runbook.md#unverified'))('verify --accept', 1)
+  const { dynamo, outboxTable: TableName } = drill.system
+  await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk: { S: 'K#shop/lost' }, sk: { S: '-' } } }))
   expect((await drill.type(`show ${id}`)).words).toMatch(/state lost .*type order.placed sent /)
   await drill.type('verify --accept --reason entered --yes')
   expect((await drill.type('status')).words).toContain('0 unaccounted')
