@@ -1,7 +1,7 @@
 import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { type Bundle, bundle } from './bundle.ts'
+import { type Bundle, bundleFunction } from './bundle.ts'
 
 /**
  * `node functions/build.ts [--out dist/functions] [--quiet]`
@@ -20,9 +20,7 @@ export const BUDGET_BYTES = 41 * 1024
 export async function buildFunctions(values: { readonly out?: string; readonly quiet?: boolean }): Promise<string[]> {
   const out = values.out === undefined ? join(ROOT, 'dist/functions') : resolve(values.out)
   const say = values.quiet === true ? () => {} : (line: string) => void process.stdout.write(`${line}\n`)
-  const bundles = await Promise.all(
-    FUNCTIONS.map((name) => bundle({ entryPoints: [join(ROOT, `functions/${name}.ts`)] })),
-  )
+  const bundles = await Promise.all(FUNCTIONS.map((name) => bundleFunction(name)))
   for (const [index, name] of FUNCTIONS.entries()) {
     const { code, gzip } = bundles[index] as Bundle
     await emit(join(out, name), code)
@@ -33,7 +31,7 @@ export async function buildFunctions(values: { readonly out?: string; readonly q
 }
 
 async function checkBudget(relay: Bundle, say: (line: string) => void): Promise<void> {
-  const alone = await bundle(relay.clients)
+  const alone = await bundleFunction(relay.clients)
   say(`relay: ${kilobytes(relay.gzip - alone.gzip)} gzip above its AWS clients alone (${kilobytes(alone.gzip)})`)
   const over = relay.gzip - alone.gzip - BUDGET_BYTES
   if (over > 0)

@@ -1,5 +1,5 @@
 import { gzipSync } from 'node:zlib'
-import { build } from 'esbuild'
+import { build, type Plugin } from 'esbuild'
 
 /** A file, or the text of one. */
 export type Source =
@@ -16,10 +16,31 @@ export type Bundle = {
   readonly files: readonly string[]
 }
 
+/**
+ * Loads Node's own modules as `require` does: only when the code that needs them runs. An `import` would load all at the
+ * start, and read each of their exports. For `node:http`, that loads a second HTTP client.
+ */
+const REQUIRE_BUILTINS: Plugin = {
+  name: 'require-builtins',
+  setup: (plugin) => {
+    plugin.onResolve({ filter: /^node:/ }, ({ path }) => ({ path, namespace: 'builtin' }))
+    plugin.onLoad({ filter: /^/, namespace: 'builtin' }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule('${path}')`,
+    }))
+  },
+}
+
+/** Bundles one of the functions in this folder as it is shipped, or the `clients` of such a bundle. */
+export function bundleFunction(what: string | Source): Promise<Bundle> {
+  const source = typeof what === 'string' ? { entryPoints: [`${import.meta.dirname}/${what}.ts`] } : what
+  return bundle(source, [REQUIRE_BUILTINS])
+}
+
 /** Bundles a program as a minified ES module for Node 24 on Lambda. */
-export async function bundle(source: Source): Promise<Bundle> {
+export async function bundle(source: Source, plugins: Plugin[] = []): Promise<Bundle> {
   const { outputFiles, metafile } = await build({
     ...source,
+    plugins,
     bundle: true,
     write: false,
     metafile: true,
@@ -37,7 +58,9 @@ export async function bundle(source: Source): Promise<Bundle> {
   })
   const [file] = outputFiles
   if (file === undefined) throw new Error('esbuild made no file')
-  const used = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs))
+  const used = Object.values(metafile.outputs)
+    .flatMap(({ inputs }) => Object.keys(inputs))
+    .filter((file) => !file.startsWith('builtin:'))
   return {
     code: file.contents,
     gzip: gzipSync(file.contents, { level: 9 }).length,

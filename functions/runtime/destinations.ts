@@ -14,11 +14,15 @@ export type Destinations = Readonly<Record<string, (setting: never) => Publisher
 
 // All queues are in this Region. So a configured endpoint also holds for a URL that was made from a queue's name.
 export const sqs = createSqsClient({ useQueueUrlAsEndpoint: false })
-const eventBridge = new EventBridgeClient(clientSettings())
+/** Created only for a bus, because each client delays a cold start. */
+let eventBridge: EventBridgeClient | undefined
 
 const DESTINATIONS = {
   sqs: (options: { queueUrl: string }) => createSqsPublisher({ client: sqs, ...options }),
-  'event-bus': (options: { busName: string }) => createEventBridgePublisher({ client: eventBridge, ...options }),
+  'event-bus': (options: { busName: string }) => {
+    eventBridge ??= new EventBridgeClient(clientSettings())
+    return createEventBridgePublisher({ client: eventBridge, ...options })
+  },
 } satisfies Destinations
 
 /** Adds the publishers to the routes. Routes with the same destination share one publisher. */

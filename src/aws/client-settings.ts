@@ -1,4 +1,4 @@
-import { type ClientRequest, Agent as HttpAgent } from 'node:http'
+import type { ClientRequest, Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import type { Socket } from 'node:net'
 import { systemClock } from '../base/clock.ts'
@@ -10,6 +10,9 @@ const REQUEST_MS = 2000
 const IDLE_MS = 30_000
 /** As in the SDK's own agents. */
 const POOL = { keepAlive: true, maxSockets: 50 }
+
+/** The agent of `node:http`. An ES module that imports it also loads a second HTTP client, which delays a cold start. */
+const PlainAgent: typeof HttpAgent = Object.getPrototypeOf(HttpsAgent)
 
 type ClientSettings = {
   readonly maxAttempts: number
@@ -25,7 +28,7 @@ export function clientSettings(requestMs: number = REQUEST_MS): ClientSettings {
   return {
     maxAttempts: 2,
     requestHandler: {
-      httpAgent: watched(new HttpAgent(POOL), requestMs),
+      httpAgent: watched(new PlainAgent(POOL), requestMs),
       httpsAgent: watched(new HttpsAgent(POOL), requestMs),
     },
   }

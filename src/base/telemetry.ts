@@ -149,12 +149,23 @@ export function unfailing({
 }: {
   readonly logger?: Logger | undefined
   readonly telemetry?: Telemetry | undefined
-}): { readonly logger: Logger; readonly telemetry: Telemetry } {
+}): Instruments {
+  const adapted =
+    (level: keyof Logger): Logger['info'] =>
+    (message, fields) =>
+      write(logger, level, message, fields)
+  return neverThrowing({ logger: { info: adapted('info'), warn: adapted('warn'), error: adapted('error') }, telemetry })
+}
+
+export type Instruments = { readonly logger: Logger; readonly telemetry: Telemetry }
+
+/** Like `unfailing`, but for a logger that is known to take the fields as they are. */
+export function neverThrowing({ logger, telemetry }: Instruments): Instruments {
   return {
     logger: {
-      info: (message, fields) => attempt(() => write(logger, 'info', message, fields)),
-      warn: (message, fields) => attempt(() => write(logger, 'warn', message, fields)),
-      error: (message, fields) => attempt(() => write(logger, 'error', message, fields)),
+      info: (message, fields) => attempt(() => logger.info(message, fields)),
+      warn: (message, fields) => attempt(() => logger.warn(message, fields)),
+      error: (message, fields) => attempt(() => logger.error(message, fields)),
     },
     telemetry: { count: (metric, value) => attempt(() => telemetry.count(metric, value)) },
   }

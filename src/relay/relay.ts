@@ -3,7 +3,7 @@ import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
 import { receiveHints } from './receive-hints.ts'
 import { relayInserts } from './relay-inserts.ts'
 import { restoreReplaced } from './restore-replaced.ts'
-import { beginRun, type RelayOptions, type RelayRun, wireRelay } from './run.ts'
+import { beginRun, type RelayOptions, type RelayRun, type WiredRelay, wireRelay } from './run.ts'
 import {
   type InvocationContext,
   readTimer,
@@ -25,7 +25,10 @@ export type Relay = (event: StreamEvent, context?: InvocationContext) => Promise
  * 2 minutes; it starts nothing new in the last 5 s. Throws only for wrong options, at once.
  */
 export function createRelay(options: RelayOptions): Relay {
-  const wire = wireRelay('createRelay', options)
+  return relayOn(wireRelay('createRelay', options))
+}
+
+export function relayOn(wire: WiredRelay): Relay {
   return async (event, context) => {
     const remaining = Math.min(context?.getRemainingTimeInMillis() ?? LONGEST_RUN_MS, LONGEST_RUN_MS)
     return relayBatch(beginRun(await wire(), remaining), checkRecords('DynamoDB', event?.Records))

@@ -1,7 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../base/options.ts'
-import { type Logger, type MetricKey, type Telemetry, unfailing } from '../base/telemetry.ts'
+import { type Instruments, type Logger, type MetricKey, type Telemetry, unfailing } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { createDynamoRowStore } from '../engine/dynamo-row-store.ts'
@@ -68,10 +68,14 @@ const KEEP = { min: 86_400, max: 31_536_000, default: KEEP_RELAYED_SECONDS, unit
  * Checks the options at once. The function that it returns adds the client's Region, because the client may have to look
  * it up.
  */
-export function wireRelay(
-  owner: string,
-  options: RelayOptions,
-): () => Promise<RelayDeps & { readonly region: string }> {
+export function wireRelay(owner: string, options: RelayOptions): WiredRelay {
+  return wireRelayWith(owner, options, () => unfailing(options))
+}
+
+export type WiredRelay = () => Promise<RelayDeps & { readonly region: string }>
+
+/** The same with a logger and telemetry that never throw. The deployed relay has its own, and so needs no adapters for others. */
+export function wireRelayWith(owner: string, options: RelayOptions, instruments: () => Instruments): WiredRelay {
   checkOptions(owner, options, RELAY_OPTIONS)
   const { client, tableName, routes, takeOverRegions = [], clock = systemClock } = options
   checkClient('client', client, 'DynamoDB')
@@ -87,7 +91,7 @@ export function wireRelay(
     pauses: new Map(),
     hints: openHints(options.hints),
     clock,
-    ...unfailing(options),
+    ...instruments(),
   }
   logPatterns(wiring.logger, patternsInRoutes(routes))
   return async () => {

@@ -8,7 +8,7 @@ import { VARIABLES } from '../../deployment/settings.ts'
 import type { Cancel, NewEvent } from '../../event/event.ts'
 import { createPuller, type Puller, type PullOptions } from '../../old-formats/pull/puller.ts'
 import type { DeliveryKind } from '../call.ts'
-import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting } from '../commit.ts'
+import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting, Session } from '../commit.ts'
 import { chooseClient, createSession } from '../dynamo-session.ts'
 import type { AttributeWrite, ClientChoice, ClientWrite, DocumentWrite, SendTransaction } from '../item-forms.ts'
 import { turnsOf } from '../turns.ts'
@@ -201,7 +201,7 @@ export function createCommitter(options: CommitterOptions): Committer {
  * bundle does not contain the rest.
  */
 export function createEventCommitter(tableName: string, clock: Clock, logger?: Logger): Committer {
-  const session = createSession(chooseClient({}))
+  let session: Session | undefined
   const outbox = {
     tableName,
     delivery: 'relay',
@@ -210,7 +210,12 @@ export function createEventCommitter(tableName: string, clock: Clock, logger?: L
     logger,
     turns: turnsOf(clock),
   } as const
-  return { kind: session.kind, commit: (request) => commitTransaction({ session, clock, outbox }, request) }
+  const commit: Committer['commit'] = async (request) => {
+    // A client delays the cold start, and many invocations commit nothing.
+    session ??= createSession(chooseClient({}))
+    return commitTransaction({ session, clock, outbox }, request)
+  }
+  return { kind: 'documentClient', commit }
 }
 
 type Failure = Exclude<CommitOutcome, { status: 'committed' | 'duplicate' }>

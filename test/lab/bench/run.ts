@@ -11,6 +11,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   enqueue: async () => (await import('./enqueue.ts')).measureEnqueue,
   sweep: async () => (await import('./sweep.ts')).measureSweep,
   size: async () => (await import('./size.ts')).measureSize,
+  'cold-start': async () => (await import('./cold-start.ts')).measureColdStart,
   memory: async () => (await import('./memory.ts')).measureMemory,
   cost: async () => (await import('./cost.ts')).measureCost,
   scenarios: async () => (await import('./simulated/scenarios.ts')).measureScenarios,

@@ -1,5 +1,5 @@
 import { BUDGET_BYTES } from '../../../functions/build.ts'
-import { bundle } from '../../../functions/bundle.ts'
+import { bundle, bundleFunction } from '../../../functions/bundle.ts'
 import type { Part } from './figure.ts'
 
 const ROOT = `${import.meta.dirname}/../../..`
@@ -12,8 +12,8 @@ export const handler = createConsumer({ name: 'shop', handlers: [on('order.place
 
 /** Measures the size of the relay function and of a consumer, without their AWS clients. */
 export const measureSize: Part = async () => {
-  const relay = await bundle({ entryPoints: [`${ROOT}/functions/relay.ts`] })
-  const clients = await bundle(relay.clients)
+  const relay = await bundleFunction('relay')
+  const clients = await bundleFunction(relay.clients)
   const label = 'relay function: KB above its AWS clients, gzip'
   const consumer = await measureConsumerBundle()
   return [

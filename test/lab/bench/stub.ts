@@ -1,14 +1,19 @@
 import { fork } from 'node:child_process'
 import { createHash, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { readFileSync } from 'node:fs'
+import { createServer, type RequestListener } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
 import { json } from 'node:stream/consumers'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 
+/** A table in which no row is found. */
+export const EMPTY_TABLE = 'empty'
+
 type Counts = Readonly<Record<string, number>>
 
-/** The requests since the last call, and the entries, statements or writes in them, by action. */
-export type StubCounts = { readonly requests: Counts; readonly items: Counts }
+/** The requests since the last call, and the entries, statements or writes in them, by action. And the new connections. */
+export type StubCounts = { readonly requests: Counts; readonly items: Counts; readonly connections: number }
 
 export type Stub = {
   readonly endpoint: string
@@ -22,12 +27,12 @@ export type Stub = {
  * pending.
  *
  * It runs in its own process, so that only the CPU of the clients is measured. `peers.test.ts` checks that the requests
- * are valid.
+ * are valid. `pem`: a file with a key and its certificate, for HTTPS.
  */
-export async function startStub(): Promise<Stub> {
-  const child = fork(import.meta.filename)
+export async function startStub(pem?: string): Promise<Stub> {
+  const child = fork(import.meta.filename, pem === undefined ? [] : [pem])
   const [port] = await once(child, 'message')
-  const endpoint = `http://127.0.0.1:${port}`
+  const endpoint = `${pem === undefined ? 'http' : 'https'}://127.0.0.1:${port}`
   return {
     endpoint,
     queueUrl: `${endpoint}/000000000000/bench.fifo`,
@@ -51,7 +56,7 @@ function answer({ Entries, Statements, RequestItems }: Body): object {
   if (RequestItems !== undefined) {
     const rows = Object.entries(RequestItems).map(([table, { Keys = [] }]) => [
       table,
-      Keys.map((key) => ({ ...key, shard: { S: 'p#00' } })),
+      (table === EMPTY_TABLE ? [] : Keys).map((key) => ({ ...key, shard: { S: 'p#00' } })),
     ])
     return { Responses: Object.fromEntries(rows), UnprocessedKeys: {} }
   }
@@ -65,23 +70,26 @@ function answer({ Entries, Statements, RequestItems }: Body): object {
   return { Successful, Failed: [] }
 }
 
-async function serve(): Promise<void> {
-  let counts = { requests: {} as Record<string, number>, items: {} as Record<string, number> }
-  const server = createServer(async (request, response) => {
+async function serve(pem: string | undefined): Promise<void> {
+  let counts = { requests: {} as Record<string, number>, items: {} as Record<string, number>, connections: 0 }
+  const listener: RequestListener = async (request, response) => {
     const body = (await json(request)) as Body
     const action = String(request.headers['x-amz-target']).split('.')[1] ?? ''
     const { length } = body.Entries ?? body.Statements ?? body.TransactItems ?? [body]
     counts.requests[action] = (counts.requests[action] ?? 0) + 1
     counts.items[action] = (counts.items[action] ?? 0) + length
     response.setHeader('content-type', 'application/x-amz-json-1.0').end(JSON.stringify(answer(body)))
-  })
+  }
+  const key = pem === undefined ? undefined : readFileSync(pem)
+  const server = key === undefined ? createServer(listener) : createTlsServer({ key, cert: key }, listener)
+  server.on('connection', () => (counts.connections += 1))
   server.keepAliveTimeout = 60_000
   process.on('disconnect', () => process.exit())
   process.on('message', () => {
     process.send?.(counts)
-    counts = { requests: {}, items: {} }
+    counts = { requests: {}, items: {}, connections: 0 }
   })
   process.send?.(await listen(server))
 }
 
-if (process.argv[1] === import.meta.filename) await serve()
+if (process.argv[1] === import.meta.filename) await serve(process.argv[2])
