@@ -1,7 +1,7 @@
 import { isFifo } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import { groupHash } from '../../ledger/open-index.ts'
-import { isDone } from '../../ledger/state.ts'
+import { isDone, stateOf } from '../../ledger/state.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../../table/row.ts'
 import { isDenied } from '../unchecked.ts'
@@ -37,11 +37,13 @@ export type Lane = {
   blocked: string[]
   /** When one of them last ran, in ms since 1970. Absent in a pass that an older version has begun. */
   moved?: Record<string, number>
+  /** When one of them was last handled in its first round. */
+  handled?: Record<string, number>
   /** Always empty. After a rollback, the verifier of an older version needs it to go on. */
   owing: never[]
 }
 
-export const newLane = (pk: string): Lane => ({ pk, blocked: [], moved: {}, owing: [] })
+export const newLane = (pk: string): Lane => ({ pk, blocked: [], moved: {}, handled: {}, owing: [] })
 
 type Due = Extract<Delivery, { readonly status: 'due' }>
 type Seen = Account & Pick<Standing, 'isBehind' | 'isPassed'>
@@ -166,15 +168,20 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
 function judgeInLane({ times, lane, key }: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Verdict {
   const { queueUrl } = recipient
   const moved = lane.moved?.[queueUrl] ?? 0
+  const handled = lane.handled?.[queueUrl] ?? 0
+  // Under a rate limit, a long group can move on for days, and none of its events has a row that waits.
+  const isMoving = times.now < handled + times.afterMs
   const verdict = judgeDelivery(event, seen.traces, recipient, {
     ...times,
     since: Math.max(event.sentAt, moved),
-    isBehind: seen.isBehind === true || lane.blocked.includes(queueUrl),
+    isBehind: seen.isBehind === true || isMoving || lane.blocked.includes(queueUrl),
     isPassed: seen.isPassed === true,
   })
   if (!isOrderedKey(key) || !isFifo(queueUrl)) return verdict
   if (verdict.blocks && !lane.blocked.includes(queueUrl)) lane.blocked.push(queueUrl)
   lane.moved = { ...lane.moved, [queueUrl]: Math.max(moved, lastChange(seen.traces)) }
+  const own = seen.traces.filter(({ row }) => stateOf(row) === 'handled' && (row?.round ?? 0) <= (event.life ?? 0))
+  lane.handled = { ...lane.handled, [queueUrl]: Math.max(handled, lastChange(own)) }
   return verdict
 }
 

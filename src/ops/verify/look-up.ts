@@ -1,9 +1,10 @@
 import { isFifo } from '../../base/options.ts'
 import { sourcedId } from '../../event/event.ts'
 import { glanceAtRows, type HoldHead, readHoldHead, readNotedEvent } from '../../ledger/dynamo-accounts.ts'
+import { readRows } from '../../ledger/dynamo-reads.ts'
 import { type Handling, readEvent } from '../../ledger/handlings.ts'
 import { groupHash } from '../../ledger/open-index.ts'
-import { isActive, placeInHold, stateOf } from '../../ledger/state.ts'
+import { isActive, isClaimed, placeInHold, stateOf } from '../../ledger/state.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
@@ -158,7 +159,10 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
       const { name, row, event: { sequence } = {} } = entry
       if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
-      const traces = [{ name, row }]
+      // The index does not say whether a claimed row is that of a suspect which waits for its turn.
+      const mayWait = isClaimed(row) && (row?.due ?? 0) > timesNow().now - timesNow().afterMs
+      const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
+      const traces = [{ name, row: whole }]
       if (judgeOpen(traces, recipient, timesNow()).blocks)
         waiting.push({ groupHash: entry.groupHash, sequence, traces })
     }

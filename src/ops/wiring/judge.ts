@@ -2,7 +2,7 @@ import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.
 import type { PauseEnd } from '../../ledger/dynamo-pauses.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { timeOutside } from '../../ledger/pause-spans.ts'
-import { isActive, isDone, nextTry, stateOf } from '../../ledger/state.ts'
+import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../../ledger/state.ts'
 import { covers } from '../system.ts'
 
 /* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/internals/verify.md has the reasons. */
@@ -35,7 +35,7 @@ export type Times = { readonly now: number; readonly afterMs: number }
 export type Standing = {
   /** When it was sent, or when the event before it in its FIFO group last ran, in ms since 1970. */
   readonly since?: number
-  /** An earlier event of its FIFO group waits in the queue. */
+  /** An earlier event of its FIFO group waits in the queue, or has only just left it. */
   readonly isBehind?: boolean
   /** A later event of its FIFO group was handled, so the message is gone. */
   readonly isPassed?: boolean
@@ -128,6 +128,9 @@ export function openHandlers(owed: readonly string[], traces: readonly Trace[]):
   ]
 }
 
+/** A turn or the next page is not overdue while Lambda is still fetching its message, even if `afterMs` is 0. */
+const POLLING_MS = 60_000
+
 /** When its message should reach the handler. Undefined if none is expected: it is done, closed, dead or parked. */
 export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince = 0 }: Trace): number | undefined {
   if (isDone(row) || isHeld) return undefined
@@ -140,8 +143,11 @@ export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince 
       return hasLetter ? undefined : row.changed
     case 'parked':
       return Math.max(headSince, row.changed, sentAgainAt)
-    default:
-      return Math.max(nextTry(row) ?? 0, headSince, sentAgainAt)
+    default: {
+      // The lease of a suspect can end long before its turn.
+      const isPlanned = turnOf(row) !== undefined || isBetweenPages(row)
+      return Math.max(isPlanned ? row.due + POLLING_MS : (nextTry(row) ?? 0), headSince, sentAgainAt)
+    }
   }
 }
 

@@ -77,8 +77,8 @@ function reordered({ finished, record }: World): readonly string[] {
 }
 
 /** Returns whether something was lost, and whether a group was reordered. */
-async function play(steps: readonly AdviceStep[]): Promise<readonly [boolean, boolean]> {
-  const world = openWorld(EVERY_HANDLER)
+async function play(steps: readonly AdviceStep[], isSlow: boolean): Promise<readonly [boolean, boolean]> {
+  const world = openWorld(EVERY_HANDLER, { isSlow })
   const story = { world, warned: new Set<string>(), began: world.now() }
   // A consumer that has never run is not `ok`.
   await world.write({ type: 'a', group: undefined, handler: 'ship', trouble: undefined })
@@ -93,6 +93,7 @@ async function play(steps: readonly AdviceStep[]): Promise<readonly [boolean, bo
       const { length } = world.finished.filter((one) => one.entry === entry && one.name === name)
       expect(length, `how often ${name} has counted ${entry.id}`).toBe(Number(type === entry.type))
     }
+  for (const { type, firstPages } of world.record.values()) expect(firstPages).toBe(Number(isSlow && type === 'a'))
   const groups = reordered(world)
   expect([...story.warned], 'the warnings').toEqual(expect.arrayContaining([...groups]))
   return [[...world.record.values()].some(({ wasPurged }) => wasPurged), groups.length > 0]
@@ -103,11 +104,11 @@ it('an operator who follows all advice loses nothing, counts nothing twice, and 
 }, async () => {
   const played: (readonly [boolean, boolean])[] = []
   await fc.assert(
-    fc.asyncProperty(advicePlans, async (steps) => void played.push(await play(steps))),
-    runs(60),
+    fc.asyncProperty(advicePlans, fc.boolean(), async (steps, isSlow) => void played.push(await play(steps, isSlow))),
+    runs(40),
   )
   // Otherwise some of the rules would check nothing.
-  if (played.length < 60) return
+  if (played.length < 40) return
   expect(played.filter(([wasLost]) => !wasLost).length).toBeGreaterThan(played.length / 10)
   expect(played.filter(([, wasReordered]) => wasReordered).length).toBeGreaterThan(played.length / 20)
 })

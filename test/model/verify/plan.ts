@@ -49,7 +49,7 @@ const ADVICE_STEPS = [
     step('write', {
       type: one('a', 'a', 'b'),
       group: one('g', 'g', 'h', undefined),
-      handler: one('ship', 'ship', 'mail', 'track'),
+      handler: one('ship', 'ship', 'mail', 'index', 'track'),
       trouble: one(undefined, undefined, undefined, 'dies', 'waits', 'pauses'),
     }),
   ],

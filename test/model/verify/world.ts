@@ -5,6 +5,7 @@ import {
   createConsumer,
   createLedger,
   createSqsQueue,
+  type HandlerContext,
   on,
   permanentError,
   retryLater,
@@ -45,13 +46,18 @@ export type Entry = {
   readonly outcomes: Map<string, 'finished' | 'dies' | 'waits' | 'discarded'>
   /** The handler of each run. */
   readonly runs: string[]
+  /** How often the first page was written. */
+  firstPages: number
   wasPurged: boolean
 }
 
 export type World = ReturnType<typeof openWorld>
 
-/** The real outbox, relay and consumer on fakes. Nothing runs by itself, and no time passes by itself. */
-export function openWorld(first: number) {
+/**
+ * The real outbox, relay and consumer on fakes. Nothing runs by itself, and no time passes by itself. With
+ * `isSlow`, `track` has a rate limit, and `index` writes two pages in two invocations.
+ */
+export function openWorld(first: number, { isSlow = false } = {}) {
   let now = Date.UTC(2026, 5, 1, 8)
   let ids = 0
   const never = createManualClock()
@@ -93,8 +99,15 @@ export function openWorld(first: number) {
   let takers: readonly string[] = []
   /** Each run that has ended well, in order. */
   const finished: { readonly name: string; readonly entry: Entry }[] = []
-  const handle = (name: string) => (event: Event) => {
+  const handle = (name: string) => async (event: Event, ctx: HandlerContext) => {
     const entry = entryOf(event.id)
+    const hasPages = isSlow && name === 'index'
+    if (hasPages && ctx.cursor === undefined) {
+      await ctx.commit([], { next: 2 })
+      entry.firstPages += 1
+      now += 590_000
+      return
+    }
     const trouble = entry.troubles.get(name)
     // `ship` may run an event that another version has parked.
     if (name !== 'ship' && !entry.outcomes.has(name)) for (const taker of takers) entry.owed.add(taker)
@@ -105,6 +118,7 @@ export function openWorld(first: number) {
     if (trouble === 'waits') throw retryLater({ seconds: 4 * 3600 })
     // The pause ends just before the next turn of the consumer, which has one every three and a half hours.
     if (trouble === 'pauses') throw retryLater({ seconds: 3.5 * 3600 - 120, all: true })
+    if (hasPages) await ctx.commit([])
     finished.push({ name, entry })
   }
   const start = (version: number) => ({
@@ -114,7 +128,10 @@ export function openWorld(first: number) {
       clock,
       logger: silent,
       handlers: Object.entries(VERSIONS[version] ?? {}).map(([name, type]) =>
-        on(type, name, handle(name), { onDeadLetter: name === 'ship' ? 'hold' : 'continue' }),
+        on(type, name, handle(name), {
+          onDeadLetter: name === 'ship' ? 'hold' : 'continue',
+          ...(isSlow && name === 'track' && { rateLimit: { runs: 1, perSeconds: 3 * 3600 } }),
+        }),
       ),
       ledger: createLedger({ client, tableName: ledgerTable, clock }),
       queue: createSqsQueue({ client: sqs.client, ...urls }),
@@ -190,6 +207,7 @@ export function openWorld(first: number) {
         ...sets,
         outcomes: new Map(),
         runs: [],
+        firstPages: 0,
         wasPurged: false,
       }
       ;(routed.includes(type) ? record : unrouted).set(id, entry)

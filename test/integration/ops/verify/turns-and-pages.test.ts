@@ -1,0 +1,98 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { expect, it } from 'vitest'
+import { on } from '../../../../src/consumer/index.ts'
+import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
+
+/** One event has run. Each of the others gets its turn 25.2 hours after the one before it. */
+async function openLimited(...events: { readonly key: string; readonly group?: string }[]) {
+  const { handler, runs } = createRecorder()
+  const rateLimit = { runs: 1, perSeconds: 86_400 }
+  const world = await openVerified({ shop: { handlers: [handler('mail', undefined, { rateLimit })] } })
+  await world.deliver({ key: 'first' })
+  const ids: string[] = []
+  for (const event of events) ids.push(await world.deliver(event))
+  return { ...world, ids, runs }
+}
+
+it('an event is no loss while it waits for its turn, until two days before its row expires', async () => {
+  const world = await openLimited(
+    ...[1, 2, 3, 4, 5].map((n) => ({ key: `${n}` })),
+    { key: '6', group: 'g' },
+    { key: '7', group: 'g' },
+  )
+  world.skip(DAY)
+  for (const afterSeconds of [0, 21_600])
+    expect(await world.check({ afterSeconds })).toMatchObject({ ok: true, waiting: 7 })
+  const reported = async () => (await world.check()).events.map(({ id }) => id)
+  world.skip(4 * DAY - HOUR)
+  expect(await reported()).not.toContain(world.ids[6])
+  world.skip(2 * HOUR)
+  expect(await reported()).toEqual(expect.arrayContaining(world.ids))
+})
+
+it('a purged event is found once its turn is overdue, and a repair sends it before that', async () => {
+  const world = await openLimited({ key: '1' }, { key: '2' })
+  world.queue.purge()
+  world.skip(25.2 * HOUR)
+  expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
+  world.skip(LATER + MINUTE)
+  expect(await world.check({ repair: ANN })).toMatchObject({ events: [{ id: world.ids[0] }], repaired: 1, resent: 1 })
+})
+
+it.for(['is kept', 'has expired'])(
+  'a suspect waits for its turn beyond its lease, and its outbox row %s',
+  async (row) => {
+    const world = await openLimited({ key: '1', group: 'g' }, { key: '2', group: 'g' })
+    const [id = ''] = world.ids
+    await world.system.dynamo.send(
+      new UpdateItemCommand({
+        TableName: world.ledger.tableName,
+        Key: { pk: { S: id }, sk: { S: 'shop/mail' } },
+        UpdateExpression: 'SET #status = :running, lease = :lease',
+        ExpressionAttributeNames: { '#status': 'status' },
+        ExpressionAttributeValues: { ':running': { S: 'running' }, ':lease': { N: String(world.clock.now() + HOUR) } },
+      }),
+    )
+    if (row === 'has expired') await world.expire(id)
+    world.skip(DAY)
+    expect(await world.check()).toMatchObject({ ok: true })
+  },
+)
+
+it('the backlog of a group is no loss while the group moves on', async () => {
+  const world = await openWatched()
+  await world.write({ key: '1', group: 'g' })
+  await world.relayPending()
+  const id = await world.write({ key: '2', group: 'g' })
+  await world.relayPending()
+  // The second message is not received, as if thousands stood before it.
+  const [first, second] = world.queue.receive(2)
+  world.queue.delete(second?.handle ?? '')
+  world.queue.changeVisibility(first?.handle ?? '', 0)
+  world.skip(DAY)
+  await world.run()
+  expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  world.skip(LATER)
+  expect(await world.check()).toMatchObject({ events: [{ id }] })
+})
+
+it('an event between two pages is no loss until the next one is overdue, and its repair goes on from there', async () => {
+  const pages: number[] = []
+  const fanOut = on('order.placed', 'fan-out', async (_, ctx) => {
+    const page = ctx.cursor ?? 1
+    await ctx.commit([], { next: page < 3 && page + 1 })
+    pages.push(page)
+    if (page !== 1) return
+    // The time of the invocation is over, and its message is gone before the next one.
+    world.skip(590_000)
+    world.queue.purge()
+  })
+  const world = await openVerified({ shop: { handlers: [fanOut] } })
+  const id = await world.deliver({ group: 'g' })
+  expect([pages, await world.check({ afterSeconds: 560 })]).toMatchObject([[1], { ok: true, waiting: 1 }])
+  world.skip(LATER)
+  expect(await world.check({ repair: ANN })).toMatchObject({ events: [{ id }], repaired: 1 })
+  await world.run(MINUTE)
+  expect(pages).toEqual([1, 2, 3])
+})
