@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/base/clock.ts'
 import { permanentError } from '../../src/base/errors.ts'
@@ -6,6 +7,7 @@ import type { Event } from '../../src/event/event.ts'
 import { writeTombstone } from '../../src/ledger/change-handling.ts'
 import * as ops from '../../src/ops/index.ts'
 import { runWorker } from '../../src/worker/index.ts'
+import { peakOf } from '../support/starts.ts'
 import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from './stage/site.ts'
 
 const SECRET = 'ann@example.com'
@@ -42,6 +44,7 @@ function open(runner: Runner, trouble: Trouble, { options, ...more }: Pick<Scena
     ...site,
     runner,
     attempts,
+    starts,
     /** The seconds between the runs of `mail`. */
     gaps: () => starts.slice(1).map((start, n) => (start - (starts[n] ?? 0)) / 1000),
     /** A claimer runs only `mail`. */
@@ -77,6 +80,7 @@ const refused = () => permanentError(SECRET)
 
 const NO_LETTERS = { processOnce: 'its user stores dead letters, and sends them again' }
 const NO_CONTEXT = { claimer: 'it runs no handler, so it has no context, and sees nothing that is thrown' }
+const NO_OPTIONS = { ...NO_CONTEXT, processOnce: 'it takes a function, not a handler with options' }
 const NO_SCHEDULE = { claimer: 'its user decides what runs when', processOnce: 'its user decides what runs when' }
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
@@ -212,6 +216,44 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await site.until(() => site.counts.has('failed'), 10 * MINUTE)
       expect(JSON.stringify(site.ledger.items())).toContain('the event is forgotten')
       expect(JSON.stringify(site.ledger.items())).not.toContain(SECRET)
+    },
+  },
+  'fails an attempt at its time limit, even if the handler swallows the abort and commits': {
+    not: NO_OPTIONS,
+    options: { timeoutSeconds: 3 },
+    trouble: (name, { signal }) => name === 'g1' && once(signal, 'abort'),
+    play: async (site) => {
+      for (const group of ['g', 'g']) site.write(group)
+      await site.pass(MINUTE)
+      expect([site.mails(), site.attempts]).toEqual([['g2'], [1, 2, 3, 1]])
+      expect(await site.dead()).toMatchObject([{ reason: expect.stringMatching(/TimeoutError.*timeoutSeconds/) }])
+    },
+  },
+  'starts a handler no more often than its rate limit allows, with retries, and in order': {
+    not: NO_OPTIONS,
+    workers: 3,
+    options: { rateLimit: { runs: 2, perSeconds: 3 } },
+    trouble: (name, { attempt }) => name.endsWith('2') && attempt === 1 && Promise.reject(broken()),
+    play: async (site) => {
+      for (let n = 0; n < 24; n += 1) site.write(`g${n % 8}-`)
+      await site.until(() => site.mails().length === 24, 5 * MINUTE)
+      expect([site.starts.length, peakOf(site.starts, 3000)]).toEqual([32, 2])
+      expect(site.mails().filter((name) => name.startsWith('g7'))).toEqual(['g7-1', 'g7-2', 'g7-3'])
+    },
+  },
+  'writes all pages of an event before the next event of its group': {
+    not: NO_CONTEXT,
+    trouble: async (name, context) => {
+      const page = (context.cursor ?? 0) + 1
+      if (page === 4) return undefined
+      await count('mail', { key: `${name}.${page}` } as Event, context, { next: page })
+      return 'return'
+    },
+    play: async (site) => {
+      for (const group of ['g', 'g']) site.write(group)
+      await site.pass(MINUTE)
+      expect(site.mails()).toEqual(['g1.1', 'g1.2', 'g1.3', 'g1', 'g2.1', 'g2.2', 'g2.3', 'g2'])
+      expect([await site.retrying(), site.counts.get('handled')]).toEqual([[], 4])
     },
   },
   'runs no paused handler until it is resumed': {

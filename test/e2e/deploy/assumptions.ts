@@ -11,6 +11,8 @@ import {
   TransactWriteItemsCommand,
 } from '@aws-sdk/client-dynamodb'
 import { thrownReason } from '../../../src/base/errors.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { committedBy } from '../../../src/ledger/state.ts'
 import { type Item, type Prepared, STATEMENT_CASES, type Tables } from './statement-cases.ts'
 import { changesOf, shapeOf } from './statement-shape.ts'
 
@@ -126,4 +128,35 @@ export async function checkRepeatedTransaction({ client, outboxTable: TableName 
   for (const _time of [1, 2]) await sendCanceled()
   const { runs } = (await readRow(client, { TableName, Key })) ?? {}
   assert.deepEqual(runs, { N: '3' }, 'A canceled transaction was not applied once when its condition held')
+}
+
+/** The gate of a rate limit starts, goes on, and refuses. A page stores its cursor, and a repeated one is recognized. */
+export async function checkLimitsAndPages({ client, ledgerTable: tableName }: Tables): Promise<void> {
+  const [one, other] = [createLedger({ client, tableName }), createLedger({ client, tableName })]
+  const rate = { name: 'check', runs: 1, perSeconds: 100, key: randomUUID() }
+  const later = Date.now() + 200_000
+  const first = (await one.limits?.takeSlot(rate, later)) ?? assert.fail('The gate gave no slot')
+  assert.equal(await other.limits?.takeSlot(rate, later), first + 105_000, 'The gate did not go on from its last slot')
+  assert.equal(await one.limits?.takeSlot(rate, later), undefined, 'The gate gave a slot twice, or too late')
+
+  const backoff = { firstSeconds: 0, capSeconds: 0 }
+  const claimed = await one.claim({
+    id: randomUUID(),
+    name: 'check/pages',
+    round: 0,
+    lease: later,
+    alone: false,
+    maxAttempts: 1,
+    backoff,
+  })
+  assert(claimed.status === 'claimed')
+  const guards = one.nextPage?.(claimed.claim, { cursor: '1', receives: 1 }, { events: [] }) ?? []
+  const commit = () => one.committer.commit({ writes: [], events: [], guards, onExisting: 'commit' })
+  assert.equal((await commit()).status, 'committed')
+  const again = await commit()
+  assert.equal(
+    again.status === 'guard-failed' && committedBy(again.item, claimed.claim),
+    'page',
+    'The refusal did not show the page',
+  )
 }

@@ -8,7 +8,7 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { thrownReason } from '../../../src/base/errors.ts'
 import { createTables } from '../../../src/index.ts'
 import { hearAlarm } from './alarms.ts'
-import { checkRepeatedTransaction, checkStatements } from './assumptions.ts'
+import { checkLimitsAndPages, checkRepeatedTransaction, checkStatements } from './assumptions.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
 import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
 import { dieAHundredTimes, killRedrives, redriveAll, repairPurgedQueue, replayAll } from './operate.ts'
@@ -138,6 +138,7 @@ async function checkAssumptions(): Promise<string> {
     throwIfStopped()
   }
   await checkRepeatedTransaction(tables)
+  await checkLimitsAndPages(tables)
   if (failed.length > 0) throw new Error(`These statements do not work as the product expects: ${failed.join('; ')}`)
   return `${statements.length} shapes, each where its condition holds and where it fails`
 }

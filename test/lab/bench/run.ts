@@ -18,6 +18,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   outage: async () => (await import('./simulated/outage.ts')).measureOutage,
   overload: async () => (await import('./simulated/overload.ts')).measureOverload,
   handlers: async () => (await import('./simulated/handlers.ts')).measureHandlers,
+  'real-work': async () => (await import('./real-work.ts')).measureRealWork,
   listing: async () => (await import('./listing.ts')).measureListing,
   verify: async () => (await import('./verify.ts')).measureVerify,
   volume: async () => (await import('./simulated/volume.ts')).measureVolume,

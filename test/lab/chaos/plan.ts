@@ -1,3 +1,5 @@
+import type { HandlerOptions } from '../../../src/consumer/index.ts'
+
 /** The queues, types of events and handlers of the rig. Its processes and the audit use this list. */
 
 export const QUEUES = ['main', 'side', 'plain'] as const
@@ -45,6 +47,16 @@ export const TYPES: Readonly<Record<string, TypeRule>> = {
 export const WORKER_SOURCE = 'desk'
 /** This handler holds a group behind its dead letter. */
 export const HOLDING: HandlerName = 'main/apply'
+/** For a quarter of their events, these handlers write a page before their effect. */
+export const PAGING: ReadonlySet<string> = new Set<HandlerName>(['side/mirror', 'desk/copy'])
+export const hasPage = (handler: string, id: string): boolean => PAGING.has(handler) && /^[0-3]/.test(id)
+/** Clocks differ by minutes here, so the audit cannot count starts. It finds what the rate limit loses or reorders. */
+export const LIMITS: Readonly<Partial<Record<string, HandlerOptions>>> = {
+  'plain/ring': { rateLimit: { runs: 30_000, perSeconds: 600 } },
+  'plain/record': { timeoutSeconds: 45 },
+  'side/echo': { timeoutSeconds: 45 },
+  'desk/file': { timeoutSeconds: 45 },
+}
 /** What an operator does in turn, apart from redrives. */
 export const ACTS = ['pause', 'forget', 'discard', 'forget', 'discard'] as const
 export type Act = (typeof ACTS)[number]

@@ -21,6 +21,8 @@ export type Mapping = {
   readonly batch?: () => number
   /** The timeout of the function. Default 30 s. */
   readonly functionMs?: number | undefined
+  /** False: the consumer cannot end its process, as in a server. */
+  readonly canExit?: boolean | undefined
   /** Told of a batch before its process begins. */
   readonly onReceive?: (process: Process, records: readonly SqsRecord[]) => void
   /** Told of a process that has answered, before its messages are deleted. */
@@ -78,7 +80,7 @@ export function consume(stage: Stage, mapping: Mapping): void {
     onReceive?.(process, Records)
     const context = {
       getRemainingTimeInMillis: () => end - process.clock.now(),
-      [Symbol.for(EXIT)]: () => process.kill('it exits'),
+      [Symbol.for(EXIT)]: mapping.canExit === false ? undefined : () => process.kill('it exits'),
     }
     consumerOf(process)({ Records }, context).then(
       ({ batchItemFailures }) => {

@@ -10,6 +10,7 @@ import { runWorker } from '../../../src/worker/worker.ts'
 import { bodyFor, eventId } from '../../support/identity.ts'
 import { relayedRow, row } from '../../support/outbox-rows.ts'
 import { consume } from './consume.ts'
+import { rowOf } from './edges.ts'
 import { createOnceLoop, runClaimLoop } from './own-loops.ts'
 import type { Process } from './process.ts'
 import { openStage, REGION, type StageOptions } from './stage.ts'
@@ -32,6 +33,9 @@ type SiteOptions = Partial<StageOptions> & {
   /** Invocations at once, and their timeout. */
   readonly atOnce?: number
   readonly functionMs?: number
+  readonly canExit?: boolean
+  /** How long the queue keeps a message. Default: 14 days. */
+  readonly retentionSeconds?: number
   /** While this is true, the Lambda consumer takes no message. */
   readonly isStalled?: () => boolean
 }
@@ -48,12 +52,14 @@ export function openSite(options: SiteOptions) {
     batch = 10,
     atOnce = 2,
     functionMs,
+    canExit,
+    retentionSeconds = 1_209_600,
     isStalled,
     ...troubles
   } = options
   const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
   const { scheduler, dynamo, sqs, spawn } = stage
-  const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: '1209600' }
+  const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: String(retentionSeconds) }
   const queue = sqs.create('q.fifo', attributes)
   const deadLetters = sqs.create('q-dead.fifo', attributes)
   const urls = { queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
@@ -90,10 +96,19 @@ export function openSite(options: SiteOptions) {
   const consumerOf = (process: Process) =>
     (runner === 'processOnce' ? createOnceLoop : createConsumer)({
       ...optionsOf(process),
+      ...(runner === 'Lambda consumer' && { retentionSeconds }),
       queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }),
     })
   if (!hasQueue) for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
-  else consume(stage, { queue, consumerOf, functionMs, batch: () => batch, atOnce: () => (isStalled?.() ? 0 : atOnce) })
+  else
+    consume(stage, {
+      queue,
+      consumerOf,
+      functionMs,
+      canExit,
+      batch: () => batch,
+      atOnce: () => (isStalled?.() ? 0 : atOnce),
+    })
 
   /** Lets time pass until `holds`, for at most `ms`. Returns whether it holds. */
   const until = async (holds: () => boolean, ms: number): Promise<boolean> => {
@@ -124,6 +139,8 @@ export function openSite(options: SiteOptions) {
     until,
     pass,
     systemOf,
+    /** The rows of the ledger, without its other items. */
+    rows: () => stage.ledger.items().flatMap((item) => rowOf(item) ?? []),
     /** Writes the next event of a group, such as `g1`, or one without a group, such as `k1`. */
     write: (group?: string, { type = 't', data = null as unknown } = {}) => {
       const sequence = (sequences.get(group) ?? 0) + 1

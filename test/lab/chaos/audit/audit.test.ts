@@ -53,6 +53,7 @@ const whole = {
   rows,
   entries: handled.map(([row, handler]) => entryOf(row, handler)),
   effects: handled.filter(([, handler]) => COMMITTING.has(handler)).map(([row, handler]) => effectOf(row, handler)),
+  pages: [],
   transactions: [
     { tx: 'w#1.1', events: 2 },
     { tx: 'w#1.2', events: 1 },
@@ -251,4 +252,15 @@ describe('The audit finds', () => {
   ])('%s', (finding, changes) => {
     expect(findings(changes)).toBe(finding)
   })
+})
+
+it('finds a page that was written twice, and one that was skipped', () => {
+  const paged = { ...effectOf(follow, 'side/mirror'), id: '0' }
+  const about = (books: Partial<Books>) =>
+    audit({ ...whole, ...books }).flatMap(({ kind, what }) => (what.includes('page') ? kind : []))
+  expect([
+    about({ pages: [{ ...paged, times: 2 }] }),
+    about({ effects: [paged] }),
+    about({ effects: [paged], pages: [paged] }),
+  ]).toEqual([['doubled'], ['lost'], []])
 })

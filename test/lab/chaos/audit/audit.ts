@@ -1,4 +1,4 @@
-import { COMMITTING, FAR_MS, HOLDING, MAX_ATTEMPTS, TYPES, WORKER_SOURCE } from '../plan.ts'
+import { COMMITTING, FAR_MS, HOLDING, hasPage, MAX_ATTEMPTS, TYPES, WORKER_SOURCE } from '../plan.ts'
 import type { Books, StoredEntry, StoredRow } from './books.ts'
 
 /** Something that went wrong. */
@@ -24,6 +24,7 @@ export function audit(books: Books): readonly Breach[] {
     auditAggregates,
     auditTimers,
     auditEffects,
+    auditPages,
     auditFollowUps,
     auditOrder,
     auditDeadLetters,
@@ -152,6 +153,16 @@ function auditEffects({ rows, rowOf, effects, effectOf, outsideOf, givenUp }: In
   }
   for (const { id, handler } of outsideOf.values())
     if (!rowOf.has(id)) report('doubled', `${handler} has handled it, and it is not stored`, { id })
+}
+
+/** A page is written once, and before the effect of its event. */
+function auditPages({ pages, effects }: Index, report: Report): void {
+  const written = new Set(pages.map(nameOf))
+  for (const { id, handler, times } of pages)
+    if (times !== 1) report('doubled', `${handler} has written its page ${times} times`, { id })
+  for (const { id, handler } of effects)
+    if (hasPage(handler, id) && !written.has(nameOf({ handler, id })))
+      report('lost', `${handler} has skipped its page`, { id })
 }
 
 /** Events that a handler wrote in its commit: once, and only if it was committed. */

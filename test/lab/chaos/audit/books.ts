@@ -87,6 +87,8 @@ export type Books = {
   readonly rows: readonly StoredRow[]
   readonly entries: readonly StoredEntry[]
   readonly effects: readonly StoredEffect[]
+  /** The pages that came before effects. */
+  readonly pages: readonly Omit<StoredEffect, 'late'>[]
   readonly transactions: readonly StoredTransaction[]
   readonly aggregates: readonly { readonly name: string; readonly version: number }[]
   readonly journal: readonly JournalLine[]
@@ -163,6 +165,7 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
     rows,
     entries,
     effects: ownOf('E'),
+    pages: ownOf('P'),
     transactions: ownOf('TX'),
     aggregates: ownOf('A'),
     journal: lines,

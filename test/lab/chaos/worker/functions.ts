@@ -17,6 +17,8 @@ import {
   type EventData,
   FUNCTION_MS,
   HOLDING,
+  hasPage,
+  LIMITS,
   MAX_ATTEMPTS,
   QUEUES,
   SECRET,
@@ -100,7 +102,7 @@ function handlersOf(station: Station, name: string) {
         const handle = (event: Event, ctx: HandlerContext) =>
           run(station, { handler, event: event as Event<EventData>, ctx })
         const onDeadLetter = handler === HOLDING ? 'hold' : 'continue'
-        return on(type, handler.slice(name.length + 1), handle, { ...options, onDeadLetter })
+        return on(type, handler.slice(name.length + 1), handle, { ...options, ...LIMITS[handler], onDeadLetter })
       }),
   )
 }
@@ -117,6 +119,12 @@ async function run(station: Station, call: Call): Promise<void> {
   // This is not noted as a failure, so the audit finds it if it uses up an attempt.
   if (trouble?.kind === 'waits' && !station.isFixed() && station.trueClock.random() < 0.7)
     throw retryLater({ seconds: 5, all: trouble.times === 1, reason: SECRET })
+  // The time limit uses up an attempt, even if the handler never ends.
+  if (LIMITS[handler]?.timeoutSeconds !== undefined)
+    ctx.signal.addEventListener('abort', () => {
+      if (ctx.signal.reason?.name === 'TimeoutError')
+        station.note({ kind: 'failure', id: event.id, handler, isPermanent: false })
+    })
   try {
     await meetTrouble(station, trouble, ctx.attempt)
     const work = COMMITTING.has(handler) ? commitEffect(station, call) : actOutside(station, call)
@@ -161,6 +169,11 @@ async function commitEffect({ name }: Station, { handler, event, ctx }: Call): P
   const update = (pk: string, UpdateExpression: string, more: object): DocumentWrite => ({
     Update: { TableName: EFFECTS_TABLE, Key: { pk }, UpdateExpression, ...more } as DocumentWrite['Update'],
   })
+  if (hasPage(handler, id) && ctx.cursor === undefined) {
+    const page = update(`P#${handler}#${id}`, 'ADD times :one', { ExpressionAttributeValues: { ':one': 1 } })
+    await ctx.commit([page], { next: SECRET })
+    return
+  }
   const effect = (late: boolean) =>
     update(`E#${handler}#${id}`, 'SET #by = :by, late = :late ADD times :one', {
       ExpressionAttributeNames: { '#by': 'by' },

@@ -1,0 +1,125 @@
+import { once } from 'node:events'
+import { PutItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, describe, expect, it } from 'vitest'
+import { on, retryLater } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { processFunction, startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { checkLimitsAndPages } from '../../e2e/deploy/assumptions.ts'
+
+const aws = await startLocalAws({
+  tables: { people: ['list', 'n:N'] },
+  speed: 10,
+  onFunctionError: (_, error) => errors.push(error),
+})
+const errors: unknown[] = []
+afterAll(aws.stop)
+const data = {}
+
+it('an engine evaluates the conditions of the gate and of a page', () =>
+  checkLimitsAndPages({ ...aws, client: aws.dynamo }))
+
+describe('runHandler', () => {
+  it('runs all pages without waiting for a rate limit, and a key of DynamoDB is the cursor', async () => {
+    for (let n = 0; n < 7; n += 1)
+      await aws.dynamo.send(
+        new PutItemCommand({ TableName: 'people', Item: { list: { S: 'a' }, n: { N: String(n) } } }),
+      )
+    const query = {
+      TableName: 'people',
+      KeyConditionExpression: '#list = :a',
+      ExpressionAttributeNames: { '#list': 'list' },
+      ExpressionAttributeValues: { ':a': { S: 'a' } },
+    }
+    const fan = on(
+      't',
+      'fan',
+      async (_, { cursor, commit }) => {
+        const { Items = [], LastEvaluatedKey } = await aws.dynamo.send(
+          new QueryCommand({ ...query, Limit: 3, ExclusiveStartKey: cursor }),
+        )
+        await commit([], {
+          events: Items.map(({ n }) => ({ source: 'mail', type: 'one', data: n?.N })),
+          next: LastEvaluatedKey,
+        })
+      },
+      { rateLimit: { runs: 1, perSeconds: 86_400 }, timeoutSeconds: 3600 },
+    )
+    const { events } = await aws.runHandler(fan, { data }, { hangsAfterMs: 60_000 })
+    expect(events.map((event) => event.data)).toEqual([...'0123456'])
+  })
+
+  it.each<[string, (signal: AbortSignal) => unknown]>([
+    ['swallows the abort', (signal) => once(signal, 'abort')],
+    ['throws another error', (signal) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
+    ['ignores its signal', () => new Promise(() => {})],
+  ])('jumps to the time limit of a handler that %s', async (_, hang) => {
+    const handler = on('t', 'call', (_, { signal }) => hang(signal), { timeoutSeconds: 3600 })
+    await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({
+      name: 'TimeoutError',
+      message: expect.stringContaining('timeoutSeconds'),
+    })
+  })
+
+  it('rejects with the wait that a handler asks for at its time limit', async () => {
+    const handler = on('t', 'call', (_, { signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater())), {
+      timeoutSeconds: 600,
+    })
+    await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({ name: 'RetryLater' })
+  })
+
+  it('names the error of a `key`', async () => {
+    const key = () => JSON.parse('no tenant')
+    await expect(
+      aws.runHandler(
+        on('t', 'call', () => {}, { rateLimit: { runs: 1, perSeconds: 1, key } }),
+        { data },
+      ),
+    ).rejects.toThrow('SyntaxError')
+  })
+})
+
+const put = (n: number, pad = '') => ({ Put: { TableName: 'people', Item: { list: 'b', n, pad } } })
+const many = <Item>(length: number, make: (n: number) => Item) => Array.from({ length }, (_, n) => make(n))
+
+it.each([
+  ['actions', many(60, (n) => put(n)), many(60, () => ({ source: 'mail', type: 'one', data }))],
+  ['bytes', many(20, (n) => put(n, 'x'.repeat(300_000))), []],
+  [
+    'timers',
+    [],
+    many(60, (n) => ({ source: 'mail', type: 'one', data, timer: `t${n}`, deliverAt: Date.now() + 86_400_000 })),
+  ],
+])('a commit with too many %s names `next`, and has the line of the handler', async (_, items, events) => {
+  const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
+    await commit(items, { events })
+  })
+  await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
+    code: 'INVALID_TRANSACTION',
+    message: expect.stringContaining('`next`'),
+    stack: expect.stringMatching(/`next`[^]*tooMuch/),
+  })
+})
+
+it('a process function ends if its handler ignores the time limit, and the next one handles the event', async () => {
+  const queue = await aws.createQueue('ignoring.fifo', { deadLetter: true })
+  const module = new URL('../testing/fixtures/ignoring-consumer.ts', import.meta.url)
+  aws.startConsumer({
+    queue,
+    consumer: processFunction({ module, env: { DEAD_LETTER_QUEUE_URL: queue.deadLetterUrl ?? '' } }),
+  })
+  await aws.startRelay({ queue })
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: aws.clock })
+  const { events } = await outbox.transact({ events: [{ source: 'shop', type: 't', data }] })
+  const query = {
+    TableName: aws.ledgerTable,
+    KeyConditionExpression: 'pk = :id',
+    ExpressionAttributeValues: { ':id': { S: events[0]?.id ?? '' } },
+  }
+  const done = async () =>
+    (await aws.dynamo.send(new QueryCommand(query))).Items?.find(({ status }) => status?.S === 'done')
+  expect(await waitFor(done, { timeoutMs: 30_000 })).toMatchObject({
+    attempts: { N: '1' },
+    failure: { S: expect.stringContaining('timeoutSeconds') },
+  })
+  expect(errors).toHaveLength(1)
+}, 40_000)

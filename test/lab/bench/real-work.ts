@@ -1,0 +1,102 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { paginateScan } from '@aws-sdk/client-dynamodb'
+import { SendMessageCommand } from '@aws-sdk/client-sqs'
+import { processFunction, startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { peakOf } from '../../support/starts.ts'
+import type { Figure, Part, Say } from './figure.ts'
+
+const CALLS = 150
+const RECIPIENTS = 100_000
+
+/** A rate limit and pages in real time, with consumers in processes of their own on the local engines. */
+export const measureRealWork: Part = async (say) => [...(await measureCalls(say)), ...(await measureFanOut(say))]
+
+async function openRig(timeoutMs: number) {
+  const folder = mkdtempSync(join(tmpdir(), 'real-work-'))
+  const NOTES = join(folder, 'notes')
+  writeFileSync(NOTES, '')
+  const aws = await startLocalAws({ tables: { recipients: ['n:N'] }, onFunctionError: () => {} })
+  const queue = await aws.createQueue('mail.fifo', { deadLetter: true })
+  const module = new URL('./real-work-consumer.ts', import.meta.url)
+  const code = processFunction({
+    module,
+    nodeArgs: ['--expose-gc'],
+    env: { NOTES, DEAD_LETTER_QUEUE_URL: queue.deadLetterUrl ?? '' },
+  })
+  return {
+    aws,
+    code,
+    start: () => aws.startConsumer({ queue, consumer: code, mapping: { timeoutMs, concurrency: 4 } }),
+    notes: () => readFileSync(NOTES, 'utf8').split('\n').slice(0, -1),
+    isEmpty: () => Object.values(aws.queue(queue.url).depth()).every((messages) => messages === 0),
+    send: (type: string, id: string, data: number) => {
+      const MessageBody = JSON.stringify({ specversion: '1.0', id, source: 'shop', type, data })
+      return aws.sqs.send(
+        new SendMessageCommand({ QueueUrl: queue.url, MessageBody, MessageGroupId: id, MessageDeduplicationId: id }),
+      )
+    },
+    [Symbol.asyncDispose]: async () => {
+      await aws.stop()
+      rmSync(folder, { recursive: true })
+    },
+  }
+}
+
+async function measureCalls(say: Say): Promise<readonly Figure[]> {
+  say(`${CALLS} events at 5 a second`)
+  await using rig = await openRig(30_000)
+  for (let n = 0; n < CALLS; n += 1) await rig.send('call', `call-${n}`, n)
+  rig.start()
+  await waitFor(rig.isEmpty, { timeoutMs: 180_000 })
+  const starts = rig.notes().map(Number)
+  return [
+    {
+      key: 'realLimitWrongCalls',
+      label: `${CALLS} events at 5 a second, in 4 processes: calls too many or too few`,
+      value: Math.abs(starts.length - CALLS),
+      bound: { atMost: 0 },
+    },
+    { key: 'realLimitPeak', label: '  most starts in a second', value: peakOf(starts, 1000), bound: { atMost: 5 } },
+    {
+      key: 'realLimitSeconds',
+      label: '  s from the first to the last',
+      value: (Math.max(...starts) - Math.min(...starts)) / 1000,
+    },
+  ]
+}
+
+async function measureFanOut(say: Say): Promise<readonly Figure[]> {
+  await using rig = await openRig(20_000)
+  await rig.send('campaign', 'campaign', RECIPIENTS)
+  rig.start()
+  let kills = 0
+  for (const notes of [3, 6, 9]) {
+    await waitFor(() => rig.notes().length >= notes && rig.code.kill() > 0, { timeoutMs: 600_000 })
+    say(`${RECIPIENTS} recipients: ${++kills} processes killed`)
+  }
+  await waitFor(rig.isEmpty, { timeoutMs: 1_800_000 })
+  const [items, events] = [new Uint8Array(RECIPIENTS), new Uint8Array(RECIPIENTS)]
+  for await (const { Items = [] } of paginateScan({ client: rig.aws.dynamo }, { TableName: 'recipients' }))
+    for (const { n, times } of Items) items[Number(n?.N)] = Number(times?.N)
+  for (const { data } of await rig.aws.events()) events[Number(data)] = (events[Number(data)] ?? 0) + 1
+  const wrong = items.filter((times, n) => times !== 1 || events[n] !== 1).length
+  const notes = rig.notes().map((line) => line.split(' ').map(Number))
+  // The first pages of a process load and compile code.
+  const heaps = notes.flatMap(([pid, heap = 0]) => (pid === notes.at(-1)?.[0] ? heap : [])).slice(2)
+  return [
+    {
+      key: 'fanOutWrong',
+      label: `${RECIPIENTS} recipients, ${kills} killed processes: without exactly one item and event`,
+      value: wrong,
+      bound: { atMost: 0 },
+    },
+    {
+      key: 'fanOutHeapGrowthMb',
+      label: `  MB by which the heap grows in the last ${(heaps.length - 1) * 2000}`,
+      value: ((heaps.at(-1) ?? Number.NaN) - (heaps[0] ?? 0)) / 1e6,
+      bound: { atMost: 3 },
+    },
+  ]
+}

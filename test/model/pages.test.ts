@@ -1,0 +1,299 @@
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
+import type { Event } from '../../src/event/event.ts'
+import { FOREVER } from '../../src/ledger/ledger-row.ts'
+import { stateOf } from '../../src/ledger/state.ts'
+import * as ops from '../../src/ops/index.ts'
+import { peakOf } from '../support/starts.ts'
+import type { Fault } from './stage/faults.ts'
+import type { Process } from './stage/process.ts'
+import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+
+type Page = {
+  readonly name: string
+  readonly page: number
+  readonly context: HandlerContext
+  readonly process: Process
+  readonly commit: (next?: unknown) => Promise<unknown>
+}
+type Options = Partial<Parameters<typeof openSite>[0]> & {
+  readonly options?: HandlerOptions
+  readonly pages?: number
+  readonly other?: (context: HandlerContext) => unknown
+}
+
+const by = 'me'
+const upTo = (length: number, name = 'g1') => Array.from({ length }, (_, n) => `fan ${name}.${n + 1}`)
+
+/** Each page commits one effect and one event. `handle` runs instead of the plain commit. */
+function open(
+  handle: (page: Page) => unknown = ({ commit }) => commit(),
+  { options, pages = 5, other, ...more }: Options = {},
+) {
+  const runs: { page: number; at: number; attempt: number; key: string }[] = []
+  const site = openSite({
+    runner: 'Lambda consumer',
+    ...more,
+    handlers: (process) => {
+      const fan = (event: Event, context: HandlerContext) => {
+        const page: number = context.cursor?.page ?? 1
+        runs.push({ page, at: process.clock.now(), attempt: context.attempt, key: context.idempotencyKey })
+        const effect = { key: `${nameOf(event)}.${page}` } as Event
+        const events = [{ source: 'mail', type: 'one', data: page }]
+        const commit = (next: unknown = page < pages && { page: page + 1 }) =>
+          count('fan', effect, context, { events, next })
+        return handle({ name: nameOf(event), page, context, process, commit })
+      }
+      return [
+        on('t', 'fan', fan, { maxAttempts: 2, ...options }),
+        ...(other ? [on('t', 'other', (_, context) => other(context))] : []),
+      ]
+    },
+  })
+  const { id } = site.write('g')
+  const row = () => site.rows().find((one) => one.id === id && one.name === 'c/fan')
+  const events = () => site.outbox.items().filter(({ type }) => type?.S === 'one').length
+  const settle = async (ms = 3 * MINUTE) => {
+    await site.pass(ms)
+    expect(site.breaches).toEqual([])
+  }
+  const redrive = () => site.operate((system) => ops.redrive(system, { select: { all: true }, by }))
+  return { ...site, id, row, runs, events, settle, redrive }
+}
+
+const commitFault = (kind: Fault['kind'], nth: number, seconds = 0): Fault => ({
+  role: 'consumer',
+  op: 'TransactWriteItems',
+  nth,
+  times: 1,
+  kind,
+  seconds,
+})
+
+describe.for(RUNNERS)('pages in a %s', { timeout: 60_000 }, (runner) => {
+  it('leave no cursor, and a row that expires. Each has its own idempotency key and item of names', async () => {
+    const site = open(undefined, { runner })
+    await site.settle()
+    expect([site.effects, site.events(), new Set(site.runs.map(({ key }) => key)).size]).toEqual([upTo(5), 5, 5])
+    expect([stateOf(site.row()), site.row()?.cursor, site.row()?.wrote?.length]).toEqual(['handled', undefined, 1])
+    const items = site.ledger.items().filter(({ pk }) => pk?.S?.endsWith(site.id))
+    expect(items.map(({ expires }) => Number(expires?.N) < FOREVER)).toEqual(Array(5).fill(true))
+    expect(items.some(({ openShard }) => openShard)).toBe(false)
+  })
+
+  it.for(['lost', 'retried', 'cut-off', 'crash-before', 'crash-after', 'crash-answered', 'freeze', 'slow'] as const)(
+    'are each written once if a commit meets the fault %s',
+    async (kind) => {
+      for (const nth of [0, 2, 4]) {
+        const site = open(undefined, { runner, workers: 2, faults: [commitFault(kind, nth, 70)] })
+        await site.settle(5 * MINUTE)
+        expect([site.effects, site.events(), stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
+      }
+    },
+  )
+
+  it('go on after a lost answer, although the handler then tries to commit the end', async () => {
+    const faults = [commitFault('cut-off', 1, 25)]
+    const handle = async ({ commit, process }: Page) =>
+      commit().catch(() => process.clock.sleep(1000).then(() => commit(false)))
+    const site = open(handle, { runner, faults, functionMs: 300_000 })
+    await site.settle(10 * MINUTE)
+    expect(site.effects).toEqual(upTo(5))
+  })
+
+  it.for([1, 3])('fail if the handler catches the error of page %d, and returns', async (bad) => {
+    const refused = [
+      {
+        Put: {
+          TableName: 'data',
+          Item: { pk: { S: 'x' }, sk: { S: '-' } },
+          ConditionExpression: 'attribute_exists(pk)',
+        },
+      },
+    ]
+    const site = open(
+      ({ page, commit, context }) =>
+        page === bad ? context.commit(refused, { next: 'more' }).catch(() => {}) : commit(),
+      { runner },
+    )
+    await site.settle()
+    expect([stateOf(site.row()), site.row()?.failure]).toEqual([
+      'dead',
+      expect.stringContaining('commit without `next`'),
+    ])
+  })
+
+  it('fail if a later page returns without a commit', async () => {
+    const site = open(({ page, commit }) => page === 1 && commit(), { runner })
+    await site.settle()
+    expect(stateOf(site.row())).toBe('dead')
+  })
+
+  it('refuse a `next` that equals the cursor, whatever the order of its members', async () => {
+    const site = open(({ page, commit }) => commit(page === 1 ? { page: 2, of: 'a' } : { of: 'a', page: 2 }), {
+      runner,
+    })
+    await site.settle()
+    expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
+  })
+
+  it('each have all attempts, and waits that begin anew', async () => {
+    const tries = new Map<number, number>()
+    const handle = ({ page, commit }: Page) => {
+      tries.set(page, (tries.get(page) ?? 0) + 1)
+      if (tries.get(page) === 1) throw retryLater()
+      if (tries.get(page) === 2) throw new Error('once')
+      return commit()
+    }
+    const site = open(handle, { runner, pages: 6 })
+    await site.settle()
+    expect([site.effects, Math.max(...site.runs.map(({ attempt }) => attempt))]).toEqual([upTo(6), 2])
+  })
+
+  it('go on from their cursor in a redrive after 40 days', async () => {
+    let isBroken = true
+    const site = open(
+      ({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()),
+      { runner },
+    )
+    await site.settle()
+    await site.restart(40 * DAY)
+    isBroken = false
+    await site.redrive()
+    await site.settle()
+    expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
+  })
+
+  it('wait for a pause, and go on after it', async () => {
+    const site = open(({ commit, process }) => process.clock.sleep(4000).then(() => commit()), {
+      runner,
+      pages: 10,
+      functionMs: 900_000,
+    })
+    await site.until(() => site.effects.length > 0, MINUTE)
+    await site.operate((system) => ops.pause(system, { name: 'c/fan', by }))
+    await site.settle()
+    expect(site.effects.length).toBeLessThan(6)
+    await site.operate((system) => ops.resume(system, { name: 'c/fan' }))
+    await site.settle(10 * MINUTE)
+    expect(site.effects).toEqual(upTo(10))
+  })
+
+  it('let the other handlers of the event run and retry between them', async () => {
+    const pagesAt: number[] = []
+    const other = ({ attempt }: HandlerContext) =>
+      pagesAt.push(site.effects.length) && attempt === 1 && Promise.reject(new Error('once'))
+    const site = open(({ commit, process }) => process.clock.sleep(2000).then(() => commit()), {
+      runner,
+      pages: 10,
+      other,
+    })
+    await site.settle()
+    expect(pagesAt).toEqual([1, 4])
+  })
+
+  it('each have the time limit, and a slot of the rate limit', async () => {
+    const options = { timeoutSeconds: 2, rateLimit: { runs: 1, perSeconds: 10 } }
+    const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { runner, options })
+    await site.settle()
+    expect([
+      site.effects,
+      peakOf(
+        site.runs.map(({ at }) => at),
+        10_000,
+      ),
+      site.runs.length,
+    ]).toEqual([upTo(5), 1, 5])
+  })
+})
+
+describe('pages behind a queue', { timeout: 60_000 }, () => {
+  const replay = (site: ReturnType<typeof open>, more = {}) =>
+    site.operate((system) =>
+      ops.replay(system, { source: 'shop', type: 't', consumer: 'c', handlers: ['c/fan'], by, ...more }),
+    )
+
+  it('go on in the next invocation before the time ends, without a crash', async () => {
+    const site = open(({ commit, process }) => process.clock.sleep(7000).then(() => commit()), { pages: 12 })
+    await site.settle()
+    expect([site.effects, site.runs.length, site.counts.get('takenOver'), site.logs]).toEqual([
+      upTo(12),
+      12,
+      undefined,
+      [],
+    ])
+  })
+
+  it('end in a dead letter after 500 receives, and a redrive goes on', async () => {
+    const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), {
+      pages: 510,
+      functionMs: 3000,
+    })
+    await site.until(() => stateOf(site.row()) === 'dead', 60 * MINUTE)
+    expect([site.effects.length, site.row()?.failure]).toEqual([
+      500,
+      expect.stringMatching(/500 times.*page 501.*rate limit/),
+    ])
+    await site.pass(5000)
+    await site.redrive()
+    await site.settle()
+    expect(site.effects).toEqual(upTo(510))
+  })
+
+  it('end in a dead letter after 100,000 pages, and a redrive goes on', async () => {
+    const site = open(({ commit, process }) => process.clock.sleep(1000).then(() => commit()))
+    await site.until(() => site.effects.length === 1, MINUTE)
+    const item = site.ledger.items().find(({ cursor }) => cursor)
+    site.ledger.put({ ...item, paged: { M: { ...item?.['paged']?.M, inRound: { N: '99998' } } } } as never)
+    await site.settle()
+    expect([site.effects, site.row()?.failure]).toEqual([upTo(3), expect.stringContaining('100000 pages')])
+    await site.redrive()
+    await site.settle()
+    expect(site.effects).toEqual(upTo(5))
+  })
+
+  it('start anew in the replay of a handled event, without its events', async () => {
+    const site = open()
+    await site.settle()
+    await replay(site)
+    await site.settle()
+    expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(5)], 5])
+  })
+
+  it('start anew in a replay if an older version has finished the row, and left the cursor', async () => {
+    const site = open()
+    await site.settle()
+    const item = site.ledger.items().find(({ sk }) => sk?.S === 'c/fan')
+    site.ledger.put({ ...item, cursor: { S: '{"page":4}' } } as never)
+    await replay(site)
+    await site.settle()
+    expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
+  })
+
+  it('keep the cursor of a discarded event for a replay, in a row that expires', async () => {
+    let isBroken = true
+    const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
+    await site.settle()
+    await site.operate((system) => ops.discard(system, { select: { all: true }, by, reason: 'a test' }))
+    expect(site.row()?.expires).toBeLessThan(FOREVER)
+    isBroken = false
+    await site.pass(1000)
+    await replay(site, { withDiscarded: true })
+    await site.settle()
+    expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
+  })
+
+  it('keep the order of a held group', async () => {
+    let isBroken = true
+    const handle = ({ name, page, commit }: Page) =>
+      name === 'g1' && page === 2 && isBroken ? Promise.reject(permanentError('no')) : commit()
+    const site = open(handle, { pages: 3, options: { onDeadLetter: 'hold' } })
+    site.write('g')
+    await site.settle()
+    isBroken = false
+    await site.redrive()
+    site.write('g')
+    await site.settle()
+    expect(site.effects).toEqual(['g1', 'g2', 'g3'].flatMap((name) => upTo(3, name)))
+  })
+})

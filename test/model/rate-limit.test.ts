@@ -1,0 +1,256 @@
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, on, type RateLimit, retryLater } from '../../src/consumer/index.ts'
+import type { Event } from '../../src/event/event.ts'
+import { stateOf, turnOf } from '../../src/ledger/state.ts'
+import * as ops from '../../src/ops/index.ts'
+import { peakOf, useOf } from '../support/starts.ts'
+import type { Fault } from './stage/faults.ts'
+import type { Process } from './stage/process.ts'
+import { MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+
+type Options = Partial<Parameters<typeof openSite>[0]> & {
+  readonly handle?: (name: string, context: HandlerContext, process: Process) => unknown
+}
+
+/** `limit.now` is what the next process gets. */
+function open(rateLimit: RateLimit, events: number, { handle, ...more }: Options = {}) {
+  const limit: { now: RateLimit | undefined } = { now: rateLimit }
+  const runs: { name: string; at: number }[] = []
+  const site = openSite({
+    runner: 'Lambda consumer',
+    ...more,
+    handlers: (process) => {
+      const mail = (event: Event, context: HandlerContext) => {
+        runs.push({ name: nameOf(event), at: site.scheduler.now() })
+        return handle?.(nameOf(event), context, process)
+      }
+      return [on('t', 'mail', mail, { maxAttempts: 2, ...(limit.now && { rateLimit: limit.now }) })]
+    },
+  })
+  const write = (length: number, data?: unknown) => Array.from({ length }, () => site.write(undefined, { data }))
+  write(events)
+  const starts = (from = 0) => runs.map(({ at }) => at).filter((at) => at >= from)
+  const drain = async (total = events, ms = 60 * MINUTE) => {
+    expect(await site.until(() => new Set(runs.map(({ name }) => name)).size >= total, ms)).toBe(true)
+    expect(site.breaches).toEqual([])
+  }
+  return { ...site, limit, runs, starts, drain, writeMany: write, now: site.scheduler.now }
+}
+
+const gate = (kind: Fault['kind'], nth: number, times: number, seconds = 0): Fault => ({
+  role: 'consumer',
+  op: 'UpdateItem',
+  nth,
+  times,
+  kind,
+  seconds,
+})
+
+describe.for(RUNNERS)('the rate limit in a %s', { timeout: 60_000 }, (runner) => {
+  it.for([
+    { runs: 5, perSeconds: 1 },
+    { runs: 10, perSeconds: 60 },
+  ])('is kept and used by a backlog, and each event runs once: %j', async (limit) => {
+    const site = open(limit, 60, { runner })
+    await site.drain()
+    expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
+    expect(useOf(site.starts(), limit)).toBeGreaterThan(0.9)
+    // The line brings each event back at its own time. With the gate alone, all would come back again and again.
+    expect(site.counts.get('deferred')).toBeLessThan(100)
+  })
+
+  it('is kept after a pause and after an outage', async () => {
+    const site = open({ runs: 2, perSeconds: 1 }, 50, { runner, workers: 2 })
+    await site.pass(3000)
+    await site.operate((system) => ops.pause(system, { name: 'c/mail', by: 'me' }))
+    await site.pass(MINUTE)
+    await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
+    site.trouble([{ target: 'dynamo', from: 20, seconds: 40, kind: 'dropped' }])
+    await site.drain()
+    expect(peakOf(site.starts(), 1000)).toBe(2)
+  })
+
+  it('starts no handler that has paused itself while it waited for its slot', async () => {
+    const handle = (name: string) => name && Promise.reject(retryLater({ seconds: 600, all: true }))
+    const site = open({ runs: 3, perSeconds: 1 }, 3, { runner, handle })
+    await site.pass(MINUTE)
+    expect(site.runs).toHaveLength(1)
+  })
+
+  it('lets a new event wait behind those that have a turn', async () => {
+    const site = open({ runs: 1, perSeconds: 10 }, 5, { runner })
+    await site.pass(15_000)
+    site.writeMany(1)
+    await site.drain(6)
+    expect(site.runs.at(-1)?.name).toBe('k6')
+  })
+
+  it('gives each key the whole limit, and stores the key only as a hash, for two days', async () => {
+    const site = open({ runs: 1, perSeconds: 60, key: ({ data }) => data as string }, 0, { runner })
+    site.writeMany(5, 'ann@example.com')
+    await site.pass(10_000)
+    site.writeMany(1, 'bob@example.com')
+    await site.pass(10_000)
+    expect(site.runs.map(({ name }) => name).at(-1)).toBe('k6')
+    expect([site.runs.length, JSON.stringify([site.ledger.items(), site.logs]).includes('example.com')]).toEqual([
+      2,
+      false,
+    ])
+    const days = site.ledger
+      .items()
+      .flatMap(({ pk, expires }) =>
+        /^(gate|line) /.test(pk?.S ?? '') ? Math.round((Number(expires?.N) - site.now() / 1000) / 86_400) : [],
+      )
+    expect(days).toEqual([2, 2, 2, 2])
+  })
+
+  it.for([
+    ['throws', () => assertNever()],
+    ['returns an object', () => ({}) as never],
+  ] as const)('fails the attempt, and takes no slot, if the key %s', async ([, key]) => {
+    const site = open({ runs: 1, perSeconds: 1, key }, 1, { runner })
+    await site.pass(MINUTE)
+    expect([site.runs, site.rows().map(stateOf), site.rows()[0]?.attempts]).toEqual([[], ['dead'], 2])
+    expect(JSON.stringify(site.ledger.items())).not.toContain('! gate')
+  })
+
+  it.for([{ runs: 20, perSeconds: 1 }, undefined])(
+    'lets waiting events go within six minutes if it becomes %j',
+    async (higher) => {
+      const site = open({ runs: 1, perSeconds: 600 }, 20, { runner })
+      await site.pass(MINUTE)
+      site.limit.now = higher
+      await site.restart()
+      await site.drain(20, 6 * MINUTE)
+    },
+  )
+
+  it('holds at once if it is lowered', async () => {
+    const site = open({ runs: 5, perSeconds: 1 }, 30, { runner })
+    await site.pass(2000)
+    site.limit.now = { runs: 1, perSeconds: 5 }
+    await site.restart()
+    const from = site.now()
+    await site.drain()
+    expect(peakOf(site.starts(from), 5000)).toBe(1)
+  })
+})
+
+function assertNever(): never {
+  throw new Error('no tenant')
+}
+
+describe('the rate limit', { timeout: 60_000 }, () => {
+  it('is shared by the handlers of one name', async () => {
+    const starts: number[] = []
+    const rateLimit = { name: 'provider', runs: 2, perSeconds: 1 }
+    const handlers = ({ clock }: Process) =>
+      ['a', 'b'].map((name) => on('t', name, () => starts.push(clock.now()), { rateLimit }))
+    const site = openSite({ runner: 'Lambda consumer', handlers })
+    for (let n = 0; n < 10; n += 1) site.write()
+    await site.pass(MINUTE)
+    expect([starts.length, peakOf(starts, 1000)]).toEqual([20, 2])
+  })
+
+  it('is kept if answers of the gate are slow or lost, and a handler that has missed its slot takes another', async () => {
+    const faults = [
+      gate('slow-answer', 2, 3, 0.9),
+      gate('lost', 9, 2),
+      gate('retried', 14, 2),
+      gate('slow-answer', 20, 4, 1.4),
+    ]
+    const site = open({ runs: 14, perSeconds: 1 }, 150, { faults, atOnce: 6 })
+    await site.drain()
+    expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([150, 14])
+  })
+
+  it('starts events although the table is far away', async () => {
+    const site = open({ runs: 5, perSeconds: 1 }, 20, { faults: [gate('slow-answer', 0, 1e6, 0.15)] })
+    await site.drain(20, MINUTE)
+    expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(5)
+  })
+
+  it('is kept by clocks that differ by 2 % of the period', async () => {
+    let n = 0
+    const site = open({ runs: 20, perSeconds: 10 }, 80, { atOnce: 4, batch: 3, skewOf: () => (n++ % 2) * 200 })
+    await site.drain()
+    expect(peakOf(site.starts(), 10_000)).toBeLessThanOrEqual(20)
+  })
+
+  it('is not blocked by a process whose clock was a day ahead', async () => {
+    let n = 0
+    const site = open({ runs: 1, perSeconds: 1 }, 1, { skewOf: () => (n++ === 0 ? 86_400_000 : 0) })
+    await site.drain()
+    site.writeMany(3)
+    await site.drain(4, 20_000)
+  })
+
+  it('runs no handler while the gate is denied, and uses no attempt', async () => {
+    const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 0, 1e6)] })
+    await site.pass(MINUTE)
+    expect([site.runs, site.rows()]).toMatchObject([
+      [],
+      [{ attempts: 0, failure: expect.stringContaining('AccessDenied') }],
+    ])
+    site.calm()
+    await site.drain()
+  })
+
+  it('lets a function sleep for at most a quarter of its time', async () => {
+    const site = open({ runs: 2, perSeconds: 1 }, 20, { functionMs: 3000 })
+    await site.drain()
+    expect([site.counts.get('takenOver'), site.logs]).toEqual([undefined, []])
+  })
+
+  it.for([
+    ['at once', 5000, 7 * MINUTE],
+    ['later', 2 * MINUTE, 30_000],
+  ] as const)('lets no event wait behind the turns of a purged queue that comes %s', async ([, afterMs, withinMs]) => {
+    const site = open({ runs: 1, perSeconds: 5 }, 300)
+    await site.until(() => site.rows().filter(turnOf).length > 280, MINUTE)
+    await site.pass(3000)
+    site.queue.purge()
+    await site.pass(afterMs)
+    const names = site.writeMany(3).map(({ name }) => name)
+    expect(await site.until(() => names.every((name) => site.runs.some((run) => run.name === name)), withinMs)).toBe(
+      true,
+    )
+  })
+
+  it('does not make a failure of the ledger wait long after planned receives', async () => {
+    const site = open({ runs: 1, perSeconds: 2400 }, 2, {
+      handle: (name) => site.runs.length === 2 && name && Promise.reject(retryLater()),
+    })
+    await site.drain()
+    await site.pass(1000)
+    const waiting = site.rows().find((row) => stateOf(row) === 'waiting')
+    expect((waiting?.due ?? 0) - (waiting?.changed ?? 0)).toSatisfy((ms) => ms > 4000 && ms <= 6000)
+  })
+
+  it('keeps a suspect a suspect while it waits, so its crashes use up its attempts', async () => {
+    const handle = (name: string, _: HandlerContext, process: Process) =>
+      name === 'k1' && (process.kill('by k1') ?? new Promise(() => {}))
+    const site = open({ runs: 1, perSeconds: 7200 }, 1, { handle })
+    await site.pass(10 * MINUTE)
+    expect(site.rows()).toMatchObject([{ status: 'running', turn: { runs: 1 } }])
+    expect((site.rows()[0]?.lease ?? 0) - site.now()).toBeLessThanOrEqual(60 * MINUTE)
+    await site.pass(5 * 60 * MINUTE)
+    expect([site.rows().map(stateOf), site.runs.length, site.breaches]).toEqual([['dead'], 3, []])
+  })
+
+  it('ends a backlog beyond the retention in dead letters, which take no slot', async () => {
+    const site = open({ runs: 1, perSeconds: 100 }, 20, { retentionSeconds: 600 })
+    await site.pass(11 * MINUTE)
+    const states = site.rows().map(stateOf)
+    expect([site.runs.length, states.filter((state) => state === 'dead').length]).toEqual([6, 14])
+  })
+
+  it('starts no event that was forgotten while it waited', async () => {
+    const site = open({ runs: 1, perSeconds: 100 }, 2)
+    await site.pass(10_000)
+    const { id = '' } = site.rows().find(turnOf) ?? {}
+    await site.operate((system) => ops.forget(system, { id }, { by: 'me', undelivered: true }))
+    await site.pass(10 * MINUTE)
+    expect([site.runs.length, Object.values(site.queue.depth())]).toEqual([1, [0, 0, 0]])
+  })
+})

@@ -1,0 +1,197 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { isOutboxError } from '../../src/base/errors.ts'
+import { type HandlerContext, on, permanentError, retryLater } from '../../src/consumer/index.ts'
+import type { Event } from '../../src/event/event.ts'
+import { FOREVER } from '../../src/ledger/ledger-row.ts'
+import { isDone, stateOf } from '../../src/ledger/state.ts'
+import * as ops from '../../src/ops/index.ts'
+import { encodeSent, queueHash } from '../../src/table/sent.ts'
+import { peakOf } from '../support/starts.ts'
+import { runs } from './runs.ts'
+import type { Process } from './stage/process.ts'
+import { count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+import { REGION } from './stage/stage.ts'
+import { faultsOf, outagesOf } from './stage/troubles.ts'
+
+/* A handler with a time limit, a rate limit and pages, under faults, while an operator uses every command. */
+
+const SECRET = 'ann@example.com'
+const by = 'me'
+const OPERATIONS = {
+  consumer: [
+    'BatchExecuteStatement',
+    'TransactWriteItems',
+    'TransactWriteItems',
+    'UpdateItem',
+    'UpdateItem',
+    'BatchGetItem',
+    'any',
+  ],
+}
+
+const plan = fc.record({
+  runner: fc.constantFrom(...RUNNERS),
+  seed: fc.nat(),
+  faults: faultsOf(OPERATIONS, [1, 4, 12, 70]),
+  outages: outagesOf('dynamo'),
+  holds: fc.boolean(),
+  rateLimit: fc.constantFrom({ runs: 3, perSeconds: 1 }, { runs: 1, perSeconds: 4 }, { runs: 4, perSeconds: 60 }),
+  events: fc.array(
+    fc.record({ group: fc.constantFrom('g', 'g', 'h', undefined), pages: fc.integer({ min: 1, max: 4 }) }),
+    { minLength: 1, maxLength: 6, size: 'max' },
+  ),
+  /** What the handler does in its first runs. After them it commits. */
+  acts: fc.array(
+    fc.constantFrom(
+      'ok',
+      'ok',
+      'ok',
+      'throw',
+      'refuse',
+      'wait',
+      'die',
+      'hang',
+      'ignore',
+      'swallow',
+      'commit-die',
+      'commit-ignore',
+    ),
+    { maxLength: 14, size: 'max' },
+  ),
+  commands: fc.array(
+    fc.record({
+      kind: fc.constantFrom('pause', 'resume', 'redrive', 'replay', 'purge and repair', 'forget'),
+      afterMs: fc.constantFrom(300, 3000, 20_000),
+      event: fc.nat({ max: 5 }),
+    }),
+    { maxLength: 5, size: 'max' },
+  ),
+})
+
+type Plan = typeof plan extends fc.Arbitrary<infer Value> ? Value : never
+
+async function act(
+  what: string | undefined,
+  process: Process,
+  { signal }: HandlerContext,
+  commit: () => Promise<unknown>,
+) {
+  if (what === 'throw') throw new Error(SECRET)
+  if (what === 'refuse') throw permanentError(SECRET)
+  if (what === 'wait') throw retryLater({ seconds: 3, reason: SECRET })
+  if (what === 'die') await new Promise(() => process.kill('by its handler'))
+  if (what === 'hang') await process.clock.sleep(MINUTE, signal)
+  if (what === 'ignore') await process.clock.sleep(20_000)
+  await (what === 'swallow' ? commit().catch(() => {}) : commit())
+  if (what === 'commit-die') process.kill('by its handler, afterwards')
+  if (what === 'commit-ignore') await process.clock.sleep(20_000)
+}
+
+async function play({ runner, holds, rateLimit, events, acts, commands, ...troubles }: Plan): Promise<void> {
+  const hasQueue = runner === 'Lambda consumer'
+  const onDeadLetter = holds && hasQueue ? 'hold' : 'continue'
+  const left = [...acts]
+  const starts: number[] = []
+  const handlers = (process: Process) => {
+    const fan = (event: Event, context: HandlerContext) => {
+      starts.push(site.scheduler.now())
+      const page: number = context.cursor?.page ?? 1
+      const name = `${nameOf(event)}.${page}`
+      const next = page < Number(event.data) && { page: page + 1, after: SECRET }
+      const follow = { source: 'mail', type: 'one', data: name }
+      return act(left.shift(), process, context, () =>
+        count('fan', { key: name } as Event, context, { events: [follow], next }),
+      )
+    }
+    return [on('t', 'fan', fan, { maxAttempts: 2, timeoutSeconds: 5, rateLimit, onDeadLetter })]
+  }
+  const site = openSite({ runner, workers: 2, handlers, ...troubles })
+  const written = events.map(({ group, pages }) => ({ ...site.write(group, { data: pages }), pages }))
+  const sent = { S: encodeSent({ at: site.scheduler.now(), to: [queueHash(site.queue.url, REGION)] }) }
+  if (hasQueue) for (const row of site.outbox.items()) site.outbox.put({ ...row, sent } as never)
+  const forgotten = new Set<string>()
+  let [mayRepeat, mayReorder] = [false, false]
+  /** A command may meet an outage. A replay is refused while a group is held. */
+  const operate = (command: (system: ops.OutboxSystem) => Promise<unknown>) =>
+    site.operate(command).catch((error) => {
+      const isHeld = isOutboxError(error, 'INVALID_USE') && /held/.test(error.message)
+      if (!isHeld && !isOutboxError(error, 'UNAVAILABLE') && !error.$metadata) throw error
+    })
+  const repair = () =>
+    operate((system) => ops.verify(system, { afterSeconds: 0, repair: { by }, onEstimate: () => true }))
+  const redrive = () => operate((system) => ops.redrive(system, { select: { all: true }, by }))
+  const forget = (id: string) => operate((system) => ops.forget(system, { id }, { by, undelivered: true }))
+
+  for (const { kind, afterMs, event } of commands) {
+    await site.pass(afterMs)
+    if (kind === 'pause') await operate((system) => ops.pause(system, { name: 'c/fan', by }))
+    if (kind === 'resume') await operate((system) => ops.resume(system, { name: 'c/fan' }))
+    if (kind === 'redrive') await redrive()
+    if (kind === 'replay' && hasQueue) {
+      ;[mayRepeat, mayReorder] = [true, true]
+      await operate((system) =>
+        ops.replay(system, { source: 'shop', type: 't', handlers: ['c/fan'], by, onEstimate: () => true }),
+      )
+    }
+    if (kind === 'purge and repair' && hasQueue) {
+      mayReorder = true
+      // Before its first run, no manifest says which handlers the consumer has.
+      await site.until(() => site.ledger.items().some(({ pk }) => pk?.S === 'manifests'), 10 * MINUTE)
+      site.queue.purge()
+      await repair()
+    }
+    const { id = '' } = written[event % written.length] ?? {}
+    if (kind === 'forget') await forget(forgotten.add(id) && id)
+  }
+  await site.pass(2 * MINUTE)
+  site.calm()
+  left.length = 0
+  await operate((system) => ops.resume(system, { name: 'c/fan' }))
+  for (const id of forgotten) await forget(id)
+  const isOver = () => written.every(({ id }) => forgotten.has(id) || isDone(site.rows().find((row) => row.id === id)))
+  const isQuiet = () => site.rows().every(isDone) && Object.values(site.queue.depth()).every((n) => n === 0)
+  for (let round = 0; round < 8 && !(isOver() && isQuiet()); round += 1) {
+    await redrive()
+    for (let minute = 0; minute < 12 && !(isOver() && isQuiet()); minute += 1) await site.pass(MINUTE)
+    if (mayReorder && !isOver()) await repair()
+  }
+  // After a crash behind a commit and a purge, only a command empties the letter.
+  await redrive()
+
+  expect(site.breaches).toEqual([])
+  expect([
+    isOver(),
+    site
+      .rows()
+      .filter((row) => !isDone(row))
+      .map(stateOf),
+  ]).toEqual([true, []])
+  expect(peakOf(starts, rateLimit.perSeconds * 1000)).toBeLessThanOrEqual(rateLimit.runs)
+  const follows = site.outbox
+    .items()
+    .flatMap(({ type, body }) => (type?.S === 'one' ? JSON.parse(body?.S ?? '').data : []))
+  expect(follows.toSorted()).toEqual([...new Set(site.effects)].map((effect) => effect.slice(4)).toSorted())
+  for (const { id, name, pages } of written) {
+    const done = site.effects.flatMap((effect) =>
+      effect.startsWith(`fan ${name}.`) ? Number(effect.split('.')[1]) : [],
+    )
+    // Pages come in order. Only a replay of a handled event begins again, and only `forget` ends in the middle.
+    expect(done).toEqual(done.map((_, n) => (n % pages) + 1))
+    if (!mayRepeat) expect(done.length).toBeLessThanOrEqual(pages)
+    if (!forgotten.has(id)) expect([done.length >= pages, done.length % pages]).toEqual([true, 0])
+    else expect(JSON.stringify(site.ledger.items().filter(({ pk }) => pk?.S === id))).not.toContain(SECRET)
+  }
+  expect(site.rows().filter(({ cursor, expires }) => cursor !== undefined || expires === FOREVER)).toEqual([])
+  if (onDeadLetter === 'hold' && !mayReorder)
+    for (const group of ['g', 'h']) {
+      const ordered = site.effects.filter((effect) => effect.startsWith(`fan ${group}`))
+      expect(ordered).toEqual(ordered.toSorted())
+    }
+}
+
+it('each page is written once, within the rate limit, whatever fails and whatever an operator does', {
+  timeout: 600_000,
+}, async () => {
+  await fc.assert(fc.asyncProperty(plan, play), runs(60))
+})

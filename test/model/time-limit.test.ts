@@ -1,0 +1,221 @@
+import { once } from 'node:events'
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, type HandlerOptions, on, retryLater } from '../../src/consumer/index.ts'
+import type { Event } from '../../src/event/event.ts'
+import { stateOf } from '../../src/ledger/state.ts'
+import type { Process } from './stage/process.ts'
+import { count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+
+type SiteOptions = Partial<Parameters<typeof openSite>[0]>
+type First = (context: HandlerContext, event: Event, process: Process) => unknown
+
+const never = () => new Promise(() => {})
+
+/** `first` handles the event g1. Other events take `othersMs`, and commit. */
+function open(first: First, options: HandlerOptions, more: SiteOptions = {}, othersMs = 0) {
+  const runs: { name: string; at: number; process: Process; besideFirst: boolean }[] = []
+  const ends: number[] = []
+  const running = new Set<Process>()
+  const site = openSite({
+    runner: 'Lambda consumer',
+    ...more,
+    handlers: (process) => {
+      process.onEnd(() => void ends.push(process.clock.now()))
+      const handle = async (event: Event, context: HandlerContext) => {
+        const besideFirst = [...running].some((one) => one.isAlive())
+        runs.push({ name: nameOf(event), at: process.clock.now(), process, besideFirst })
+        if (nameOf(event) !== 'g1') return process.clock.sleep(othersMs).then(() => count('h', event, context))
+        running.add(process)
+        try {
+          return await first(context, event, process)
+        } finally {
+          running.delete(process)
+        }
+      }
+      return [on('t', 'h', handle, options)]
+    },
+  })
+  const first1 = () => site.rows().find(({ event }) => event?.group === 'g' && event.sequence === 1)
+  const run = (name: string) => runs.find((one) => one.name === name)
+  return {
+    ...site,
+    runs,
+    run,
+    ends,
+    row: first1,
+    logged: (text: string) => site.logs.filter((line) => line.includes(text)),
+  }
+}
+
+describe.for(RUNNERS)('at its time limit in a %s', (runner) => {
+  const limited = (first: First, more: SiteOptions = {}) => {
+    const site = open(first, { timeoutSeconds: 3, maxAttempts: 1 }, { runner, ...more })
+    site.write('g')
+    return site
+  }
+
+  it.each<[string, First]>([
+    ['returns', ({ signal }) => once(signal, 'abort')],
+    [
+      'throws an error of its own',
+      ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
+    ],
+    [
+      'catches the refusal of its commit',
+      (context, event) => once(context.signal, 'abort').then(() => count('h', event, context).catch(() => {})),
+    ],
+  ])('a handler has failed that %s', async (_, first) => {
+    const site = limited(first)
+    await site.pass(MINUTE)
+    expect([stateOf(site.row()), site.effects, site.ends]).toEqual(['dead', [], []])
+    expect(site.row()?.failure).toMatch(/^TimeoutError: the handler has not ended after 3 s \(timeoutSeconds\)/)
+  })
+
+  it('a handler that has kept its process busy cannot commit, although no timer has fired', async () => {
+    const site = limited((context, event, { clock }) => {
+      const { now } = clock
+      Object.assign(clock, { now: () => now() + 3001 })
+      return count('h', event, context).finally(() => Object.assign(clock, { now }))
+    })
+    await site.pass(MINUTE)
+    expect([stateOf(site.row()), site.effects]).toEqual(['dead', []])
+  })
+
+  it('a commit that is in flight is awaited, and counts', async () => {
+    const faults = [{ role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1, kind: 'slow', seconds: 8 }] as const
+    const site = limited((context, event) => count('h', event, context), { faults })
+    await site.pass(MINUTE)
+    expect([stateOf(site.row()), site.effects, site.ends, site.runs.length]).toEqual(['handled', ['h g1'], [], 1])
+  })
+
+  it('retryLater uses no attempt', async () => {
+    const site = limited(({ signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater({ seconds: 600 }))))
+    await site.pass(MINUTE)
+    expect([stateOf(site.row()), site.row()?.attempts]).toEqual(['waiting', 0])
+  })
+})
+
+describe('a handler that ignores its signal', () => {
+  const options = { timeoutSeconds: 3, maxAttempts: 2, backoff: { firstSeconds: 0 } }
+
+  it('ends the process of a function two seconds later, and never runs beside the next event of its group', async () => {
+    const site = open(never, options)
+    for (const group of ['g', 'g']) site.write(group)
+    await site.pass(MINUTE)
+    expect(site.runs.map(({ name, besideFirst }) => [name, besideFirst])).toEqual([
+      ['g1', false],
+      ['g1', false],
+      ['g2', false],
+    ])
+    const [first, second] = site.runs
+    expect((site.ends[0] ?? 0) - (first?.at ?? 0)).toSatisfy((ms) => ms >= 5000 && ms < 5500)
+    // The message is hidden until the process has ended, although its retry was due at once.
+    expect((second?.at ?? 0) - (site.ends[0] ?? 0)).toBeGreaterThan(4900)
+    expect([stateOf(site.row()), site.row()?.attempts, site.counts.get('crashed')]).toEqual(['dead', 2, undefined])
+    expect(site.deadLetters.depth().visible).toBe(1)
+  })
+
+  it('keeps its message even after its commit', async () => {
+    const site = open((context, event) => count('h', event, context).then(never), options)
+    for (const group of ['g', 'g']) site.write(group)
+    await site.pass(MINUTE)
+    expect([site.effects, site.run('g2')?.besideFirst, site.ends.length]).toEqual([['h g1', 'h g2'], false, 1])
+  })
+
+  it('lets running handlers finish, starts no other, and deletes what is done', async () => {
+    const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 3500)
+    site.write('g')
+    for (const group of [undefined, 'a', 'a', 'a', 'a']) site.write(group)
+    await site.pass(MINUTE)
+    const { process } = site.run('g1') ?? {}
+    expect(
+      site.runs
+        .filter((run) => run.process === process)
+        .map(({ name }) => name)
+        .sort(),
+    ).toEqual(['a1', 'a2', 'g1', 'k1'])
+    expect([site.effects.length, site.runs.length]).toEqual([6, 6])
+    // Only the message of g1 comes again.
+    expect([site.counts.get('duplicatesSuppressed'), site.counts.get('takenOver')]).toEqual([1, undefined])
+  })
+
+  it('keeps its group locked while a slow batch frees others', async () => {
+    const handlers = (process: Process) => [
+      on(
+        't',
+        'h',
+        (event) =>
+          runs.push([nameOf(event), process, first?.isAlive()]) && nameOf(event) === 'g1'
+            ? ((first ??= process), never())
+            : undefined,
+        options,
+      ),
+      on('slow', 'slow', () => process.clock.sleep(15_000)),
+    ]
+    const runs: [string, Process, boolean | undefined][] = []
+    let first: Process | undefined
+    const site = openSite({ runner: 'Lambda consumer', handlers })
+    site.write('g')
+    site.write('s', { type: 'slow' })
+    await site.pass(MINUTE)
+    expect(runs.map(([name, , isFirstAlive]) => [name, isFirstAlive])).toEqual([
+      ['g1', undefined],
+      ['g1', false],
+    ])
+  })
+
+  it('does not start a handler whose claim was under way', async () => {
+    const faults = [
+      { role: 'consumer', op: 'BatchExecuteStatement', nth: 1, times: 1, kind: 'slow-answer', seconds: 8 },
+    ] as const
+    const site = open(never, options, { atOnce: 1, faults }, 1000)
+    for (const group of ['g', 'a', 'a']) site.write(group)
+    await site.pass(MINUTE)
+    expect(site.effects).toEqual(['h a1', 'h a2'])
+    expect(site.run('a2')?.process).not.toBe(site.run('g1')?.process)
+  })
+
+  it.for([{ runner: 'worker' }, { canExit: false }] as const)(
+    'ends no other process, and its group waits for it: %j',
+    async (more) => {
+      const site = open(
+        (_, __, { clock }) => clock.sleep(20_000),
+        { ...options, maxAttempts: 1 },
+        { ...more, workers: 2 },
+      )
+      for (const group of ['g', 'g']) site.write(group)
+      await site.pass(MINUTE)
+      expect([site.ends, site.run('g2')?.besideFirst, site.logged('still runs two seconds').length]).toEqual([
+        [],
+        false,
+        1,
+      ])
+      expect(site.row()?.failure).toContain('timeoutSeconds')
+    },
+  )
+})
+
+describe.for([{}, { timeoutSeconds: 60 }])("a handler that still runs when its function's time ends: %j", (limit) => {
+  it.each<[string, First]>([
+    ['ignores its signal', never],
+    ['throws at its signal', ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
+  ])('is logged, and its dead letter says so, if it %s', async (_, first) => {
+    const site = open(first, { maxAttempts: 1, ...limit })
+    site.write('g')
+    await site.pass(3 * MINUTE)
+    expect([stateOf(site.row()), site.row()?.failure]).toEqual([
+      'dead',
+      expect.stringContaining("the function's time ran out"),
+    ])
+    expect(site.logged('time is running out')).toHaveLength(site.runs.length)
+  })
+})
+
+it('a crash after an earlier run has run out of time is still called a crash', async () => {
+  const site = open(({ attempt }, _, process) => (attempt === 2 && process.kill('out of memory')) || never(), {
+    maxAttempts: 2,
+  })
+  site.write('g')
+  await site.pass(5 * MINUTE)
+  expect(site.row()?.failure).toBe('the process ended while only this handler was running')
+})

@@ -1,0 +1,89 @@
+import type { QueryCommandInput } from '@aws-sdk/client-dynamodb'
+import { describe, expect, expectTypeOf, it } from 'vitest'
+import { z } from 'zod'
+import { createConsumer, createLedger, type HandlerOptions, on, type RateLimit } from '../../../src/consumer/index.ts'
+import { cursorText, parseCursor } from '../../../src/handler/pages.ts'
+import { defineEvent } from '../../../src/index.ts'
+import type { Claim } from '../../../src/ledger/decide-claim.ts'
+
+const make = (options: unknown, name = 'h') => on('t', name, () => {}, options as HandlerOptions)
+const refusal = (path: string) => expect.objectContaining({ code: 'INVALID_SETTING', details: { path } })
+const limit = { runs: 5, perSeconds: 1 }
+
+describe('when a handler is made', () => {
+  it.each([
+    ...[0, 3601, 1.5, '10', null].map((timeoutSeconds) => ['timeoutSeconds', { timeoutSeconds }] as const),
+    ...[5, null, [5, 1]].map((rateLimit) => ['rateLimit', { rateLimit }] as const),
+    ...[undefined, 0, 501, 0.5, '5', null].map(
+      (runs) => ['rateLimit.runs', { rateLimit: { ...limit, runs } }] as const,
+    ),
+    ...[undefined, 0, 86_401, '1m'].map(
+      (perSeconds) => ['rateLimit.perSeconds', { rateLimit: { ...limit, perSeconds } }] as const,
+    ),
+    ['rateLimit.name', { rateLimit: { ...limit, name: 'a b' } }] as const,
+    ['rateLimit.key', { rateLimit: { ...limit, key: 'tenant' } }] as const,
+    ['rateLimit: "max"', { rateLimit: { max: 5 } }] as const,
+  ])('a wrong %s is refused: %j', (path, options) => {
+    expect(() => make(options)).toThrow(refusal(path))
+  })
+
+  it('the limits themselves are allowed', () => {
+    const options = { timeoutSeconds: 3600, rateLimit: { runs: 43_200_000, perSeconds: 86_400 } }
+    expect(make(options)).toMatchObject(options)
+  })
+
+  it('`key` gets the event of the handler, with checked data, and a cursor needs no cast', async () => {
+    const Sent = defineEvent({ type: 'sent', schema: z.object({ tenant: z.string().toLowerCase() }) })
+    const shared: RateLimit = { ...limit, key: ({ source }) => source }
+    on(Sent, 'a', (_, { cursor }) => ({ TableName: 't', ExclusiveStartKey: cursor }) satisfies QueryCommandInput, {
+      rateLimit: shared,
+    })
+    const { rateLimit } = on(Sent, 'b', () => {}, {
+      rateLimit: { ...limit, key: ({ data }) => (expectTypeOf(data).toEqualTypeOf<{ tenant: string }>(), data.tenant) },
+    })
+    expect(await rateLimit?.key?.({ type: 'sent', data: { tenant: 'ACME' } } as never)).toBe('acme')
+  })
+})
+
+describe('when a consumer is made', () => {
+  it('handlers that share a rate limit must agree on it', () => {
+    const handlers = [5, 6].map((runs) => make({ rateLimit: { ...limit, runs, name: 'provider' } }, `h${runs}`))
+    expect(() => createConsumer({ name: 'c', handlers })).toThrow(refusal('handlers[1]'))
+  })
+
+  it('a ledger that cannot keep a rate limit is refused', () => {
+    const { limits: _, ...ledger } = createLedger({ tableName: 'ledger' })
+    expect(() => createConsumer({ name: 'c', ledger, handlers: [make({ rateLimit: limit })] })).toThrow(
+      refusal('ledger'),
+    )
+  })
+})
+
+describe('`next`', () => {
+  const text = (next: unknown) => cursorText(next, {} as Claim)
+
+  it.each([undefined, null, false, ''])('%j means the last page', (next) => {
+    expect(text(next)).toBeUndefined()
+  })
+
+  it.each([
+    0,
+    true,
+    'token',
+    [[1, 'a']],
+    { pk: { S: 'a' }, sk: { B: new Uint8Array([0, 255]) } },
+    { id: 2n ** 70n },
+    'é'.repeat(4095),
+  ])('comes back as it was given (%#)', (next) => {
+    expect(parseCursor(text(next) ?? '')).toEqual(next)
+  })
+
+  const circular: { self?: unknown } = {}
+  circular.self = circular
+  it.each([Number.NaN, new Map([[1, 2]]), Promise.resolve(1), () => 1, { at: new Set() }, circular, 'é'.repeat(4096)])(
+    'is refused if it would come back as something else, or is too large (%#)',
+    (next) => {
+      expect(() => text(next)).toThrow(expect.objectContaining({ code: 'INVALID_USE', details: { path: 'next' } }))
+    },
+  )
+})
