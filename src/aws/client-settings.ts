@@ -1,5 +1,5 @@
 import type { ClientRequest, Agent as HttpAgent } from 'node:http'
-import { Agent as HttpsAgent } from 'node:https'
+import { type AgentOptions, Agent as HttpsAgent } from 'node:https'
 import type { Socket } from 'node:net'
 import { systemClock } from '../base/clock.ts'
 import { createTimeLimit } from './time-limit.ts'
@@ -24,12 +24,15 @@ type ClientSettings = {
  * is tried twice, and each try waits `requestMs` for its answer. The SDK's own timeouts would also count the wait for a
  * socket.
  */
-export function clientSettings(requestMs: number = REQUEST_MS): ClientSettings {
+export function clientSettings(
+  requestMs: number = REQUEST_MS,
+  createHttpsAgent: (pool: AgentOptions) => HttpsAgent = (pool) => new HttpsAgent(pool),
+): ClientSettings {
   return {
     maxAttempts: 2,
     requestHandler: {
       httpAgent: watched(new PlainAgent(POOL), requestMs),
-      httpsAgent: watched(new HttpsAgent(POOL), requestMs),
+      httpsAgent: watched(createHttpsAgent(POOL), requestMs),
     },
   }
 }

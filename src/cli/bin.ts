@@ -1,3 +1,4 @@
+import { createInterface } from 'node:readline'
 import { setFlagsFromString } from 'node:v8'
 import { PACKAGE_VERSION } from '../base/version.ts'
 import { runCli } from './run-cli.ts'
@@ -18,6 +19,15 @@ for (const signal of SIGNALS) process.on(signal, interrupt)
 // `| head` closes the output early. That is not an error, but it must not turn a finding into a success.
 process.stdout.on('error', ({ code }) => process.exit(code === 'EPIPE' ? process.exitCode : 1))
 
+/** The terminal itself shows and edits the line, so Ctrl-C stays a signal. Without a line, the answer is empty. */
+async function ask(question: string): Promise<string> {
+  process.stderr.write(question)
+  const lines = createInterface({ input: process.stdin, terminal: false, signal: interrupted.signal })
+  const { value = '' } = await lines[Symbol.asyncIterator]().next()
+  lines.close()
+  return value
+}
+
 process.exitCode = await runCli(
   process.argv.slice(2),
   {
@@ -25,6 +35,7 @@ process.exitCode = await runCli(
     err: (text) => void process.stderr.write(text),
     env: process.env,
     isTerminal: process.stderr.isTTY === true,
+    ...(process.stdin.isTTY && process.stderr.isTTY && { ask }),
     columns: process.stdout.columns || 80,
     signal: interrupted.signal,
   },

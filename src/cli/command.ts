@@ -1,5 +1,7 @@
 import { userInfo } from 'node:os'
 import { Command, Option } from 'commander'
+import { beginCommand } from './client-settings.ts'
+import { ownName, withDevNames } from './dev-names.ts'
 import { explainError } from './explain-error.ts'
 import { CONSUMER_SPEC, type FoundSystem, findSystem, type SystemOptions } from './find-system.ts'
 import { collect } from './flags.ts'
@@ -25,8 +27,9 @@ export function createCommand<Options extends object>(
       .slice(0, -2)
       .flat()
       .filter((arg): arg is string => typeof arg === 'string')
-    const options = command.opts<Options & { readonly json?: boolean }>()
+    const options = command.opts<Options & { readonly json?: boolean; readonly profile?: string }>()
     const work = async (): Promise<ExitCode> => {
+      beginCommand(io, options.profile)
       const { systemFlags = '', ...report } = await run(options, args)
       printReport(io, report, { ...options, systemFlags })
       return report.ok ? EXIT.ok : EXIT.incomplete
@@ -36,6 +39,7 @@ export function createCommand<Options extends object>(
 }
 
 export const JSON_HELP = 'print one JSON document instead of text'
+export const PROFILE_HELP = 'the AWS profile; default: AWS_PROFILE'
 export const ID_HELP = 'an event id, its first characters, or the source'
 export const KEY_HELP = 'after a source: the event key, or "group sequence"'
 
@@ -61,8 +65,13 @@ export function systemCommand<Options extends object>(
   io: Io,
   run: Run<Options>,
 ): Command {
-  const work = async (options: Options & CommonOptions, args: readonly string[]) => {
-    const found = await findSystem(options, io, changes === true || changes?.(options) ? 'change' : 'read')
+  const work = async (typed: Options & CommonOptions, args: readonly string[]) => {
+    const purpose = changes === true || changes?.(typed) ? 'change' : 'read'
+    const found = await withDevNames(await findSystem(typed, io, purpose), io)
+    const { handler } = typed as { readonly handler?: unknown }
+    const options = Array.isArray(handler)
+      ? { ...typed, handler: handler.map((name) => ownName(found.system, io, name)) }
+      : typed
     const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
       // A missing consumer may be the cause.
       tell(io, describeLeftAlone(found.target))
@@ -75,6 +84,7 @@ export function systemCommand<Options extends object>(
     .option('--system <name>', 'which outbox, if there are several: <stack>/<construct>')
     .option('--with-consumer <name>', 'also change a consumer that may belong to another outbox', collect)
     .option('--region <region>', 'the AWS Region')
+    .option('--profile <name>', PROFILE_HELP)
     .addOption(byName('--outbox-table <name>', 'the outbox table'))
     .addOption(byName('--consumer <spec...>', CONSUMER_SPEC))
     .addOption(byName('--relay <function>', 'the relay, for doctor'))

@@ -20,6 +20,7 @@ export type SystemOptions = {
   readonly relay?: string
   readonly sweeper?: string
   readonly region?: string
+  readonly profile?: string
   readonly ledgerTable?: readonly string[]
   readonly pullSource?: readonly string[]
   readonly workerSource?: readonly string[]
@@ -31,6 +32,7 @@ export function systemFlagsOf(options: SystemOptions): string {
   return asFlags({
     system,
     region,
+    profile: options.profile,
     'with-consumer': options.withConsumer,
     'outbox-table': outboxTable,
     consumer,

@@ -10,6 +10,8 @@ export type Io = {
   readonly env: Environment
   /** Whether standard error is a terminal. Progress is shown only there. */
   readonly isTerminal: boolean
+  /** Asks the user for one line. Only if standard input and standard error are a terminal. */
+  readonly ask?: (question: string) => Promise<string>
   /** The width of the output. */
   readonly columns: number
   /** Aborted by Ctrl-C. The work stops between two requests. */

@@ -10,6 +10,7 @@ export async function runCommand(
   argv: readonly string[],
   env: Record<string, string> = {},
   signal?: AbortSignal,
+  ask?: (question: string) => Promise<string>,
 ): Promise<Ran> {
   let out = ''
   let err = ''
@@ -24,6 +25,7 @@ export async function runCommand(
       },
       env,
       isTerminal: false,
+      ...(ask && { ask }),
       columns: 80,
       signal: signal ?? new AbortController().signal,
     },

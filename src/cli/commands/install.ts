@@ -6,7 +6,7 @@ import { LEDGER_TABLE } from '../../table/definition.ts'
 import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import { withTimeout } from '../client-settings.ts'
-import { createCommand, JSON_HELP } from '../command.ts'
+import { createCommand, JSON_HELP, PROFILE_HELP } from '../command.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { exact } from '../report.ts'
 
@@ -43,6 +43,7 @@ export function installCommand(io: Io): Command {
     .option('--ledger-table <name>', 'the name of the ledger table', 'ledger')
     .option('--endpoint <url>', 'of DynamoDB; default: AWS_ENDPOINT_URL_DYNAMODB or AWS_ENDPOINT_URL')
     .option('--region <region>', 'the AWS Region')
+    .option('--profile <name>', PROFILE_HELP)
     .option('--yes', 'create them even in AWS, or on another machine')
     .option('--json', JSON_HELP)
 }

@@ -9,6 +9,7 @@ import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../../ops/unchecked.ts'
 import { consumerOf } from '../../ops/wiring/consumer-of.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { ownName } from '../dev-names.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
 import { notChecked, toPaste } from '../report.ts'
@@ -26,7 +27,7 @@ export function pauseCommand(io: Io): Command {
   }
   const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
     const { yes = false, reason } = options
-    const name = nameOf(io, args, options)
+    const name = nameOf(io, system, args, options)
     const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
     const request = { name, by: whoActs(options.by, io), ...given({ reason, until }) }
     const isKnown = consumerOf(system, { name }) !== undefined
@@ -60,7 +61,7 @@ export function pauseCommand(io: Io): Command {
 export function resumeCommand(io: Io): Command {
   const about = { name: 'resume', summary: 'end a pause (needs --yes)', examples: ['resume shop/charge --yes'] }
   const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
-    const name = nameOf(io, args, options)
+    const name = nameOf(io, system, args, options)
     const report = await resume(system, { name, dryRun: !options.yes })
     const wasPaused = report.ended.length > 0
     const others = report.pauses.filter((one) => !wasPaused || covers(one.name, name) || covers(name, one.name))
@@ -114,9 +115,9 @@ function addName(command: Command): Command {
     .option('--handler <consumer/handler>', 'the same as the argument', collect)
 }
 
-function nameOf(io: Io, [argument]: readonly string[], options: Options): string {
+function nameOf(io: Io, system: OutboxSystem, [argument]: readonly string[], options: Options): string {
   const handler = lastOf(io, 'handler', options.handler)
-  const name = argument === undefined ? handler : withoutLineEnd(argument)
+  const name = argument === undefined ? handler : ownName(system, io, withoutLineEnd(argument))
   if (name?.includes(',')) throw usageError('A name has no comma. For several, run the command once for each.')
   if (name !== undefined && (handler ?? name) === name) return name
   throw usageError('Name one handler as consumer/handler, or one consumer.')

@@ -1,7 +1,7 @@
 import { batchRead } from '../../aws/batch-read.ts'
 import { keyOf } from '../../table/read-row.ts'
 import { itemKey, keyText } from '../../table/row.ts'
-import { queueHash, readSent, type Sent } from '../../table/sent.ts'
+import { isSameQueue, queueHash, readSent, type Sent } from '../../table/sent.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -31,8 +31,10 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
     const mark = readSent(item)
-    // A row that was forgotten first is marked as sent to nowhere, even if a relay had sent it before.
-    if (event && mark && mark.at + 1000 <= (event.row.forgotten ?? clock.now())) sent.set(event.id, mark)
+    // The mark of a row that was forgotten first may lack destinations to which a relay had sent it before. In the
+    // second in which both happened, only an empty mark is taken for such a one.
+    const latest = (event?.row.forgotten ?? clock.now()) - (mark?.to.length ? 0 : 1000)
+    if (event && mark && mark.at <= latest) sent.set(event.id, mark)
   }
   return { ...wiring, sent }
 }
@@ -49,8 +51,25 @@ export function wentElsewhere(deliveries: Deliveries, consumer: WiredConsumer, {
   return sent.get(id)?.to.every((hash) => queues.includes(hash) && !own.includes(hash)) ?? false
 }
 
+/**
+ * Whether a queue that seems empty is spared the doubt about SQS's late counts: the relay has sent the event only to
+ * other destinations, and nothing says that one of them passes it on to this consumer.
+ */
+export function wasNotMeantFor(
+  { routes, sent }: Deliveries,
+  consumer: WiredConsumer,
+  { id, row }: FoundEvent,
+): boolean {
+  const { queueUrl, queueUrls, manifests = [] } = consumer
+  const to = sent.get(id)?.to
+  if (to === undefined || queueUrls.some((url) => to.includes(queueHash(url, row?.summary.region)))) return false
+  const isDirect = routes?.some((route) => route.to.some((one) => one.queueUrl && isSameQueue(one.queueUrl, queueUrl)))
+  if (manifests.length === 0) return isDirect ?? true
+  return !manifests.some(({ name }) => mayTake(consumer, name, { row }))
+}
+
 /** False only if no version of a handler, or of a consumer, has taken the type of the event. */
-export function mayTake({ manifests = [] }: WiredConsumer, name: string, { row }: FoundEvent): boolean {
+export function mayTake({ manifests = [] }: WiredConsumer, name: string, { row }: Pick<FoundEvent, 'row'>): boolean {
   const type = row?.summary.type
   const versions = manifests.filter((one) => hasHandler(one, name))
   return (

@@ -15,7 +15,7 @@ import { ifAllowed } from '../unchecked.ts'
 import { type HandlerClue, matchConsumer } from '../wiring/consumer-of.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { count } from '../words.ts'
-import { type Deliveries, mayTake, readDeliveries, wasDropped, wentElsewhere } from './deliveries.ts'
+import { type Deliveries, mayTake, readDeliveries, wasDropped, wasNotMeantFor, wentElsewhere } from './deliveries.ts'
 import { type Erased, idsOf, isOpen } from './erase.ts'
 
 /** A place where data of a forgotten event is, or may be. */
@@ -234,6 +234,7 @@ async function inQueue(
     const mayBeSent = state === 'relayed' || state === 'pending' || accepted.length > 0
     if (isReached || until < now || !mayBeSent) return []
     if (rows.length === 0 && wentElsewhere(deliveries, consumer, event)) return []
+    if (rows.length === 0 && seemsEmpty && wasNotMeantFor(deliveries, consumer, event)) return []
     const sentAt = deliveries.sent.get(id)?.at ?? lastSent(event, keeps, now)
     if (isFlowing && state === 'relayed' && (await wasDropped(consumer, event, sentAt + visibilityMs))) return []
     return [

@@ -272,6 +272,22 @@ it('status notes a forgotten route, and a replay until it is finished', async ()
   }
 })
 
+it('forget of an event that was just sent names no empty queue that it did not go to', async () => {
+  const { order, write, relayPending, system } = await open(
+    {},
+    { parcels: { handlers: [on('parcel.lost', 'track', () => {})] } },
+  )
+  const queuesOf = async (key: string, { consumers } = system) =>
+    (await forget({ ...system, consumers }, { source: 'shop', key }, ANN)).remains?.map(({ name }) => name)
+  await order('1')
+  expect(await queuesOf('1')).toBeUndefined()
+  // To this system, the destination is not known, like a bus.
+  await order('2')
+  expect(await queuesOf('2', { ...system, consumers: system.consumers.slice(1) })).toBeUndefined()
+  await write({ type: 'parcel.lost', key: 'queued' }).then(relayPending)
+  for (const _ of ['first', 'second']) expect(await queuesOf('queued')).toEqual(['parcels.fifo'])
+})
+
 describe('forget, while another event is in flight,', () => {
   const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const queuesOf = async (system: OutboxSystem, key = '1') =>

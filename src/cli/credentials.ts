@@ -1,0 +1,58 @@
+import { fromIni } from '@aws-sdk/credential-provider-ini'
+import { defaultProvider } from '@aws-sdk/credential-provider-node'
+import { systemClock } from '../base/clock.ts'
+import { errorName, thrownMessage } from '../base/errors.ts'
+import { type Io, usageError } from './io.ts'
+
+export type Credentials = ReturnType<typeof fromIni>
+
+/** The SDK renews credentials this long before they expire, in ms. */
+const RENEW_MS = 300_000
+
+/**
+ * The credentials of all clients of one command, so that it asks for an MFA code only once. `clientConfig` is for the
+ * requests to STS and SSO.
+ */
+export function createCredentials(io: Io, profile: string | undefined, clientConfig: object): Credentials {
+  const mfaCodeProvider = (serial: string): Promise<string> => askForCode(io, serial)
+  // For a misspelled profile, the SDK's own chain would go on to the role of this machine.
+  const provide =
+    profile === undefined
+      ? defaultProvider({ mfaCodeProvider, clientConfig })
+      : fromIni({ profile, mfaCodeProvider, clientConfig })
+  let current: ReturnType<Credentials> | undefined
+  let renewAt = Number.POSITIVE_INFINITY
+  const load: Credentials = async (caller) => {
+    renewAt = Number.POSITIVE_INFINITY
+    try {
+      const credentials = await provide(caller as never)
+      renewAt = (credentials.expiration?.getTime() ?? renewAt) - RENEW_MS
+      return credentials
+    } catch (error) {
+      const message = thrownMessage(error)
+      // This failure is kept. Otherwise each further request would ask for a code.
+      if (/MultiFactorAuthentication/.test(message))
+        throw usageError('AWS has refused the MFA code. Wait for the next one, then repeat the command.')
+      if (errorName(error) !== 'UsageError' || 'code' in Object(error)) current = undefined
+      if (profile !== undefined && message.startsWith('Could not resolve credentials using profile'))
+        throw usageError(
+          `There is no profile ${profile} with credentials. \`aws configure list-profiles\` lists yours.`,
+        )
+      throw error
+    }
+  }
+  return (caller) => {
+    if (current === undefined || systemClock.now() >= renewAt) current = load(caller)
+    return current
+  }
+}
+
+async function askForCode({ ask }: Io, serial: string): Promise<string> {
+  if (ask === undefined)
+    throw usageError(
+      'Your AWS profile needs an MFA code, and there is no terminal to ask for it. Run the command in a terminal, or give it temporary credentials, as `aws configure export-credentials` prints them.',
+    )
+  const code = (await ask(`MFA code for ${serial}: `)).replace(/\s/g, '')
+  if (!/^\d{6}$/.test(code)) throw usageError('An MFA code has six digits. Repeat the command.')
+  return code
+}

@@ -1,0 +1,31 @@
+import { DEV_VARIABLE } from '../deployment/settings.ts'
+import { queueName } from '../ops/store/sqs-queues.ts'
+import { checkSystem } from '../ops/system.ts'
+import { consumerPart } from '../ops/wiring/handler-names.ts'
+import { readDeployed } from '../ops/wiring/wiring.ts'
+import type { FoundSystem } from './find-system.ts'
+import type { Io } from './io.ts'
+
+/**
+ * In a shell of `dev`, gives each consumer the name that it has in its code, as on the page. The shell's variables have
+ * the name of its file, if that could not be loaded when the shell started.
+ */
+export async function withDevNames(found: FoundSystem, { env }: Io): Promise<FoundSystem> {
+  const { system, target } = found
+  if (!env[DEV_VARIABLE]) return found
+  const deployed = await readDeployed(checkSystem('dev', system), new Set())
+  const names = deployed.consumers.map(({ name, current }) => current?.name ?? name)
+  if (new Set(names).size < names.length) return found
+  const renamed = new Map(system.consumers.map(({ name }, n) => [name, names[n] ?? name]))
+  const consumers = system.consumers.map((one) => ({ ...one, name: renamed.get(one.name) ?? one.name }))
+  const title = target.system.replace(/(?<=consumer )[^,]+/g, (name) => renamed.get(name) ?? name)
+  return { ...found, system: { ...system, consumers }, target: { ...target, system: title } }
+}
+
+/** In a shell of `dev`, a consumer also answers to the name of its file, which its queue has. `name`: a handler or consumer. */
+export function ownName({ consumers }: FoundSystem['system'], { env }: Io, name: string): string {
+  const part = consumerPart(name)
+  if (!env[DEV_VARIABLE] || consumers.some((one) => one.name === part)) return name
+  const consumer = consumers.find(({ queueUrl }) => queueName(queueUrl) === `${part}.fifo`)
+  return consumer === undefined ? name : consumer.name + name.slice(part.length)
+}

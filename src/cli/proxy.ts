@@ -1,0 +1,74 @@
+import http from 'node:http'
+import https from 'node:https'
+import { isIP } from 'node:net'
+import { unescape as percentDecode } from 'node:querystring'
+import type { Duplex } from 'node:stream'
+import type { Environment } from '../deployment/settings.ts'
+import { usageError } from './io.ts'
+
+/** Less than the time limit of a request, which cannot end one that has no socket yet. */
+const CONNECT_MS = 10_000
+
+/** The proxy for an `https:` endpoint, as curl and the AWS CLI choose it. Undefined: connect directly. */
+export function proxyFor(host: string, port: number, env: Environment): URL | undefined {
+  const address = (env['https_proxy'] || env['HTTPS_PROXY'] || '').trim()
+  const exceptions = (env['no_proxy'] || env['NO_PROXY'] || '').toLowerCase().split(/[\s,]+/)
+  const isException = (entry: string): boolean => {
+    const domain = entry.replace(/^\*?\./, '').replace(/[[\]]/g, '')
+    const names = [host, `${host}:${port}`].map((name) => `.${name.toLowerCase()}`)
+    return entry === '*' || (domain !== '' && names.some((name) => name.endsWith(`.${domain}`)))
+  }
+  if (address === '' || exceptions.some(isException)) return undefined
+  const url = URL.parse(address.includes('://') ? address : `http://${address}`)
+  // Other kinds, such as SOCKS, are meant for other programs.
+  return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
+}
+
+/** An agent that reaches its hosts through a tunnel of the proxy. TLS still ends at the host. */
+export function createProxyAgent(options: https.AgentOptions, env: Environment, connectMs = CONNECT_MS): https.Agent {
+  const agent = new https.Agent(options)
+  const connect = agent.createConnection.bind(agent)
+  agent.createConnection = (target, done) => {
+    const [host, port] = [target.host ?? '', Number(target.port)]
+    const proxy = proxyFor(host, port, env)
+    if (proxy === undefined) return connect(target, done)
+    openTunnel(proxy, `${host.includes(':') ? `[${host}]` : host}:${port}`, connectMs)
+      .then((socket) => connect({ ...target, socket } as typeof target) as Duplex)
+      .then(
+        (secure) => done?.(null, secure),
+        (error) => done?.(error, undefined as never),
+      )
+    return undefined
+  }
+  return agent
+}
+
+function openTunnel(proxy: URL, authority: string, timeout: number): Promise<Duplex> {
+  const login = percentDecode(`${proxy.username}:${proxy.password}`)
+  const headers = {
+    host: authority,
+    ...(login !== ':' && { 'proxy-authorization': `Basic ${Buffer.from(login).toString('base64')}` }),
+  }
+  return new Promise((resolve, reject) => {
+    // The message has only the host, because the address may have a password. With the code, the SDK tries again.
+    const fail = (what: string, code?: string): void =>
+      reject(Object.assign(usageError(`The proxy ${proxy.host} ${what}. Check HTTPS_PROXY and NO_PROXY.`), { code }))
+    const request = (proxy.protocol === 'https:' ? https : http)
+      .request(proxy.origin, {
+        method: 'CONNECT',
+        path: authority,
+        headers,
+        agent: false,
+        timeout,
+        servername: isIP(proxy.hostname) ? '' : proxy.hostname,
+      })
+      .on('connect', ({ statusCode = 0 }, socket) => {
+        if (statusCode >= 200 && statusCode < 300) return resolve(socket.setTimeout(0))
+        socket.destroy()
+        fail(statusCode === 407 ? 'wants another user name or password' : `refused ${authority} with ${statusCode}`)
+      })
+      .on('timeout', () => request.destroy(Object.assign(new Error(), { code: 'ETIMEDOUT' })))
+      .on('error', ({ code }: NodeJS.ErrnoException) => fail(`cannot be reached (${code})`, code))
+    request.end()
+  })
+}

@@ -1,0 +1,36 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { CONSUMERS_VARIABLE, consumerEnvironment, DEV_VARIABLE } from '../../../src/deployment/settings.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { runCommand } from '../../support/command-line.ts'
+
+it('in a shell of dev, a consumer has one name, and also answers to that of its file', async () => {
+  await using aws = await startLocalAws()
+  const { outboxTable, ledgerTable } = aws
+  const queue = await aws.createQueue('MailConsumer', { deadLetter: true })
+  const names = { outboxTable, ledgerTable, queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
+  const shell = { ...aws.env, ...consumerEnvironment(names), [DEV_VARIABLE]: 'yes' }
+  for (const [name, value] of Object.entries(shell)) vi.stubEnv(name, value)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  await aws.startRelay({ queue })
+  aws.startConsumer({ queue, consumer: createConsumer({ name: 'mail', handlers: [on('t', 'send', () => {})] }) })
+  await createOutbox().transact({ events: [{ source: 'shop', type: 't', data: 1 }] })
+  await aws.idle()
+
+  // The shell has the file's name if the file could not be loaded at its start.
+  for (const known of ['mail', 'MailConsumer']) {
+    const env = { ...shell, [CONSUMERS_VARIABLE]: `${known}=${ledgerTable},${queue.url},${queue.deadLetterUrl}` }
+    for (const [line, text] of [
+      ['status', '│ mail '],
+      ['pause MailConsumer --yes', 'mail is paused'],
+      ['resume mail --yes', 'The pause of mail has ended'],
+      ['pause --handler MailConsumer/send --yes', 'mail/send is paused'],
+      ['resume MailConsumer/send --yes', 'The pause of mail/send has ended'],
+    ] as const) {
+      const ran = await runCommand(line.split(' '), env)
+      expect(ran).toMatchObject({ code: 0, out: expect.stringContaining(text) })
+      expect(ran.out).not.toMatch(/MailConsumer(?!\S*\.fifo)|No sign/)
+    }
+  }
+})

@@ -1,0 +1,184 @@
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import https from 'node:https'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import tls from 'node:tls'
+import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { clientSettings } from '../../../src/aws/client-settings.ts'
+import { systemFlagsOf } from '../../../src/cli/find-system.ts'
+import { createProxyAgent, proxyFor } from '../../../src/cli/proxy.ts'
+import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { runCommand } from '../../support/command-line.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'access-'))
+afterAll(() => rmSync(folder, { recursive: true }))
+afterEach(() => void vi.unstubAllEnvs())
+
+const [keyFile, certFile, config] = [join(folder, 'key'), join(folder, 'cert'), join(folder, 'config')]
+const request =
+  'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1'
+execFileSync('openssl', [...request.split(' '), '-keyout', keyFile, '-out', certFile], { stdio: 'ignore' })
+const identity = { key: readFileSync(keyFile, 'utf8'), cert: readFileSync(certFile, 'utf8') }
+tls.setDefaultCACertificates([identity.cert])
+writeFileSync(
+  config,
+  `[profile base]
+aws_access_key_id = BASE
+aws_secret_access_key = secret
+region = eu-north-1
+[profile admin]
+role_arn = arn:aws:iam::000000000000:role/admin
+source_profile = base
+mfa_serial = arn:aws:iam::000000000000:mfa/ann
+region = eu-west-3
+`,
+)
+
+async function serve(server: Server): Promise<string> {
+  onTestFinished(() => server.close().closeAllConnections())
+  return `127.0.0.1:${await listen(server)}`
+}
+
+const ASSUMED = `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId><SecretAccessKey>s</SecretAccessKey>
+  <SessionToken>t</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>`
+const REFUSED =
+  '<ErrorResponse><Error><Code>AccessDenied</Code><Message>MultiFactorAuthentication failed with invalid MFA one time pass code.</Message></Error></ErrorResponse>'
+
+/** An AWS with empty tables and queues, whose STS takes only the code 123456. Returns the keys and Regions that it sees. */
+async function startAws(protocol: 'http' | 'https') {
+  const signers = new Set<string>()
+  const answer = async (request: IncomingMessage, response: ServerResponse) => {
+    const body = await text(request)
+    if (body.includes('Action=AssumeRole'))
+      return body.includes('TokenCode=123456') ? response.end(ASSUMED) : response.writeHead(403).end(REFUSED)
+    signers.add(/Credential=(\w+)\/\d+\/([\w-]+)/.exec(String(request.headers.authorization))?.slice(1).join(' ') ?? '')
+    return response.end('{"Items":[],"Count":0,"Responses":{},"Attributes":{}}')
+  }
+  const host = await serve(protocol === 'http' ? createServer(answer) : https.createServer(identity, answer))
+  vi.stubEnv('AWS_ENDPOINT_URL', `${protocol}://${host}`)
+  vi.stubEnv('AWS_CONFIG_FILE', config)
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'none'))
+  const queues = `${protocol}://${host}/1/q.fifo,${protocol}://${host}/1/d.fifo`
+  const status = (flags: readonly string[], env: Record<string, string>, ask?: (question: string) => Promise<string>) =>
+    runCommand(
+      ['status', '--outbox-table', 'outbox', '--consumer', `c=ledger,${queues}`, ...flags],
+      env,
+      undefined,
+      ask,
+    )
+  return { host, signers, status }
+}
+
+/** Opens tunnels to 127.0.0.1 for `ann`. */
+async function startProxy(server: Server = createServer()) {
+  const tunnels = new Set<string | undefined>()
+  server.on('connect', ({ url = '', headers }, socket) => {
+    if (headers['proxy-authorization'] !== `Basic ${btoa('ann:p@ss')}`) return socket.end('HTTP/1.1 407 No\r\n\r\n')
+    tunnels.add(url)
+    const target = connect(Number(url.split(':')[1]), '127.0.0.1', () => socket.write('HTTP/1.1 200 OK\r\n\r\n'))
+    socket
+      .on('error', () => {})
+      .pipe(target.on('error', () => {}))
+      .pipe(socket)
+    return socket.on('close', () => target.destroy())
+  })
+  return { tunnels, address: `ann:p%40ss@${await serve(server)}` }
+}
+
+describe('HTTPS_PROXY', () => {
+  it.each(['', 'http://', 'https://'])('carries the requests to AWS, with the scheme "%s"', async (scheme) => {
+    const aws = await startAws('https')
+    const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
+    await aws.status([], { HTTPS_PROXY: scheme + proxy.address })
+    expect([[...proxy.tunnels], aws.signers.size]).toEqual([[aws.host], 1])
+  })
+
+  it.each([
+    ['an http: endpoint', 'http', {}],
+    ['a host of NO_PROXY', 'https', { NO_PROXY: 'example.org, 127.0.0.1' }],
+  ] as const)('is not used for %s', async (_, protocol, env) => {
+    const [aws, proxy] = [await startAws(protocol), await startProxy()]
+    await aws.status([], { HTTPS_PROXY: proxy.address, HTTP_PROXY: proxy.address, ...env })
+    expect([proxy.tunnels.size, aws.signers.size]).toEqual([0, 1])
+  })
+
+  it('is not used by the clients of a deployed function', async () => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    vi.stubEnv('HTTPS_PROXY', proxy.address)
+    const agent = clientSettings().requestHandler.httpsAgent
+    await new Promise((resolve) => https.get(`https://${aws.host}`, { agent }, resolve))
+    expect(proxy.tunnels.size).toBe(0)
+  })
+
+  it('is named if it refuses, without its password', async () => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('p%40ss', 'SECRET') })
+    expect([code, err]).toEqual([2, expect.stringMatching(/^error: The proxy 127[\d.:]+ wants another user name/)])
+    expect(err).not.toContain('SECRET')
+  })
+
+  it('is given up if it does not answer', async () => {
+    const silent = createServer().on('connect', () => {})
+    const agent = createProxyAgent({}, { HTTPS_PROXY: await serve(silent) }, 50)
+    const error = await new Promise((resolve) => https.get('https://127.0.0.1:9', { agent }).on('error', resolve))
+    expect(error).toMatchObject({ code: 'ETIMEDOUT', message: expect.stringContaining('cannot be reached') })
+  })
+
+  it.each([
+    ['*', false],
+    ['example.org', false],
+    ['a.test,.EXAMPLE.org', false],
+    ['*.example.org', false],
+    ['sqs.example.org:443', false],
+    ['sqs.example.org:8443', true],
+    ['ample.org,', true],
+  ])('with no_proxy=%s: %s', (no_proxy, isUsed) => {
+    expect(proxyFor('sqs.example.org', 443, { https_proxy: 'proxy.test:3128', no_proxy }) !== undefined).toBe(isUsed)
+  })
+})
+
+describe('a profile', () => {
+  it('of --profile gives credentials and Region, wins over keys of the shell, and is in printed commands', async () => {
+    const aws = await startAws('http')
+    for (const name of ['AWS_REGION', 'AWS_DEFAULT_REGION']) vi.stubEnv(name, undefined)
+    await aws.status(['--profile', 'base'], {})
+    expect([...aws.signers]).toEqual(['BASE eu-north-1'])
+    expect(systemFlagsOf({ profile: 'base' })).toBe(' --profile base')
+  })
+
+  it('that does not exist is named', async () => {
+    const aws = await startAws('http')
+    const { code, err } = await aws.status(['--profile', 'bsae'], {})
+    expect([code, err, aws.signers.size]).toEqual([2, expect.stringContaining('There is no profile bsae'), 0])
+  })
+
+  it.each(['--profile', 'AWS_PROFILE'])('with MFA asks for one code, also behind a proxy: %s', async (way) => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    const sts = await startAws('https')
+    vi.stubEnv('AWS_ENDPOINT_URL', `https://${aws.host}`)
+    vi.stubEnv('AWS_ENDPOINT_URL_STS', `https://${sts.host}`)
+    vi.stubEnv('AWS_ACCESS_KEY_ID', undefined)
+    if (way === 'AWS_PROFILE') vi.stubEnv(way, 'admin')
+    const ask = vi.fn(async () => '123 456')
+    await aws.status(way === '--profile' ? [way, 'admin'] : [], { HTTPS_PROXY: proxy.address }, ask)
+    expect(ask.mock.calls).toEqual([['MFA code for arn:aws:iam::000000000000:mfa/ann: ']])
+    expect([...aws.signers]).toEqual([expect.stringMatching(/^ROLE /)])
+    expect([...proxy.tunnels]).toEqual([sts.host, aws.host])
+  })
+
+  it.each([
+    [undefined, 'needs an MFA code, and there is no terminal'],
+    ['654321', 'AWS has refused the MFA code'],
+    ['', 'An MFA code has six digits'],
+  ])('with MFA and the answer %j says what is wrong', async (answer, message) => {
+    const aws = await startAws('http')
+    const ask = vi.fn(async () => answer ?? '')
+    const { code, err } = await aws.status(['--profile', 'admin'], {}, answer === undefined ? undefined : ask)
+    expect([code, err]).toEqual([2, expect.stringContaining(message)])
+    expect(ask).toHaveBeenCalledTimes(answer === undefined ? 0 : 1)
+  })
+})
