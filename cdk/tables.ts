@@ -16,13 +16,14 @@ import { INDEX_WITHOUT_ID, OUTBOX_TABLE, type TableDefinition } from '../src/tab
 
 type TableSettings = {
   readonly removalPolicy: RemovalPolicy
+  readonly deletionProtection: boolean | undefined
   readonly encryptionKey: IKey | undefined
   readonly tableName: string | undefined
 }
 
 /**
- * Creates an on-demand table with encryption and 35 days of point-in-time recovery. It is protected against deletion,
- * unless its removal policy lets CloudFormation delete it.
+ * Creates an on-demand table with encryption and 35 days of point-in-time recovery. By default, it is protected against
+ * deletion, unless its removal policy lets CloudFormation delete it.
  */
 export function createTable(
   scope: Construct,
@@ -30,7 +31,7 @@ export function createTable(
   definition: TableDefinition,
   settings: TableSettings,
 ): ITable {
-  const { removalPolicy, encryptionKey, tableName } = settings
+  const { removalPolicy, deletionProtection, encryptionKey, tableName } = settings
   const table: TableV2 = new TableV2(scope, id, {
     ...shapeOf(definition),
     billing: Billing.onDemand(),
@@ -40,12 +41,12 @@ export function createTable(
         ? TableEncryptionV2.dynamoOwnedKey()
         : TableEncryptionV2.customerManagedKey(encryptionKey),
     // `TableV2` passes it on to the template, where it may be a token.
-    deletionProtection: protectionOf(() => table) as boolean,
+    deletionProtection: deletionProtection ?? (protectionOf(() => table) as boolean),
     // CloudFormation takes no snapshot of a table.
     removalPolicy: removalPolicy === RemovalPolicy.SNAPSHOT ? RemovalPolicy.RETAIN : removalPolicy,
     ...given({ tableName }),
   })
-  table.node.addValidation({ validate: () => warnIfKeptUnprotected(table) })
+  if (deletionProtection === undefined) table.node.addValidation({ validate: () => warnIfKeptUnprotected(table) })
   // The types differ only in how they declare the optional stream.
   return table as ITable
 }
@@ -72,7 +73,7 @@ function warnIfKeptUnprotected(table: TableV2): string[] {
   if (deletionPolicyOf(table) === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE)
     Annotations.of(table).addWarningV2(
       'dynamodb-outbox:unprotected-table',
-      'With RETAIN_ON_UPDATE_OR_DELETE, this table has no deletion protection, so that a failed first deployment can delete it. Once the table exists, use RETAIN to protect it.',
+      'With RETAIN_ON_UPDATE_OR_DELETE, this table has no deletion protection, so that a failed first deployment can delete it. Once the table exists, set deletionProtection: true on its TransactionalOutbox or consumer, or use RETAIN. deletionProtection: false ends this warning.',
     )
   return []
 }

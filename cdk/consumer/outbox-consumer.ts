@@ -15,6 +15,7 @@ import {
   handlerNames,
   longestTimeLimit,
 } from '../../src/deployment/declaration.ts'
+import { declaredTypes } from '../../src/deployment/declared-types.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { isElsewhere, known } from '../destinations/routes.ts'
@@ -102,11 +103,15 @@ export type OutboxConsumerProps = {
    */
   readonly encryptionKey?: IKey
   /**
-   * What happens to queue, dead-letter queue and ledger when you delete them from the stack. DESTROY and
-   * RETAIN_ON_UPDATE_OR_DELETE also disable deletion protection.
+   * What happens to queue, dead-letter queue and ledger when you delete them from the stack.
    * @default - RETAIN: they are kept
    */
   readonly removalPolicy?: RemovalPolicy
+  /**
+   * Protects the ledger against deletion. CloudFormation then cannot delete it, not even after a failed first deployment.
+   * @default - true, unless its removal policy is DESTROY or RETAIN_ON_UPDATE_OR_DELETE
+   */
+  readonly deletionProtection?: boolean
   /**
    * The `name` in `createConsumer`. With it, the dashboard also shows the metrics of your handlers.
    * @default - the name in `consumer`. Without both, only metrics of AWS are shown
@@ -135,6 +140,7 @@ const OPTIONS = {
   batchSize: true,
   encryptionKey: true,
   removalPolicy: true,
+  deletionProtection: true,
   consumerName: true,
   alarms: true,
 } satisfies Record<keyof OutboxConsumerProps, true>
@@ -160,7 +166,7 @@ export class OutboxConsumer extends Construct {
 
   constructor(scope: Construct, id: string, props: OutboxConsumerProps) {
     super(scope, id)
-    const { handler, outbox, removalPolicy = RemovalPolicy.RETAIN, encryptionKey } = props
+    const { handler, outbox, removalPolicy = RemovalPolicy.RETAIN, deletionProtection, encryptionKey } = props
     check(this, props)
     this.handler = handler
     this.outline = readDeclaration(this, props)
@@ -170,7 +176,12 @@ export class OutboxConsumer extends Construct {
     this.deadLetterQueue = deadLetterQueue
     this.ledgerTable =
       props.ledgerTable ??
-      createTable(this, 'Ledger', LEDGER_TABLE, { removalPolicy, encryptionKey, tableName: undefined })
+      createTable(this, 'Ledger', LEDGER_TABLE, {
+        removalPolicy,
+        deletionProtection,
+        encryptionKey,
+        tableName: undefined,
+      })
     const ledgerKeepDays = props.ledgerRetention?.toDays()
     const variables = consumerEnvironment({
       ledgerTable: this.ledgerTable.tableName,
@@ -192,7 +203,10 @@ export class OutboxConsumer extends Construct {
       queueUrl: queue.queueUrl,
       deadLetterQueueUrl: deadLetterQueue.queueUrl,
       ...given({ outboxTable: outbox?.table.tableName, handlers: this.outline && handlerNames(this.outline) }),
-      ...given({ timeLimit: props.consumer && longestTimeLimit(props.consumer) }),
+      ...given({
+        timeLimit: props.consumer && longestTimeLimit(props.consumer),
+        takes: this.outline && declaredTypes(this.outline),
+      }),
     })
     this.node.addValidation({ validate: () => [...sharedProcess(handler)] })
     const { alarms = {} } = props

@@ -29,11 +29,17 @@ export type TransactionalOutboxProps = FunctionOptions & {
   /** Your own key for table and logs. The stack must have a known Region. @default - keys of DynamoDB and CloudWatch */
   readonly encryptionKey?: IKey
   /**
-   * What happens to table and logs when you delete them from the stack. DESTROY disables deletion protection. So
-   * does RETAIN_ON_UPDATE_OR_DELETE, with which a failed first deployment leaves no table behind.
+   * What happens to table and logs when you delete them from the stack. With RETAIN_ON_UPDATE_OR_DELETE, a failed
+   * first deployment leaves no table behind.
    * @default - RETAIN: they are kept
    */
   readonly removalPolicy?: RemovalPolicy
+  /**
+   * Protects the table, and the ledgers of `addConsumer`, against deletion. CloudFormation then cannot delete them, not even
+   * after a failed first deployment.
+   * @default - true, unless the removal policy is DESTROY or RETAIN_ON_UPDATE_OR_DELETE
+   */
+  readonly deletionProtection?: boolean
   /**
    * How long a row is kept after its event was sent, 1 to 365 days. In this time, the same key is not written again.
    * @default - 7 days
@@ -85,6 +91,7 @@ const OPTIONS = {
   tableName: true,
   encryptionKey: true,
   removalPolicy: true,
+  deletionProtection: true,
   keepRelayed: true,
   verify: true,
   globalTable: true,

@@ -73,10 +73,16 @@ export class TransactionalOutbox extends OutboxBase {
   constructor(scope: Construct, id: string, props: TransactionalOutboxProps = {}) {
     super(scope, id)
     this.props = props
-    const { removalPolicy = RemovalPolicy.RETAIN, encryptionKey, tableName } = props
+    const { removalPolicy = RemovalPolicy.RETAIN, deletionProtection, encryptionKey, tableName } = props
     checkOutboxProps(this, props)
     this.table =
-      props.table ?? createTable(this, 'Table', outboxDefinition(this), { removalPolicy, encryptionKey, tableName })
+      props.table ??
+      createTable(this, 'Table', outboxDefinition(this), {
+        removalPolicy,
+        deletionProtection,
+        encryptionKey,
+        tableName,
+      })
     const { hints = canUseHints(props), globalTable = props.table !== undefined } = props
     this.relay = this.createFunction('Relay', RELAY.timeoutSeconds, RELAY.memoryMb)
     this.sweeper = this.createFunction('Sweeper', SWEEPER.timeoutSeconds, (hints ? SWEEPER : RELAY).memoryMb)
@@ -135,11 +141,11 @@ export class TransactionalOutbox extends OutboxBase {
    * created there.
    */
   addConsumer(id: string, { source, type, emitsEvents, handler, ...props }: AddConsumerProps): OutboxConsumer {
-    const { encryptionKey, removalPolicy } = this.props
+    const { encryptionKey, removalPolicy, deletionProtection } = this.props
     const { scope, queueName } = placeConsumer(this, id, { handler, ...props })
     const consumer = new OutboxConsumer(scope, id, {
       handler,
-      ...given({ encryptionKey, removalPolicy, queueName }),
+      ...given({ encryptionKey, removalPolicy, deletionProtection, queueName }),
       ...given(props),
       ...('consumer' in props && { consumer: props.consumer }),
       alarms: this.consumerAlarms(props.alarms),

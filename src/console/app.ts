@@ -4,6 +4,7 @@ import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import { isOutboxError } from '../base/errors.ts'
 import { given } from '../base/options.ts'
+import type { DeclaredTypes } from '../deployment/declared-types.ts'
 import { sha256 } from '../event/event.ts'
 import { listDeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
 import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../ops/dead-letters/redrive.ts'
@@ -33,6 +34,8 @@ export type ConsoleOptions = {
   readonly explain: (error: unknown) => string
   /** Reads what is deployed, for the findings of `doctor` and the routes. */
   readonly deployment?: () => Promise<Deployment>
+  /** The types that the deployment declares, for the map. */
+  readonly declared?: DeclaredTypes
   /** Without it, the page changes nothing. */
   readonly dev?: DevTools
   /** Aborts when the server stops, and ends a run of `verify`. */
@@ -94,7 +97,7 @@ function isSame(given: string, expected: string): boolean {
   return timingSafeEqual(Buffer.from(sha256(given)), Buffer.from(sha256(expected)))
 }
 
-function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions, runs: VerifyRuns): void {
+function addReads(app: Hono, { system, about, deployment, declared, dev }: ConsoleOptions, runs: VerifyRuns): void {
   const answer = <Name extends keyof Answers>(name: Name, read: (c: Context) => Promise<Answers[Name] | undefined>) =>
     app.get(`/api/${name}`, async (c) => {
       const found = await read(c)
@@ -105,7 +108,7 @@ function addReads(app: Hono, { system, about, deployment, dev }: ConsoleOptions,
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
   answer('status', () => readHealth(checked, dev, runs.latest()))
-  answer('map', () => (dev === undefined ? readMap(checked, deployment) : readDevMap(checked, dev.files())))
+  answer('map', () => (dev === undefined ? readMap(checked, deployment, declared) : readDevMap(checked, dev.files())))
   answer('retries', (c) => listRetries(system, after(c)))
   answer('timers', () => listTimers(checked))
   answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))

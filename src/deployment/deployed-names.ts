@@ -1,4 +1,5 @@
 import { isHandlerList, isTimeLimit, type TimeLimit } from './declaration.ts'
+import { type DeclaredTypes, isDeclaredTypes } from './declared-types.ts'
 
 /** The constructs write the names of what they have created to parameters under this path, one for each construct. */
 export const SYSTEMS_PATH = '/dynamodb-outbox/'
@@ -21,6 +22,7 @@ export type ConsumerParameter = ConsumerNames & {
   /** Another tool deploys the function, so `handler` is only a placeholder. */
   readonly ownFunction?: true
   readonly timeLimit?: TimeLimit
+  readonly takes?: DeclaredTypes
   readonly outboxTable?: string
 }
 
@@ -49,6 +51,7 @@ export type DeployedOutbox = {
     readonly ownFunction?: true
     /** The longest `timeoutSeconds` of its handlers. */
     readonly timeLimit?: TimeLimit
+    readonly takes?: DeclaredTypes
     /** Set if it may belong to another outbox of the account instead: its `<stack>/<path of the construct>`. */
     readonly untied?: string
   })[]
@@ -112,15 +115,16 @@ export function queuesOf(parameters: readonly Parameter[], outbox: DeployedOutbo
 }
 
 function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number] {
-  const { handler, ownFunction, timeLimit } = content
+  const { handler, ownFunction, timeLimit, takes } = content
   return {
     ...operatedNames(content),
     ...(ownFunction === true ? { ownFunction } : { handler }),
     ...(isTimeLimit(timeLimit) && { timeLimit }),
+    ...(isDeclaredTypes(takes) && { takes }),
   }
 }
 
-/** What the operations need of a consumer. The rest is for `doctor`. */
+/** What the operations need of a consumer. The rest is for `doctor` and the console. */
 export function operatedNames({
   name,
   ledgerTable,

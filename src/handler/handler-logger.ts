@@ -1,5 +1,6 @@
 import type { Logger } from '../base/telemetry.ts'
 import { describeThrown, isError } from '../base/thrown.ts'
+import { writableFields } from '../base/writable.ts'
 
 /** The logger of a handler. `fields` is an object with your own fields, or an error. */
 export type HandlerLogger = {
@@ -16,13 +17,22 @@ export function createHandlerLogger(logger: Logger, fields: Readonly<Record<stri
     try {
       logger[level](String(message ?? ''), { ...fields, ...asFields(more) })
     } catch {
-      logger[level](typeof message === 'string' ? message : '', { ...fields, fields: 'cannot be read' })
+      logger[level](typeof message === 'string' ? message : '', { ...fields, ...readableFields(more) })
     }
   }
   return {
     info: (message, more) => write('info', message, more),
     warn: (message, more) => write('warn', message, more),
     error: (message, more) => write('error', message, more),
+  }
+}
+
+/** For fields with a getter that throws. */
+function readableFields(value: unknown): object {
+  try {
+    return writableFields(asFields(value))
+  } catch {
+    return { fields: 'cannot be read' }
   }
 }
 

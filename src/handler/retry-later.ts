@@ -5,8 +5,8 @@ import { checkOptions, invalidSetting } from '../base/options.ts'
 
 export type RetryLaterOptions = {
   /**
-   * How long to wait at least: 0–1,209,600 seconds (14 days), or the text of a `Retry-After` header, with seconds or a
-   * date. A missing or unreadable header counts as not set. Default: 5 seconds, doubling up to 300.
+   * How long to wait at least: 0–1,209,600 seconds (14 days), or the text of a `Retry-After` header, with seconds, a
+   * date or a Unix time. A missing or unreadable header counts as not set. Default: 5 seconds, doubling up to 300.
    */
   readonly seconds?: number | string | null | undefined
   /** Also pauses this handler for all other events, in all processes. Default: false. */
@@ -20,6 +20,8 @@ const OPTIONS = { seconds: true, all: true, reason: true } satisfies Record<keyo
 /** SQS keeps no message for longer. */
 const MAX_SECONDS = 14 * 86_400
 const NAME = 'RetryLater'
+/** From here on, a number is a Unix time: September 2001 in seconds, and in milliseconds. */
+const UNIX = { seconds: 1e9, ms: 1e12 }
 
 /**
  * Creates an error for your handler to throw if the event has to wait, for example while another service is down. The
@@ -32,12 +34,19 @@ export function retryLater(options: RetryLaterOptions = {}): Error {
   checkOptions('retryLater', options, OPTIONS)
   const { seconds = null, all = false, reason = 'the handler asked to retry later' } = options
   // `Number(header)` is NaN for a date, and the time until a date can be negative. Neither may cost an attempt.
-  const isInRange = typeof seconds === 'number' && (Number.isNaN(seconds) || seconds <= MAX_SECONDS)
+  const isInRange =
+    typeof seconds === 'number' &&
+    (Number.isNaN(seconds) || seconds <= MAX_SECONDS || (seconds >= UNIX.seconds && seconds < 10 * UNIX.ms))
   if (!isInRange && seconds !== null && typeof seconds !== 'string')
     throw invalidSetting('retryLater: seconds', `must be from 0 to ${MAX_SECONDS}, or the text of a Retry-After header`)
   if (typeof all !== 'boolean') throw invalidSetting('retryLater: all', 'must be true or false')
   if (typeof reason !== 'string') throw invalidSetting('retryLater: reason', 'must be text')
   return Object.assign(new Error(reason), { name: NAME, seconds, all })
+}
+
+/** Whether {@link retryLater} has made this, also in another copy of the package. */
+export function isRetryLater(value: unknown): boolean {
+  return memberOf(value, 'name') === NAME && typeof memberOf(value, 'all') === 'boolean'
 }
 
 /** Times are in ms since 1970. */
@@ -50,8 +59,8 @@ type Wait = {
 
 /** Plans the wait that a handler has asked for. Undefined if `thrown` does not come from {@link retryLater}. */
 export function planWait(thrown: unknown, receiveCount: number, clock: Clock): Wait | undefined {
-  const [name, seconds, all, message] = ['name', 'seconds', 'all', 'message'].map((one) => memberOf(thrown, one))
-  if (name !== NAME || typeof all !== 'boolean' || typeof message !== 'string') return undefined
+  const [seconds, all, message] = ['seconds', 'all', 'message'].map((one) => memberOf(thrown, one))
+  if (!isRetryLater(thrown) || typeof message !== 'string') return undefined
   const now = clock.now()
   const asked = Math.min(MAX_SECONDS, Math.max(1, secondsOf(seconds, now) ?? waitSeconds(receiveCount)))
   // The longer events have waited, the longer the pause. Otherwise most of them would come between two short pauses.
@@ -64,8 +73,12 @@ export function planWait(thrown: unknown, receiveCount: number, clock: Clock): W
 }
 
 function secondsOf(given: unknown, now: number): number | undefined {
-  if (typeof given !== 'string') return Number.isFinite(given) ? Number(given) : undefined
-  if (/^\s*-?\d+(\.\d+)?\s*$/.test(given)) return Number(given)
+  if (typeof given !== 'string') {
+    if (typeof given !== 'number' || !Number.isFinite(given)) return undefined
+    return given < UNIX.seconds ? given : (given < UNIX.ms ? given : given / 1000) - now / 1000
+  }
+  // `Headers` joins the values of a repeated header with commas.
+  if (/^\s*-?\d+(\.\d+)?\s*(,[\d\s.,]*)?$/.test(given)) return secondsOf(Number.parseFloat(given), now)
   const date = Date.parse(given)
   return Number.isNaN(date) ? undefined : (date - now) / 1000
 }

@@ -27,6 +27,7 @@ export function consoleCommand(io: Io): Command {
         page: PAGE,
         explain: explainError,
         deployment: () => readDeployment(system, entry),
+        declared: Object.fromEntries(entry.consumers.flatMap(({ takes = {} }) => Object.entries(takes))),
       } as const
       const path = pathOf(args, options)
       const running = await serveConsole(shown, portOf(options)).catch(refusePort)

@@ -1,6 +1,7 @@
 import { errorName } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
 import { type ConsumerOutline, handlerNames } from '../../deployment/declaration.ts'
+import type { DeclaredTypes } from '../../deployment/declared-types.ts'
 import { readRelaySettings } from '../../deployment/settings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
@@ -27,7 +28,11 @@ const ANY_SOURCE = ''
  * The map of a deployed system: its routes, and the handlers that are declared or have stored a manifest. A sample of
  * each ledger adds what handlers write, and the handlers of versions without a manifest.
  */
-export async function readMap(system: CheckedSystem, deployment: ReadDeployment): Promise<SystemMap> {
+export async function readMap(
+  system: CheckedSystem,
+  deployment: ReadDeployment,
+  declared: DeclaredTypes = {},
+): Promise<SystemMap> {
   const unchecked: Unchecked = new Set()
   const [stored, { rows, sampled }] = await Promise.all([
     readWiring(system, unchecked),
@@ -40,7 +45,7 @@ export async function readMap(system: CheckedSystem, deployment: ReadDeployment)
   const wired = wiring.consumers.map((consumer) => {
     const ways = routes.filter(({ to }) => to.some((one) => isQueueOf(consumer, one)))
     const { types: lacking = [] } = unrouted.find((one) => one.consumer === consumer.name) ?? {}
-    const handlers = handlersOf(consumer, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
+    const handlers = handlersOf(consumer, declared, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
       const types = handler.takes.filter((type) => lacking.includes(type))
       return types.length === 0 ? handler : { ...handler, unrouted: types }
     })
@@ -123,10 +128,11 @@ export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
 }
 
 /** The deployment decides which handlers there are, or else the manifest, or else the rows. */
-function handlersOf(consumer: WiredConsumer, seen: readonly MapHandler[]): readonly MapHandler[] {
+function handlersOf(consumer: WiredConsumer, types: DeclaredTypes, seen: readonly MapHandler[]): readonly MapHandler[] {
   const { current, manifests = [], handlers: declared } = consumer
   if (declared === undefined) return current === undefined ? seen : handlersIn(current)
-  const known = [...[current ?? [], manifests].flat().flatMap(handlersIn), ...seen]
+  const deployed = Object.entries(types).map(([name, takes]) => ({ name, takes, writes: [] }))
+  const known = [...deployed, ...[current ?? [], manifests].flat().flatMap(handlersIn), ...seen]
   return distinct(declared).map((name) => known.find((one) => one.name === name) ?? { name, takes: [], writes: [] })
 }
 

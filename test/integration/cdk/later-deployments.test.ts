@@ -189,6 +189,13 @@ describe('a table is protected only if its removal policy never deletes it', () 
       () => {},
       ['RetainExceptOnCreate', 'RetainExceptOnCreate'],
     ],
+    [
+      'unless `deletionProtection` keeps it',
+      { removalPolicy: RETAIN_ON_UPDATE_OR_DELETE, deletionProtection: true },
+      () => {},
+      ['RetainExceptOnCreate, protected', 'RetainExceptOnCreate, protected'],
+    ],
+    ['or ends it', { deletionProtection: false }, () => {}, ['Retain', 'Retain']],
   ])('%s', (_, props, change, expected) => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', props)
@@ -203,14 +210,17 @@ describe('a table is protected only if its removal policy never deletes it', () 
   })
 
   it.each([
-    [RETAIN_ON_UPDATE_OR_DELETE, 2],
-    [RemovalPolicy.RETAIN, 0],
-    [DESTROY, 0],
-  ])('synthesis warns of each table that is kept but not protected: %s', (policy, count) => {
+    [RETAIN_ON_UPDATE_OR_DELETE, {}, 2],
+    [RETAIN_ON_UPDATE_OR_DELETE, { deletionProtection: true }, 0],
+    [RemovalPolicy.RETAIN, {}, 0],
+    [DESTROY, {}, 0],
+  ])('synthesis warns of each table that is kept but not protected: %s, %j', (policy, props, count) => {
     const stack = new Stack(createApp(), 'Shop')
-    new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack) })
+    new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Orders', { handler: someFunction(stack) })
     RemovalPolicies.of(stack).apply(policy)
-    expect(warningsOf(stack, 'unprotected-table')).toHaveLength(count)
+    expect(warningsOf(stack, 'unprotected-table')).toEqual(
+      Array(count).fill(expect.stringContaining('deletionProtection: true')),
+    )
   })
 })
 

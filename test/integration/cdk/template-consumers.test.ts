@@ -73,7 +73,11 @@ it('writes the whole part of a consumer for each file, with the routes of its ha
     expect(JSON.stringify(outputs[`${id}Role`])).toContain(`"-${id}Role"`)
   }
   expect(textOf('MailRoleDefaultPolicy')).not.toMatch(/Payment|Shipping/)
-  expect(parameterOf(resources, 'OutboxShipping')).toMatchObject({ name: 'shipping', handlers: ['shipping/ship'] })
+  expect(parameterOf(resources, 'OutboxShipping')).toMatchObject({
+    name: 'shipping',
+    handlers: ['shipping/ship'],
+    takes: { 'shipping/ship': [expect.any(String)] },
+  })
   expect(JSON.stringify([resources, outputs])).not.toContain('Consumer')
   const { widgets } = JSON.parse(deployedText(resourceNamed(resources, 'OutboxDashboard').Properties['DashboardBody']))
   expect(new Set(widgets.map(({ x, y }: Record<string, number>) => `${x} ${y}`)).size).toBe(widgets.length)

@@ -65,11 +65,11 @@ it('dev runs 50 of 120 events at once, in five processes, and each keeps its own
   const { folder, write } = openFolder()
   const handler = `${IMPORTS}
     import { appendFileSync, readFileSync } from 'node:fs'
-    import { setTimeout } from 'node:timers/promises'
+    import { waitFor } from ${source('testing/wait.ts')}
     const calls = ${JSON.stringify(join(folder, 'calls'))}
     const send = on('t', 'send', async ({ id }) => {
       appendFileSync(calls, '.')
-      while (readFileSync(calls).length < 50) await setTimeout(100)
+      await waitFor(() => readFileSync(calls).length >= 50, { timeoutMs: 50_000 })
       console.log('sent', id, process.pid)
     })
     export const handler = createConsumer({ name: 'mail', handlers: [send] })`

@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
 import { readDevMap } from '../../../src/console/views/dev-map.ts'
 import { readMap } from '../../../src/console/views/system-map.ts'
+import { declaredTypes } from '../../../src/deployment/declared-types.ts'
+import { operatedNames, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
@@ -113,6 +115,21 @@ it('the map says what it does not know, and takes the routes of an older relay f
   const denied = await readMap({ ...system, dynamo }, undefined)
   expect(denied.consumers[0]?.note).toBe('Its handlers are not known: you may not read its ledger.')
   expect(denied.unchecked).toContainEqual(expect.stringMatching(/^the routes: /))
+})
+
+it('a declared handler has its types before its first event, if they fit into the parameter', async () => {
+  const { system } = await openShop()
+  const outline = (types: string[]) => ({ name: 'mail', handlers: [{ name: 'notify', types }], ignore: [] })
+  const content = { ...system.consumers[2], kind: 'consumer', handler: 'f', handlers: ['mail/notify'] }
+  const value = JSON.stringify({ ...content, takes: declaredTypes(outline(['order.shipped'])) })
+  const [mail] = readDeployedOutboxes([{ name: '/dynamodb-outbox/Shop/Mail', value }])[0]?.consumers ?? []
+  const map = await readMap({ ...system, consumers: [operatedNames(mail as never)] }, undefined, mail?.takes)
+  expect(map.consumers[0]).toEqual({
+    name: 'mail',
+    detail: '',
+    handlers: [{ name: 'mail/notify', takes: ['order.shipped'], writes: [] }],
+  })
+  expect(declaredTypes(outline(Array.from({ length: 300 }, (_, n) => `order.step${n}`)))).toBeUndefined()
 })
 
 it('a consumer that stores no manifest has the handlers of its rows', async () => {

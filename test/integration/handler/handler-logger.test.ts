@@ -86,9 +86,16 @@ describe.each(Object.entries(LOGGERS))('with %s', (_, create) => {
   })
 
   it('ctx.logger does not fail the handler for fields that cannot be read', async () => {
-    const fields = Object.defineProperty({}, 'kg', { enumerable: true, get: () => expect.fail() })
+    const fields = Object.defineProperty({ id: 1 }, 'kg', { enumerable: true, get: () => expect.fail() })
     const { lines } = await run((_, { logger }) => logger.info('weighed', fields))
-    expect(lines).toMatchObject([{ text: 'weighed', ...ABOUT, fields: 'cannot be read' }])
+    expect(lines).toMatchObject([{ text: 'weighed', ...ABOUT, id: 1, kg: '[unreadable]' }])
+  })
+
+  it('ctx.logger keeps the event and the error beside a circular response', async () => {
+    const response = { status: 503, request: {} }
+    response.request = { response }
+    const { lines } = await run((_, { logger }) => logger.warn('failed', { error: new Error('down'), response }))
+    expect(lines).toMatchObject([{ ...ABOUT, error: { message: 'down' }, response: { status: 503 } }])
   })
 
   it('ctx.logger takes a message alone, a text after it, and the order of pino', async () => {
