@@ -8,7 +8,7 @@ import { warnOfText } from '../event/number-warning.ts'
 import { currentParts } from '../handler/former-options.ts'
 import type { Around, Handler } from '../handler/handler.ts'
 import { beginInvocation } from '../handler/invocation.ts'
-import { beginReports } from '../handler/local-report.ts'
+import { beginReports, MAPPED } from '../handler/local-report.ts'
 import { awaitManifest, createManifestWriter } from '../handler/manifest.ts'
 import { checkRegistry } from '../handler/registry.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
@@ -136,7 +136,10 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const queueUrl = (): string | undefined => queue.urlOf?.(first?.queueArn ?? '')
     let writing: Promise<undefined> | undefined =
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
-    const kept = await runBatch({ ...parts, ...instruments, report, exit: exitOnLambda(context) }, messages, invocation)
+    const exit = exitOnLambda(context)
+    // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
+    const isMapped = Symbol.for(MAPPED) in context || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
+    const kept = await runBatch({ ...parts, ...instruments, report, exit, isMapped }, messages, invocation)
     if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
     invocation.end()
     await guardMapping(queue, instruments.logger, { messages, kept })
@@ -149,7 +152,7 @@ function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }) } = options
   // A ledger that the caller passes may use another kind of client.
   const outboxTable = options.ledger === undefined && readVariable(VARIABLES.outboxTable)
-  const { outbox = outboxTable ? createEventCommitter(outboxTable, clock) : undefined } = options
+  const { outbox = outboxTable ? createEventCommitter(outboxTable, clock, options.logger) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   const { logErrorMessages = isLocal() } = options
   checkReading(options)

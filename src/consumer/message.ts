@@ -35,6 +35,8 @@ export type Message = {
   /** An event, or the reason why there is none. Then the message becomes a dead letter with this reason. */
   readonly content: DecodedBody
   readonly envelope: Envelope
+  /** Only if `decode` has made the event: calls it once more. */
+  readonly decodeAgain?: () => DecodedBody
   /** A number has become text, and `largeNumbers` is not set. */
   readonly hasNumberAsText?: true
 }
@@ -83,6 +85,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
   const attributes = usableAttributes(record?.messageAttributes)
   const rerun = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '')
   const numbers = watchNumbers(largeNumbers)
+  let decodeAgain: Message['decodeAgain']
   const decodeOwn = (text: string, isPlain: boolean): DecodedBody | undefined => {
     try {
       const event = decode?.(text, record)
@@ -90,6 +93,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
       if (!event) return undefined
       // `decode` has read the numbers itself.
       numbers.gaveText = false
+      decodeAgain = () => readMessage(record, reading).content
       return eventOf(event)
     } catch (error) {
       // Any text can be published to a topic, but most `decode` functions begin with `JSON.parse`.
@@ -119,7 +123,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     round: roundFrom(content.ok ? content.event.life : undefined, rerun?.round ?? 0),
     content,
     envelope: { sqs: record, ...wrappers },
-    ...given({ rerun }),
+    ...given({ rerun, decodeAgain }),
     ...(numbers.gaveText && { hasNumberAsText: true }),
   }
 }

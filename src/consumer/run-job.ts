@@ -15,6 +15,8 @@ export type ConsumerDependencies = AttemptDependencies &
     readonly queue: ConsumerQueue
     /** Ends the process. Only where something starts a new one. */
     readonly exit?: (() => void) | undefined
+    /** A mapping has brought the batch. A poller deletes the finished messages itself, and would fail if they were gone. */
+    readonly isMapped?: boolean
     readonly registry: Registry & ReadingOptions
   }
 

@@ -37,7 +37,7 @@ export function watchGroups(
   { deadline, isStopped }: Invocation,
   groups: number,
 ): GroupWatch {
-  const { queue, clock, logger } = dependencies
+  const { queue, clock, logger, isMapped } = dependencies
   const slowFrom = clock.now() + SLOW_MS
   const done = new Set<Message>()
   const kept = new Set<KeptMessage>()
@@ -75,7 +75,8 @@ export function watchGroups(
       if (isStopped()) untilExit.push(...waiting)
       else for (const message of waiting) kept.add(message)
       if (running === 0) return timer?.abort(ENDED)
-      if (queue.deleteMessages !== undefined) for (const message of finished.filter(locksOthers)) done.add(message)
+      if (isMapped && queue.deleteMessages !== undefined)
+        for (const message of finished.filter(locksOthers)) done.add(message)
       if (timer !== undefined || done.size + kept.size === 0) return
       timer = new AbortController()
       // It rejects when the timer is stopped.

@@ -6,6 +6,7 @@ import type { Cancel, Event, NewEvent } from '../event/event.ts'
 import { checkName } from '../event/validate.ts'
 import type { CommitResult } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
+import { checkResult } from './check-result.ts'
 import type { Envelope } from './envelope.ts'
 import type { HandlerLogger } from './handler-logger.ts'
 import { checkRateLimit, type RateLimit } from './rate-limit-option.ts'
@@ -66,7 +67,8 @@ export type HandledEvent<What extends Handled> = What extends string
 
 /**
  * Handles one event. If it throws, an attempt is used up, and the event is retried. After a `permanentError`, it is not
- * retried. After `retryLater`, it waits without using up an attempt. The return value is ignored.
+ * retried. After `retryLater`, it waits without using up an attempt. It may also return these two. Any other
+ * result is a success.
  */
 export type HandleFunction<Handling extends Event = Event> = (event: Handling, context: HandlerContext) => unknown
 
@@ -83,13 +85,11 @@ export function on<const What extends Handled>(
 ): Handler {
   const handled: readonly Handled[] = Array.isArray(events) ? events : [events]
   if (handled.length === 0) throw invalidSetting('events', 'must contain at least one type')
-  const schemas = new Map(handled.map((one) => (typeof one === 'string' ? [one, undefined] : [one?.type, one?.schema])))
-  const types = [...schemas.keys()].map((type) => checkName('type', type, 'type'))
-  if (
-    [...schemas.values()].some(
-      (schema) => schema !== undefined && typeof schema?.['~standard']?.validate !== 'function',
-    )
+  const kinds = handled.map(
+    (one): Kind => (typeof one === 'string' ? { type: one } : { type: one?.type, schema: one?.schema }),
   )
+  const types = [...new Set(kinds.map(({ type }) => checkName('type', type, 'type')))]
+  if (kinds.some(({ schema }) => schema !== undefined && typeof schema?.['~standard']?.validate !== 'function'))
     throw invalidSetting('events', 'must be names of types, or definitions made by defineEvent')
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
@@ -101,10 +101,8 @@ export function on<const What extends Handled>(
   if (rateLimit !== undefined) checkRateLimit(rateLimit)
   const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
-  const keyOf = async (event: Event): Promise<unknown> => {
-    const schema = schemas.get(event.type)
-    return key?.(typed(event, schema === undefined ? event.data : await validated(schema, event.data)))
-  }
+  const hasSchema = kinds.some(({ schema }) => schema)
+  const keyOf = async (event: Event): Promise<unknown> => key?.(typed(event, await validated(kinds, event)))
   return {
     types,
     type: types[0],
@@ -114,17 +112,25 @@ export function on<const What extends Handled>(
     backoff: checkBackoff(options.backoff),
     ...given({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
     run: async (event, context) => {
-      const schema = schemas.get(event.type)
-      const data = schema === undefined ? event.data : await validated(schema, event.data)
-      await handle(typed(event, data), context)
+      const data = hasSchema ? await validated(kinds, event) : event.data
+      checkResult(await handle(typed(event, data), context), context?.logger)
     },
   }
 }
 
-async function validated(schema: StandardSchema, data: unknown): Promise<unknown> {
-  const validation = await validateData({ schema }, data)
-  if (validation.ok) return validation.value
-  throw permanentError(`the data does not fit the schema at ${validation.paths.join(', ')}`)
+type Kind = { readonly type: string; readonly schema?: StandardSchema }
+
+/** Tries the schemas of the event's type, the last one first. If none fits, the error is about that one. */
+async function validated(kinds: readonly Kind[], { type, data }: Event): Promise<unknown> {
+  let paths: readonly string[] | undefined
+  for (const { schema } of kinds.filter((kind) => kind.type === type).reverse()) {
+    if (schema === undefined) return data
+    const validation = await validateData({ schema }, data)
+    if (validation.ok) return validation.value
+    paths ??= validation.paths
+  }
+  if (paths === undefined) return data
+  throw permanentError(`the data does not fit the schema at ${paths.join(', ')}`)
 }
 
 /**

@@ -1,9 +1,12 @@
+import { isDeepStrictEqual } from 'node:util'
 import { type Backoff, DEFAULT_BACKOFF } from '../base/backoff.ts'
 import { given } from '../base/options.ts'
 import type { MetricKey } from '../base/telemetry.ts'
 import type { DecodedBody, Rerun } from '../event/codec.ts'
+import type { Event } from '../event/event.ts'
 import type { Rate } from '../ledger/ledger-row.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
+import { checkResult } from './check-result.ts'
 import type { Envelope } from './envelope.ts'
 import type { Handler, HandlerContext } from './handler.ts'
 import { describeRunning } from './manifest.ts'
@@ -51,7 +54,13 @@ export type HandlerJob = Extract<Job, { kind: 'run' }>
 export const HANDLER_MISSING_MS = 600_000
 
 /** What a message or a row contains. */
-type Planned = { readonly content: DecodedBody; readonly rerun?: Rerun; readonly envelope?: Envelope }
+type Planned = {
+  readonly content: DecodedBody
+  readonly rerun?: Rerun
+  readonly envelope?: Envelope
+  /** Only if the user's `decode` has made the event: calls it once more. */
+  readonly decodeAgain?: () => DecodedBody
+}
 
 /**
  * Returns the jobs for a message. A malformed body, a type without a handler and a handler that no longer exists each get
@@ -103,7 +112,12 @@ export function isReplayed({ rerun }: Planned): boolean {
 }
 
 /** Returns the job of one handler, given as `consumer/handler`. `isShared`: other handlers get the same event. */
-export function planJob({ content, envelope }: Planned, registry: Registry, name: string, isShared = false): Job {
+export function planJob(
+  { content, envelope, decodeAgain }: Planned,
+  registry: Registry,
+  name: string,
+  isShared = false,
+): Job {
   if (!content.ok) return givingUp(name, content.reason)
   const { event } = content
   const { name: consumer, handlers, around, maxDepth } = registry
@@ -112,10 +126,11 @@ export function planJob({ content, envelope }: Planned, registry: Registry, name
   const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit } = taker
   const run = async (common: HandlerContext): Promise<void> => {
     // A handler may change its event. The next handler must not see that.
-    const [own, wrappers] = isShared ? structuredClone([event, envelope] as const) : [event, envelope]
+    const [own, wrappers] = isShared ? [copyEvent(event, decodeAgain), structuredClone(envelope)] : [event, envelope]
     const context = { ...common, ...given({ envelope: wrappers }) }
-    const handle = () => taker.run(own, context)
-    return around === undefined ? handle() : runWithin((next) => around(own, context, next), handle)
+    const handle = async () => checkResult(await taker.run(own, context), context.logger)
+    if (around === undefined) return handle()
+    return runWithin(async (next) => checkResult(await around(own, context, next), context.logger), handle)
   }
   const limited = rateLimit && {
     rate: { name: rateLimit.name ?? name, runs: rateLimit.runs, perSeconds: rateLimit.perSeconds },
@@ -132,6 +147,19 @@ export function planJob({ content, envelope }: Planned, registry: Registry, name
     timeoutSeconds,
     ...limited,
   }
+}
+
+/** A clone has no classes, private fields or functions. Only `decode` can make such data again. */
+function copyEvent(event: Event, decodeAgain: Planned['decodeAgain']): Event {
+  if (decodeAgain === undefined) return structuredClone(event)
+  try {
+    const copy = structuredClone(event)
+    if (isDeepStrictEqual(copy, event)) return copy
+  } catch {
+    // It has a function.
+  }
+  const again = decodeAgain()
+  return { ...event, headers: { ...event.headers }, data: (again.ok ? again.event : event).data }
 }
 
 export function givingUp(name: string, reason: string): Job {

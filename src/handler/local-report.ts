@@ -8,6 +8,12 @@ import type { ClientWrite } from '../outbox/item-forms.ts'
  */
 export const REPORT = 'dynamodb-outbox.report'
 
+/**
+ * The name of a symbol. The test kit's mapping puts it into the context: like Lambda, it does not mind if the consumer
+ * deletes a finished message first.
+ */
+export const MAPPED = 'dynamodb-outbox.mapped'
+
 /** What a handler has written with `ctx.commit`. */
 export type Committed = {
   /** Its own actions, as it has passed them. */

@@ -7,6 +7,7 @@ import { currentLedger } from '../ledger/former-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { runAttempt } from './attempt.ts'
+import { checkResult } from './check-result.ts'
 import type { HandlerContext } from './handler.ts'
 
 export type ProcessOnceOptions = {
@@ -134,7 +135,7 @@ export async function processOnce<Result>(
   const ran: { result?: Result; error?: unknown } = {}
   const run = async (context: HandlerContext): Promise<void> => {
     try {
-      ran.result = await fn(context)
+      ran.result = checkResult(await fn(context), context.logger, true)
     } catch (error) {
       ran.error = error
       throw error

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
-import { REPORT, type Reporter } from '../../handler/local-report.ts'
+import { MAPPED, REPORT, type Reporter } from '../../handler/local-report.ts'
 import type { LambdaContext, LambdaHandler } from '../lambda-events.ts'
 
 /** One invocation of a function. */
@@ -142,6 +142,7 @@ export function inProcess<Event>(handler: LambdaHandler<Event>, clock: Clock): R
       functionName,
       awsRequestId: requestId,
       getRemainingTimeInMillis: () => Math.max(0, deadline - clock.now()),
+      [Symbol.for(MAPPED)]: true,
       ...(report && { [Symbol.for(REPORT)]: report }),
     }
     return await handler(event, context)

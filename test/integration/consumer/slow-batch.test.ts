@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
 import { createConsumerKit, type KitOptions, type TestEvent } from '../../support/consumer-kit.ts'
@@ -45,6 +45,24 @@ describe('beside a slow group of its batch', () => {
     expect(await batch.end()).toMatchObject({ received: 3, kept: 0 })
     await kit.drain()
     expect([kit.started.slice(4), kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([['a2'], 0, 1])
+  })
+
+  it.each([
+    ['a poller', {}, true, 0],
+    ['a poller on Lambda', { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, false, 0],
+    ["Lambda's mapping", { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, true, 1],
+  ])('the consumer deletes messages only for a mapping: %s', async (_, env, isWhole, deletes) => {
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const kit = setUp()
+    const batch = await kit.begin([SLOW, event('b', 1)], ({ Records }, { getRemainingTimeInMillis }) =>
+      kit.consumer(
+        { Records: Records.map((record) => (isWhole ? record : ({ ...record, awsRegion: undefined } as never))) },
+        { getRemainingTimeInMillis },
+      ),
+    )
+    expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
+    expect([kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([0, deletes])
   })
 
   it('a failed event is retried in time, before the later ones of its group', async () => {

@@ -69,6 +69,11 @@ describe('retryLater', () => {
     ['120', 120],
     [new Date(START + 600_000).toUTCString(), 600],
     [new Date(0).toUTCString(), 1],
+    [String(START / 1000 + 600), 600],
+    [START / 1000 + 600, 600],
+    [String(START + 600_000), 600],
+    [String(START / 1000 - 5), 1],
+    ['120, 120', 120],
     [null, 5],
     ['soon', 5],
     [Number.NaN, 5],
@@ -85,7 +90,7 @@ describe('retryLater', () => {
     expect((kit.clock.now() - START) / 1000).toSatisfy((waited) => waited >= least && waited <= least * 1.2 + 1)
   })
 
-  it.each([{ seconds: {} }, { seconds: 1e9 }, { all: 1 }, { second: 5 }, 30])('refuses %o', (bad) => {
+  it.each([{ seconds: {} }, { seconds: 1e8 }, { all: 1 }, { second: 5 }, 30])('refuses %o', (bad) => {
     expect(() => retryLater(bad as never)).toThrow(/^retryLater/)
   })
 

@@ -1,3 +1,4 @@
+import { MAPPED } from '../../../../src/handler/local-report.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'
@@ -27,6 +28,7 @@ const METHODS = {
     const context: LambdaContext = {
       functionName,
       awsRequestId: requestId,
+      [Symbol.for(MAPPED)]: true,
       getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - (station?.trueClock.now() ?? 0))),
     }
     return run?.(event as never, context)

@@ -1,0 +1,42 @@
+import { isOutboxError, memberOf } from '../base/errors.ts'
+import { isError } from '../base/thrown.ts'
+import type { HandlerLogger } from './handler-logger.ts'
+import { isRetryLater, retryLater } from './retry-later.ts'
+
+/**
+ * Throws a `retryLater` or `permanentError` that was returned. Otherwise its event would count as handled. Any other
+ * result is a success, with a warning if it looks like a failure. `isAnswer`: the caller gets the result, so it may have
+ * any members.
+ */
+export function checkResult<Result>(result: Result, logger: HandlerLogger | undefined, isAnswer = false): Result {
+  // The results of `Promise.all` count too.
+  const all: readonly unknown[] = Array.isArray(result) ? result : [result]
+  for (const one of all) if (isRetryLater(one) || isOutboxError(one, 'PERMANENT')) throw one
+  if (all.some((one) => isUnfinished(one) || (!isAnswer && saysFailure(one))))
+    logger?.warn('the result looks like a failure, but the event counts as handled; throw to retry')
+  return result
+}
+
+/** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */
+function isUnfinished(value: unknown): boolean {
+  try {
+    return value === retryLater || isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
+  } catch {
+    return false
+  }
+}
+
+/** These are missing or empty after a success. */
+const FAILURES = ['error', 'errors', 'batchItemFailures', 'Failed', 'FailedEntryCount', 'FunctionError']
+
+/** The answers of HTTP clients, of result libraries, of `Promise.allSettled`, and of batch requests to AWS. */
+function saysFailure(value: unknown): boolean {
+  const member = (name: string): unknown => memberOf(value, name)
+  const status = member('statusCode') ?? member('status')
+  return (
+    (member('ok') ?? member('success')) === false ||
+    (typeof status === 'number' ? status >= 400 && status < 600 : status === 'rejected' && 'reason' in Object(value)) ||
+    member('_tag') === 'Left' ||
+    FAILURES.some((name) => member(name) && memberOf(member(name), 'length') !== 0)
+  )
+}

@@ -1,0 +1,148 @@
+import { type } from 'arktype'
+import * as v from 'valibot'
+import { describe, expect, it, vi } from 'vitest'
+import { z } from 'zod'
+import { type Around, on, permanentError, processOnce, retryLater } from '../../../src/consumer/index.ts'
+import type { StandardSchema } from '../../../src/event/define-event.ts'
+import { defineEvent } from '../../../src/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { runWorker } from '../../../src/worker/index.ts'
+import { createConsumerKit, type KitOptions, START } from '../../support/consumer-kit.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
+
+const EVENT = { n: 1 }
+const later = () => retryLater({ seconds: 30 })
+const WARNING = expect.stringContaining('looks like a failure')
+
+async function consume(options: KitOptions) {
+  const kit = createConsumerKit(options)
+  await kit.send(EVENT)
+  await kit.invoke()
+  return kit
+}
+
+const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
+  'a handler': (result) => ({ handlers: [on('order.placed', 'h', async () => result())] }),
+  around: (result) => {
+    const around: Around = (_event, _context, next) => next().then(result)
+    return { handlers: [on('order.placed', 'h', () => {})], consumer: { around } }
+  },
+}
+
+describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
+  it.each([later, () => [1, later()]])('retryLater, the event waits: %#', async (result) => {
+    const kit = await consume(optionsOf(result))
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
+    expect(kit.left()).toBe(1)
+  })
+
+  it('permanentError, the event is a dead letter', async () => {
+    const kit = await consume(optionsOf(() => permanentError('no address')))
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('no address') })
+  })
+
+  it.each(
+    [
+      new Error('SECRET'),
+      { ok: false },
+      { success: false },
+      { data: null, error: { message: 'SECRET' } },
+      new Response('', { status: 503 }),
+      { statusCode: 500 },
+      { batchItemFailures: [{}] },
+      { Failed: [{}] },
+      [[{ status: 'fulfilled' }, { status: 'rejected', reason: 'SECRET' }]],
+      [[Promise.resolve()]],
+      (function* () {})(),
+      retryLater,
+    ].map((one): unknown[] => (Array.isArray(one) ? one : [one])),
+  )('what looks like a failure, it is handled with a warning: %#', async (result) => {
+    const kit = await consume(optionsOf(() => result))
+    expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
+    expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
+  })
+
+  it('anything else, nothing is logged', async () => {
+    const empty = { data: 1, error: null, errors: [], Failed: [], FailedEntryCount: 0 }
+    for (const result of [false, null, 0, 'failed', new Response(''), empty, { status: 'rejected' }, [1, 2]])
+      expect((await consume(optionsOf(() => result))).lines).toEqual([])
+  })
+})
+
+describe('a returned retryLater also counts', () => {
+  it('in a worker', async () => {
+    const kit = openWiredWorkers()
+    const times: number[] = []
+    const handlers = [on('order.placed', 'h', () => times.push(kit.clock.now()) === 1 && later())]
+    await kit.write({})
+    const stop = new AbortController()
+    const running = runWorker({ ...kit.shared, name: 'jobs', handlers, signal: stop.signal })
+    await kit.drain()
+    stop.abort()
+    await kit.answered(running)
+    expect(times).toEqual([expect.any(Number), expect.toSatisfy((at) => at >= (times[0] ?? 0) + 30_000)])
+  })
+
+  it('in processOnce, whose other results belong to its caller', async () => {
+    const { ledger, clock } = openWiredWorkers()
+    const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+    const once = (eventId: string, result: unknown) =>
+      processOnce(ledger, { consumer: 'c', handler: 'h', eventId, clock, logger }, () => result)
+    expect(await once('a', { ok: false })).toEqual({ status: 'handled', result: { ok: false } })
+    expect(logger.warn).not.toHaveBeenCalled()
+    await once('b', new Error())
+    expect(logger.warn.mock.calls).toEqual([[WARNING, expect.objectContaining({ eventId: 'b' })]])
+    expect(await once('c', later())).toMatchObject({ status: 'later', due: clock.now() + 33_000 })
+  })
+
+  it('in runHandler', async () => {
+    await using aws = await startLocalAws()
+    await expect(aws.runHandler(on('t', 'h', later), { data: 1 })).rejects.toMatchObject({ name: 'RetryLater' })
+  })
+})
+
+it.each<[string, StandardSchema, StandardSchema]>([
+  ['Zod', z.object({ name: z.string() }), z.object({ first: z.string() })],
+  ['Valibot', v.object({ name: v.string() }), v.object({ first: v.string() })],
+  ['ArkType', type({ '+': 'delete', name: 'string' }), type({ '+': 'delete', first: 'string' })],
+])('of two schemas of %s for one type, the last that fits is used', async (_, ...schemas) => {
+  const handled: unknown[] = []
+  const versions = schemas.map((schema) => defineEvent({ type: 'order.placed', schema }))
+  const kit = createConsumerKit({ handlers: [on(versions, 'h', ({ data }) => handled.push(data))] })
+  await kit.send(...[{ name: 'a' }, { name: 'b', first: 'b' }, {}].map((data, n) => ({ group: 'g', n: n + 1, data })))
+  await kit.invoke()
+  expect(handled).toEqual([{ name: 'a' }, { first: 'b' }])
+  expect(kit.row({ group: 'g', n: 3 }, 'h')).toMatchObject({
+    status: 'dead',
+    failure: expect.stringMatching(/data\.first$/),
+  })
+})
+
+describe('two handlers each get their own data from decode', () => {
+  class Cart {
+    #count = 0
+    add = (): number => ++this.#count
+  }
+  class Tally {
+    count = 0
+    add(): number {
+      return ++this.count
+    }
+  }
+
+  it.each([Cart, Tally])('with the methods of %o', async (Kind) => {
+    const counts: number[] = []
+    const decode = () => ({ id: '1', source: 'old', type: 't', data: { cart: new Kind() } })
+    const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => counts.push(Object(data).cart.add())))
+    await consume({ handlers, consumer: { decode, decodeFirst: true } })
+    expect(counts).toEqual([1, 1])
+  })
+
+  it('from one call, if it is plain', async () => {
+    const decode = vi.fn(() => ({ id: '1', source: 'old', type: 't', data: [new Date(0)] }))
+    const lengths: number[] = []
+    const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => lengths.push(Object(data).push(1))))
+    await consume({ handlers, consumer: { decode, decodeFirst: true } })
+    expect([lengths, decode.mock.calls.length]).toEqual([[2, 2], 1])
+  })
+})
