@@ -109,7 +109,10 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     },
     receive: (request) => {
       const taken: StoredMessage[] = []
-      for (const group of fifo ? newGroupsFirst([...groups.values()]) : [...groups.values()]) {
+      // In a backlog, nearly all groups are hidden.
+      const open: StoredMessage[][] = []
+      for (const group of groups.values()) if ((group[0]?.visibleAt ?? 0) <= request.now) open.push(group)
+      for (const group of fifo ? newGroupsFirst(open) : open) {
         if (taken.length >= request.max) break
         for (const message of [...group]) {
           if (taken.length >= request.max || message.visibleAt > request.now) break
