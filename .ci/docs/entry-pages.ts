@@ -42,7 +42,11 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       ['createConsumer', 'creates the Lambda function that runs your handlers', HANDLE],
       ['on', 'creates a handler for a type of event', HANDLE],
       ['HandlerContext', '`commit` writes the effects of a handler exactly once', HANDLE],
-      ['retryLater', 'makes an event wait without using up an attempt', '[Outages](../guides/outages-and-order.md)'],
+      [
+        'retryLater',
+        'makes an event wait without using up an attempt',
+        '[Other services](../guides/other-services.md)',
+      ],
       ['permanentError', 'makes an event a dead letter at once', HANDLE],
     ],
   },

@@ -8,15 +8,8 @@ import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/handle-events.md'
 
-it('both handlers run, and one of them writes a new event', async () => {
+it('the handler writes its item and a new event', async () => {
   const { aws, open, read } = await openPage(PAGE, { shipments: ['orderId'] })
-  const charges: unknown[] = []
-  const { fetch } = globalThis
-  vi.stubGlobal('fetch', async (url: string, init: RequestInit) => {
-    if (!url.startsWith('https://payments.example.com/')) return fetch(url, init)
-    charges.push(init.headers)
-    return new Response()
-  })
   const queue = await aws.createQueue('shop')
   await aws.startRelay({
     routes: [
@@ -28,7 +21,6 @@ it('both handlers run, and one of them writes a new event', async () => {
   await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: { orderId: 'o-1' } }] })
   await aws.idle()
   expect(await read('shipments')).toEqual([{ orderId: 'o-1' }])
-  expect(charges).toEqual([{ 'Idempotency-Key': expect.stringMatching(/^[0-9a-f]{64}$/) }])
   expect((await read(aws.outboxTable)).map(({ type }) => type).toSorted()).toEqual(['order.placed', 'shipment.created'])
 })
 

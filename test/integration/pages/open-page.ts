@@ -2,7 +2,7 @@ import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
-import { inject, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, inject, onTestFinished, vi } from 'vitest'
 import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { ENTRIES, readBlocks } from '../../support/pages.ts'
 
@@ -46,4 +46,23 @@ export async function openPage(page: string, tables: NonNullable<LocalAwsOptions
       return Items.map((item) => unmarshall(item))
     },
   }
+}
+
+/** Runs the test files on a page. Each sets the environment when it is imported, and here all run in one process. */
+export async function describeTestsOf(page: string, files: readonly string[]): Promise<void> {
+  const folder = await writePage(page)
+  describe.each(files)('%s', async (file) => {
+    const { env } = process
+    process.env = { ...env }
+    await import(join(folder, file))
+    const ownEnv = process.env
+    process.env = env
+    beforeAll(() => {
+      process.env = ownEnv
+    })
+    afterAll(() => {
+      process.env = env
+      vi.unstubAllGlobals()
+    })
+  })
 }

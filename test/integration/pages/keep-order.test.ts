@@ -1,24 +1,9 @@
 import { join } from 'node:path'
-import { expect, it, onTestFinished, vi } from 'vitest'
-import { createConsumerKit, START } from '../../support/consumer-kit.ts'
+import { expect, it } from 'vitest'
+import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { writePage } from './open-page.ts'
 
-const open = async (file: string) => import(join(await writePage('docs/guides/outages-and-order.md'), file))
-
-it('a charge waits as long as the provider asks, and uses up no attempt', async () => {
-  const provider = vi
-    .fn(async () => new Response())
-    .mockRejectedValueOnce(new TypeError('fetch failed'))
-    .mockResolvedValueOnce(new Response('', { status: 429, headers: { 'Retry-After': '900' } }))
-    .mockResolvedValueOnce(new Response('', { status: 503 }))
-  vi.stubGlobal('fetch', provider)
-  onTestFinished(() => void vi.unstubAllGlobals())
-  const kit = createConsumerKit({ handlers: [(await open('charge-card.ts')).chargeCard] })
-  await kit.send({ n: 1 })
-  await kit.drain()
-  expect(kit.row({ n: 1 }, 'charge-card')).toMatchObject({ status: 'done', runs: 4, attempts: 0 })
-  expect(kit.clock.now() - START).toBeGreaterThan(900_000)
-})
+const open = async (file: string) => import(join(await writePage('docs/guides/keep-order.md'), file))
 
 it.each([
   ['hold', [1, 3]],

@@ -1,0 +1,3 @@
+import { describeTestsOf } from './open-page.ts'
+
+await describeTestsOf('docs/guides/long-work.md', ['fan-out.test.ts'])
