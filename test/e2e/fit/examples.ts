@@ -3,10 +3,12 @@ import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { eachAtOnce } from '../../../src/base/pool.ts'
+import { freePort } from '../../support/free-port.ts'
 import { readCommands } from '../../support/pages.ts'
 import { packTarball } from '../../support/tarball.ts'
 import { installEmulator, PYTHON, startEmulator } from '../deploy/emulator/start.ts'
 import { ROOT, type } from '../deploy/shell.ts'
+import { tryCampaign } from './campaign.ts'
 import { tryThreeServices } from './three-services.ts'
 
 /**
@@ -21,6 +23,7 @@ Object.assign(process.env, env, {
   // The AWS CLI is installed with the emulator.
   PATH: [dirname(PYTHON), process.env['PATH']].join(delimiter),
   CDK_REQUIRE_APPROVAL: 'never',
+  PROVIDER_URL: `http://127.0.0.1:${await freePort()}`,
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',
 })
@@ -37,6 +40,7 @@ try {
     for (const line of await readCommands(`examples/${name}/README.md`)) await type(line, join(folder, name))
     await type('npm run check', join(folder, name))
     console.log(`${name}: installed, tested, deployed, compiled`)
+    if (name === 'campaign') await tryCampaign(join(folder, name))
     if (name !== 'three-services') return
     const started = performance.now()
     await tryThreeServices(join(folder, name))

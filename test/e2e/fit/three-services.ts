@@ -1,16 +1,13 @@
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import {
-  CloudFormationClient,
-  DescribeStackResourcesCommand,
-  DescribeStacksCommand,
-} from '@aws-sdk/client-cloudformation'
+import { CloudFormationClient, DescribeStacksCommand } from '@aws-sdk/client-cloudformation'
 import { CreateTableCommand, DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { InvokeCommand, LambdaClient } from '@aws-sdk/client-lambda'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { deployedRoutes } from '../../support/routed-functions.ts'
 import { eventually, type } from '../deploy/shell.ts'
+import { resourcesOf } from './resources-of.ts'
 
 const SERVICES = ['payment', 'shipping', 'mail']
 const ORDER = { orderId: '17', email: 'customer@example.org', total: 12 }
@@ -92,14 +89,6 @@ async function deployTemplate(folder: string): Promise<string> {
       `aws iam put-role-policy --role-name ${outputs.get(role)} --policy-name shop --policy-document '${policy}'`,
     )
   return outputs.get('OutboxTable') ?? ''
-}
-
-/** Returns a function that finds the name of a resource by its logical id without the hash. */
-async function resourcesOf(StackName: string): Promise<(id: string) => string> {
-  const { StackResources = [] } = await new CloudFormationClient().send(
-    new DescribeStackResourcesCommand({ StackName }),
-  )
-  return (id) => StackResources.find((one) => one.LogicalResourceId?.slice(0, -8) === id)?.PhysicalResourceId ?? id
 }
 
 async function write(tableName: string, name: string): Promise<void> {

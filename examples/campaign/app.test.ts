@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { startLocalAws } from 'dynamodb-outbox/testing'
+import { startProvider } from './provider.ts'
+
+const aws = await startLocalAws({ tables: { campaigns: ['pk', 'sk'] } })
+after(() => aws.stop())
+Object.assign(process.env, aws.env)
+const addRecipients = await import('./add-recipients.ts')
+const { fanOut, send } = await import('./mail.ts')
+const campaign = { campaignId: 'spring', subject: 'New teas' }
+
+test('each recipient gets one item and one event, on three pages', async () => {
+  await addRecipients.handler({ campaignId: 'spring', count: 100 })
+
+  const { items, events } = await aws.runHandler(fanOut, { data: campaign })
+
+  assert.equal(items.length, 100)
+  assert.equal(events.length, 100)
+  assert.equal(new Set(events.map(({ data }) => JSON.stringify(data))).size, 100)
+})
+
+test('a call that hangs ends at the time limit', async (t) => {
+  const provider = await startProvider({ hangsEvery: 1 })
+  t.after(provider.stop)
+  process.env.PROVIDER_URL = provider.url
+
+  const data = { ...campaign, to: 'customer@example.org' }
+  await assert.rejects(aws.runHandler(send, { data }, { hangsAfterMs: 200 }), { name: 'TimeoutError' })
+})

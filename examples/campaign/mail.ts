@@ -1,0 +1,51 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
+import { createConsumer, on, retryLater } from 'dynamodb-outbox/consumer'
+import { CampaignStarted, MailRequested } from './events.ts'
+
+const db = DynamoDBDocument.from(new DynamoDBClient())
+const TableName = process.env.CAMPAIGNS_TABLE
+
+const putMail = (campaignId: string, to: string, state: 'queued' | 'sent') => ({
+  Put: { TableName, Item: { pk: `mails/${campaignId}`, sk: to, state } },
+})
+
+export const fanOut = on(CampaignStarted, 'fan-out', async ({ data }, ctx) => {
+  const { Items = [], LastEvaluatedKey } = await db.query({
+    TableName,
+    KeyConditionExpression: 'pk = :pk',
+    ExpressionAttributeValues: { ':pk': `recipients/${data.campaignId}` },
+    ExclusiveStartKey: ctx.cursor,
+    ConsistentRead: true,
+    // A transaction has at most 100 actions, and each recipient takes two.
+    Limit: 40,
+  })
+  await ctx.commit(
+    Items.map(({ sk }) => putMail(data.campaignId, sk, 'queued')),
+    {
+      events: Items.map(({ sk }) => MailRequested.create({ source: 'mail', data: { ...data, to: sk } })),
+      next: LastEvaluatedKey,
+    },
+  )
+})
+
+export const send = on(
+  MailRequested,
+  'send',
+  async ({ data }, ctx) => {
+    const response = await fetch(process.env.PROVIDER_URL ?? 'http://127.0.0.1:4025', {
+      method: 'POST',
+      headers: { 'Idempotency-Key': ctx.idempotencyKey },
+      body: JSON.stringify({ to: data.to, subject: data.subject }),
+      signal: ctx.signal,
+    })
+    // The limit counts starts. A slow network can still bring calls closer together.
+    if (response.status === 429) throw retryLater({ seconds: response.headers.get('Retry-After') })
+    if (!response.ok) throw new Error(`The provider answered ${response.status}`)
+    await ctx.commit([putMail(data.campaignId, data.to, 'sent')])
+  },
+  { timeoutSeconds: 3, rateLimit: { runs: 50, perSeconds: 1 } },
+)
+
+export const mail = { name: 'mail', handlers: [fanOut, send] }
+export const handler = createConsumer(mail)

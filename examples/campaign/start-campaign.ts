@@ -1,0 +1,11 @@
+import { createOutbox } from 'dynamodb-outbox'
+import { CampaignStarted } from './events.ts'
+
+const outbox = createOutbox()
+
+export async function handler(data: { campaignId: string; subject: string }) {
+  await outbox.transact({
+    writes: [{ Put: { TableName: process.env.CAMPAIGNS_TABLE, Item: { pk: 'campaigns', sk: data.campaignId } } }],
+    events: [CampaignStarted.create({ source: 'campaigns', key: data.campaignId, data })],
+  })
+}
