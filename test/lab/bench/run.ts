@@ -19,6 +19,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   overload: async () => (await import('./simulated/overload.ts')).measureOverload,
   handlers: async () => (await import('./simulated/handlers.ts')).measureHandlers,
   'real-work': async () => (await import('./real-work.ts')).measureRealWork,
+  'rate-limit': async () => (await import('./simulated/rate-limit.ts')).measureRateLimit,
   listing: async () => (await import('./listing.ts')).measureListing,
   verify: async () => (await import('./verify.ts')).measureVerify,
   volume: async () => (await import('./simulated/volume.ts')).measureVolume,

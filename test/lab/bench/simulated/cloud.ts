@@ -31,7 +31,7 @@ type Sent = {
 }
 
 /** DynamoDB and SQS in virtual time. Every run with the same seed gives the same figures. */
-export function createCloud(wiring: Wiring, throttling?: Throttling, seed = 'bench') {
+export function createCloud(wiring: Pick<Wiring, 'queues'>, throttling?: Throttling, seed = 'bench') {
   const scheduler = createScheduler(START)
   const random = randomFor(seed)
   const ignore = (): void => {}
