@@ -48,10 +48,16 @@ export type OutboxFacts = {
   readonly takeOverRegions: readonly string[]
   /** Whether the existing table is in another account or Region. */
   readonly elsewhere: boolean
+  readonly metrics?: boolean | undefined
+  readonly hasAlarms?: boolean
 }
 
 export const OUTBOX_RULES: readonly Rule<OutboxFacts>[] = [
   KEY_NEEDS_REGION,
+  {
+    broken: ({ metrics, hasAlarms = true }) => metrics === false && hasAlarms,
+    message: () => 'metrics: false needs alarms: false, because the alarms watch these metrics.',
+  },
   {
     broken: ({ tableGiven, streamKnown }) => tableGiven && !streamKnown,
     message: () =>

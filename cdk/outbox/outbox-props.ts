@@ -82,6 +82,12 @@ export type TransactionalOutboxProps = FunctionOptions & {
   readonly alarms?: OutboxAlarmOptions | false
   /** Whether to create a dashboard. @default - true */
   readonly dashboard?: boolean
+  /**
+   * Whether the functions of the outbox write metrics, and its mappings count events. `false` needs `alarms: false`. It
+   * is for a stage that no one watches.
+   * @default - true
+   */
+  readonly metrics?: boolean
 }
 
 const OPTIONS = {
@@ -101,6 +107,7 @@ const OPTIONS = {
   reservedConcurrency: true,
   alarms: true,
   dashboard: true,
+  metrics: true,
 } satisfies Record<keyof TransactionalOutboxProps, true>
 
 /** A consumer, and the events that it gets. */
@@ -145,6 +152,8 @@ export function checkOutboxProps(scope: Construct, props: TransactionalOutboxPro
       tableSettings: props.tableName === undefined ? [] : ['tableName'],
       keepRelayedSeconds: keepRelayed?.toSeconds(),
       verify: props.verify,
+      metrics: props.metrics,
+      hasAlarms: props.alarms !== false,
       batchingSeconds: props.maxBatchingWindow?.toSeconds(),
       reservedConcurrency: props.reservedConcurrency,
       region: known(Stack.of(scope).region),

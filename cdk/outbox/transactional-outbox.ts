@@ -23,6 +23,7 @@ import { createAlarms } from '../monitoring/alarms.ts'
 import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
 import { outboxAlarms } from '../monitoring/outbox-alarms.ts'
 import { OutboxDashboard } from '../monitoring/outbox-dashboard.ts'
+import { turnOffEventCounts, turnOffMetrics } from '../monitoring/without-metrics.ts'
 import { warnIfMappingMoves } from '../moved-construct.ts'
 import { withFunctions } from '../operator-grants.ts'
 import { withinPolicyLimits } from '../operator-policies.ts'
@@ -103,6 +104,10 @@ export class TransactionalOutbox extends OutboxBase {
     })
     const verifier = props.verify ? createVerifier(this, { ...props, table }, () => this.consumers()) : undefined
     this.verifier = verifier?.handler
+    if (props.metrics === false) {
+      turnOffMetrics(relay, sweeper, this.verifier)
+      turnOffEventCounts(this.mapping)
+    }
     this.scheduleArns = [scheduleArn, ...(verifier ? [verifier.schedule.scheduleArn] : [])]
     this.alarmTopic = alarms === false ? undefined : alarms.topic
     keepExports(this, { table, topic: this.alarmTopic, key: encryptionKey, role: this.verifier?.role })
@@ -157,6 +162,8 @@ export class TransactionalOutbox extends OutboxBase {
     if (outline !== undefined) checkTypes(consumer, outline, type)
     for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
     this.dashboard?.addConsumer(consumer)
+    // An alarm of the consumer may watch them.
+    if (this.props.metrics === false && !props.alarms) turnOffEventCounts(consumer.mapping)
     return consumer
   }
 

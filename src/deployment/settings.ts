@@ -31,6 +31,9 @@ export const VARIABLES = {
   batchItemFailures: 'OUTBOX_BATCH_ITEM_FAILURES',
 } as const
 
+/** `true` in the functions of an outbox with `metrics: false`. Powertools then writes no metrics. */
+export const NO_METRICS_VARIABLE = 'POWERTOOLS_METRICS_DISABLED'
+
 /** Set in every process that the command `dev` starts, so that messages can say how to start it. */
 export const DEV_VARIABLE = 'DYNAMODB_OUTBOX_DEV'
 

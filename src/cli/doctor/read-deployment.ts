@@ -11,7 +11,7 @@ import { systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { pagesOf } from '../../base/pages.ts'
 import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
-import { expandSettings, VARIABLES } from '../../deployment/settings.ts'
+import { expandSettings, NO_METRICS_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { loadOf } from '../../deployment/verifier-pace.ts'
 import { isEnabled } from '../../ops/doctor/check-mappings.ts'
 import type {
@@ -195,7 +195,9 @@ async function readFunction(
       runtime: Runtime,
       timeoutSeconds: Timeout,
       sharesProcess: instances !== undefined && instances.PerExecutionEnvironmentMaxConcurrency !== 1,
-      environment: Object.fromEntries(Object.values(VARIABLES).map((name) => [name, variables[name]])),
+      environment: Object.fromEntries(
+        [...Object.values(VARIABLES), NO_METRICS_VARIABLE].map((name) => [name, variables[name]]),
+      ),
       environmentError: Environment?.Error?.ErrorCode,
     }
   })

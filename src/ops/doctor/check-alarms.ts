@@ -1,4 +1,5 @@
 import { METRICS } from '../../base/telemetry.ts'
+import { NO_METRICS_VARIABLE } from '../../deployment/settings.ts'
 import {
   type AlarmFacts,
   type ConsumerFacts,
@@ -10,11 +11,26 @@ import {
 
 /** Each fault that stops events must raise an alarm, and the alarm must reach somebody. */
 export function checkAlarms(deployment: Deployment): readonly Finding[] {
+  const { names, sweeper } = deployment
+  const isUnwatched = sweeper?.environment[NO_METRICS_VARIABLE] === 'true'
   return [
-    ...findMissing(deployment),
+    ...(isUnwatched ? [unwatched(names.name)] : findMissing(deployment)),
     ...findSilent(deployment.alarms),
     ...(deployment.topics ?? []).flatMap(checkTopic),
   ]
+}
+
+/** Its owner has chosen that, so it stands for all missing alarms. */
+function unwatched(name: string): Finding {
+  return {
+    severity: 'warning',
+    advice: true,
+    resource: `outbox ${name}`,
+    wrong: 'has its metrics turned off',
+    effect: UNHEARD,
+    property: 'metrics and alarms: leave them out',
+    command: 'nothing, if no one watches this stage. Otherwise deploy the stack with metrics and alarms',
+  }
 }
 
 type Wanted = { readonly metric: string; readonly of: string; readonly unseen: string; readonly advice?: true }

@@ -73,8 +73,7 @@ export function perPause(setup: Setup): Promise<number> {
 }
 
 /** Dollars for a month with one consumer, and no events except timers that are set five minutes ahead. */
-export function perMonth(setup: Setup, timersPerMinute: number) {
-  const minutes = 120
+export function perMonth(setup: Setup, timersPerMinute: number, minutes = 120) {
   return simulate(setup, async (system) => {
     const { clock, scheduler, wiring, side } = system
     const write = system.writer()

@@ -68,6 +68,8 @@ export const measureScenarios: Part = async (say) => {
   const idle = await perMonth(ours, 0)
   add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 6.2 })
   for (const [part, usd] of Object.entries(idle.parts)) add(`usdIdle.${part}`, `  of which ${part}`, usd)
+  const unwatched = await perMonth({ wiring: readWiring({ metrics: false, alarms: false, dashboard: false }) }, 0)
+  add('usdIdleStageMonth', '  without metrics, alarms and dashboard', unwatched.total, { atMost: 1.35 })
   const timed = await perMonth(ours, 1)
   // Any event at all makes the relay report `Sent` and `Relayed`.
   const traffic = 2 * PRICES.metricMonth

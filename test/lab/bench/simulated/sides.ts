@@ -1,7 +1,7 @@
 import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
-import { isGauge, type MetricKey } from '../../../../src/base/telemetry.ts'
+import { isGauge, type MetricKey, silentTelemetry } from '../../../../src/base/telemetry.ts'
 import { createConsumer, createLedger, createSqsQueue, on } from '../../../../src/consumer/index.ts'
-import { VARIABLES } from '../../../../src/deployment/settings.ts'
+import { NO_METRICS_VARIABLE, VARIABLES } from '../../../../src/deployment/settings.ts'
 import { createOutbox, type NewEvent } from '../../../../src/index.ts'
 import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import type { StreamEvent } from '../../../../src/testing/index.ts'
@@ -90,7 +90,8 @@ export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: H
           ),
         },
       ]
-      const options = { client, tableName, routes, hints, clock, logger: silent, telemetry: { count } }
+      const telemetry = functions[role].variables[NO_METRICS_VARIABLE] === 'true' ? silentTelemetry : { count }
+      const options = { client, tableName, routes, hints, clock, logger: silent, telemetry }
       return role === 'relay' ? createRelay(options) : createSweeper(options)
     },
   }

@@ -57,7 +57,10 @@ type Resources = Readonly<Record<string, { readonly Type: string; readonly Prope
 
 /** Synthesizes the constructs and reads their settings, so that the simulation follows every change of them. */
 export function readWiring(props?: TransactionalOutboxProps): Wiring {
-  const raw = synthesize(props)
+  return wiringOf(synthesize(props))
+}
+
+export function wiringOf(raw: Resources): Wiring {
   const nameOf = (id: string): string =>
     id === 'AWS::Region' ? REGION : raw[id]?.Properties?.FifoQueue ? `${id}.fifo` : id
   const resolved: Resources = JSON.parse(JSON.stringify(raw), (_, value) => {

@@ -334,3 +334,10 @@ describe('with hints and replicas, doctor', () => {
     expect(findings[0]?.fix).toEqual(change && expect.objectContaining({ change }))
   })
 })
+
+it('a stage with its metrics turned off gets one piece of advice, instead of a problem for each alarm', () => {
+  const sweeper = fn('sweeper', { ...sound.sweeper?.environment, POWERTOOLS_METRICS_DISABLED: 'true' })
+  const problems = (drift: Partial<Deployment>) => checkDeployment({ ...sound, alarms: [], ...drift })
+  expect(problems({ sweeper })).toMatchObject([{ advice: true, wrong: 'has its metrics turned off' }])
+  expect(problems({}).filter(({ advice }) => !advice)).toHaveLength(4)
+})

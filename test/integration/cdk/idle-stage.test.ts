@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest'
+import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { perMonth } from '../../lab/bench/simulated/dollars.ts'
+import { wiringOf } from '../../lab/bench/simulated/wiring.ts'
+import { resourcesOf, someFunction, synthesise } from '../../support/cdk.ts'
+
+const IDLE = { metrics: false, alarms: false, dashboard: false } as const
+
+const stage = (props: object, consumer: object = {}) =>
+  synthesise((stack) => {
+    new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Consumer', {
+      handler: someFunction(stack, 'ConsumerFunction', { environment: { STAGE: 'branch' } }),
+      ...consumer,
+    })
+  })
+
+const settings = (template: ReturnType<typeof stage>) => ({
+  silent: Object.entries(resourcesOf(template, 'AWS::Lambda::Function'))
+    .filter(([, function_]) => JSON.stringify(function_).includes('"POWERTOOLS_METRICS_DISABLED":"true"'))
+    .map(([id]) => id),
+  counting: Object.values(resourcesOf(template, 'AWS::Lambda::EventSourceMapping')).filter((mapping) =>
+    JSON.stringify(mapping).includes('EventCount'),
+  ).length,
+})
+
+it('a stage without metrics, alarms and dashboard costs $1.31 a month, instead of $6.11', async () => {
+  const price = (props: object) => perMonth({ wiring: wiringOf(stage(props).toJSON()['Resources']) }, 0, 15)
+  const [idle, usual] = [await price(IDLE), await price({})]
+  expect(idle.parts).toMatchObject({ dashboard: 0, metrics: 0, alarms: 0 })
+  expect(idle.total).toBeCloseTo(1.31, 1)
+  expect(usual.total).toBeCloseTo(6.11, 1)
+})
+
+it("turns off only the package's metrics, and no count that a consumer's alarm may watch", () => {
+  const silent = ['OutboxRelay', 'OutboxSweeper']
+  expect(settings(stage({ ...IDLE, verify: true }))).toEqual({ silent: [...silent, 'OutboxVerifier'], counting: 0 })
+  expect(settings(stage(IDLE, { alarms: { causes: true } }))).toEqual({ silent, counting: 1 })
+  expect(settings(stage({ alarms: false, dashboard: false }))).toEqual({ silent: [], counting: 2 })
+})
+
+it('refuses alarms on metrics that are not written', () => {
+  expect(() => stage({ metrics: false })).toThrow('metrics: false needs alarms: false')
+})
