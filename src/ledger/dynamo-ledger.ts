@@ -9,9 +9,9 @@ import { errorName } from '../base/errors.ts'
 import { checkOptions, given, inRange, invalidSetting, type Range } from '../base/options.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
-import { chooseClient } from '../outbox/dynamo-session.ts'
+import { chooseClient, createSession } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
-import { createCommitter } from '../outbox/transact/create-outbox.ts'
+import { committerOf } from '../outbox/transact/create-outbox.ts'
 import { coalesce } from './coalesce.ts'
 import { completionAction, pageActions } from './commit-actions.ts'
 import { createLimits } from './dynamo-limits.ts'
@@ -76,8 +76,9 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
   const keepDays = options.keepDays ?? optionalNumber(process.env, VARIABLES.ledgerKeepDays)
   const keepSeconds = inRange('keepDays', keepDays, KEEP_DAYS) * 86_400
-  const { kind, client } = chooseClient(options)
-  const committer = createCommitter({ [kind]: client, clock })
+  const chosen = chooseClient(options)
+  const { client } = chosen
+  const committer = committerOf(createSession(chosen), clock)
   const table = { client, tableName, clock }
   const { awaitTurn, ...claims } = createClaims({ store: createDynamoStore(table), clock, keepSeconds })
   return withFormerMembers({

@@ -156,6 +156,9 @@ export type Session = {
     tableName: string,
     keys: readonly RowKey[],
   ) => Promise<readonly (Readonly<Record<string, unknown>> | undefined)[]>
+  /** These two give the `advice` of an outcome. Without them, it is empty. */
+  readonly explainRefusal?: (error: unknown, tables: readonly string[], checksNumber?: boolean) => Promise<string>
+  readonly explainSilence?: (error: unknown) => string
   /** The highest number of a group, undefined if the group is empty. A consistent read that costs one read unit. */
   readonly highestSequence: (tableName: string, pk: string) => Promise<number | undefined>
 }

@@ -208,12 +208,18 @@ function shardNumber({ pk, sk }: RowKey, shards: number): number {
   return Number.parseInt(sha256(text).slice(0, 8), 16) % shards
 }
 
-export const ALL_PENDING_SHARDS: readonly string[] = Array.from(
+export const ALL_PENDING_SHARDS: readonly string[] = /* @__PURE__ */ Array.from(
   { length: PENDING_SHARDS },
   (_, n) => `p#${String(n).padStart(2, '0')}`,
 )
-export const ALL_DEAD_SHARDS: readonly string[] = Array.from({ length: DEAD_SHARDS }, (_, n) => `d#${n}`)
-export const ALL_WAITING_SHARDS: readonly string[] = Array.from({ length: WAITING_SHARDS }, (_, n) => `${WAITING}${n}`)
+export const ALL_DEAD_SHARDS: readonly string[] = /* @__PURE__ */ Array.from(
+  { length: DEAD_SHARDS },
+  (_, n) => `d#${n}`,
+)
+export const ALL_WAITING_SHARDS: readonly string[] = /* @__PURE__ */ Array.from(
+  { length: WAITING_SHARDS },
+  (_, n) => `${WAITING}${n}`,
+)
 
 /**
  * The most bytes of a body: what SQS allows for a message, minus room for the attribute that a redrive or replay adds.

@@ -124,6 +124,7 @@ describe('a handler that ignores its signal', () => {
 
   it('lets running handlers finish, starts no other, and deletes what is done', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 3500)
+    site.calm()
     site.write('g')
     for (const group of [undefined, 'a', 'a', 'a', 'a']) site.write(group)
     await site.pass(MINUTE)
@@ -140,28 +141,23 @@ describe('a handler that ignores its signal', () => {
   })
 
   it('keeps its group locked while a slow batch frees others', async () => {
+    const hang = (process: Process) => {
+      runs.push(first?.isAlive())
+      first ??= process
+      return never()
+    }
     const handlers = (process: Process) => [
-      on(
-        't',
-        'h',
-        (event) =>
-          runs.push([nameOf(event), process, first?.isAlive()]) && nameOf(event) === 'g1'
-            ? ((first ??= process), never())
-            : undefined,
-        options,
-      ),
+      on('t', 'h', () => hang(process), options),
       on('slow', 'slow', () => process.clock.sleep(15_000)),
     ]
-    const runs: [string, Process, boolean | undefined][] = []
+    /** For each run: whether the process of the first one was still alive. */
+    const runs: (boolean | undefined)[] = []
     let first: Process | undefined
     const site = openSite({ runner: 'Lambda consumer', handlers })
     site.write('g')
     site.write('s', { type: 'slow' })
     await site.pass(MINUTE)
-    expect(runs.map(([name, , isFirstAlive]) => [name, isFirstAlive])).toEqual([
-      ['g1', undefined],
-      ['g1', false],
-    ])
+    expect(runs).toEqual([undefined, false])
   })
 
   it('does not start a handler whose claim was under way', async () => {

@@ -8,7 +8,7 @@ import { committed, duplicate } from '../result.ts'
 import type { RowAction } from '../row-action.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
-import { explainInvalid, explainRefusal, explainSilence, tablesOf } from './explain-refusal.ts'
+import { explainInvalid, tablesOf } from './explain-refusal.ts'
 import { judgeRow, type Seen } from './judge-row.ts'
 
 /** A try that ended with an error, or without an answer. */
@@ -72,7 +72,7 @@ export async function giveUp(session: Session, failed: Failed, { pace, reason }:
 async function unavailable(session: Session, failed: Failed, reason: string): Promise<CommitOutcome> {
   const { call, attempt, error: cause } = failed
   const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
-  const advice = await explainRefusal(cause, { session, tables: tablesOf(call), checksNumber })
+  const advice = (await session.explainRefusal?.(cause, tablesOf(call), checksNumber)) ?? ''
   return { status: 'unavailable', reason, advice, cause }
 }
 
@@ -98,7 +98,12 @@ async function prove(session: Session, failed: Failed): Promise<CommitOutcome> {
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
   }
-  return { status: 'unknown', advice: explainSilence(cause), cause, ...unproven(failed) }
+  return unknown(session, failed)
+}
+
+function unknown({ explainSilence }: Session, failed: Failed): CommitOutcome {
+  const { error: cause } = failed
+  return { status: 'unknown', advice: explainSilence?.(cause) ?? '', cause, ...unproven(failed) }
 }
 
 function unproven({ call, attempt, maybeApplied }: Failed): { readonly ifApplied?: CommitResult } {
@@ -123,7 +128,7 @@ async function afterCancellation(
       const { kind, name: reason } = classifyError(error, attempt.actions.length)
       // Another transaction is writing one of the rows. It may write the same events.
       if (kind === 'cancelled' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
-      if (maybeApplied) return { status: 'unknown', advice: explainSilence(cause), cause, ...unproven(failed) }
+      if (maybeApplied) return unknown(session, failed)
       return unavailable(session, { ...failed, error }, reason)
     }
     decision = decideCancellation({ ...cancellation, rows })

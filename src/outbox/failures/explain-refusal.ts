@@ -126,3 +126,12 @@ export function tablesOf({ request, tableName }: Call): string[] {
   const names = actions.map((action) => memberOf(action, 'TableName')).filter((name) => typeof name === 'string')
   return [...new Set([...names, ...(request.events.length + (request.cancels ?? []).length > 0 ? [tableName] : [])])]
 }
+
+/** A handler's commit has messages of its own. So only an outbox adds this, and a consumer's bundle is without it. */
+export function withAdvice(session: Session): Session {
+  return {
+    ...session,
+    explainRefusal: (error, tables, checksNumber = false) => explainRefusal(error, { session, tables, checksNumber }),
+    explainSilence,
+  }
+}

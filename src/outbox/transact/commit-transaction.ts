@@ -8,7 +8,6 @@ import { checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
 import { afterFailure, giveUp, type Retry } from '../failures/after-failure.ts'
 import { classifyError } from '../failures/classify-error.ts'
-import { explainRefusal } from '../failures/explain-refusal.ts'
 import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from '../item-forms.ts'
 import { type Numbering, numberingAfter } from '../number-events.ts'
 import { type Attempt, type Findings, NOTHING_FOUND, planAttempt } from '../plan-attempt.ts'
@@ -115,7 +114,7 @@ async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait
     if (kind === 'busy' || kind === 'cancelled') return { status: 'busy', reason, cause: error }
     // The SDK gives a dropped connection this name too.
     if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait)
-    const advice = await explainRefusal(error, { session, tables: [call.tableName] })
+    const advice = (await session.explainRefusal?.(error, [call.tableName])) ?? ''
     return { status: 'unavailable', reason, advice, cause: error }
   }
 }

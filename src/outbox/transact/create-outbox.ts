@@ -10,6 +10,7 @@ import { createPuller, type Puller, type PullOptions } from '../../old-formats/p
 import type { DeliveryKind } from '../call.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting, Session } from '../commit.ts'
 import { chooseClient, createSession } from '../dynamo-session.ts'
+import { withAdvice } from '../failures/explain-refusal.ts'
 import type { AttributeWrite, ClientChoice, ClientWrite, DocumentWrite, SendTransaction } from '../item-forms.ts'
 import { turnsOf } from '../turns.ts'
 import { type Collector, gather } from './collect.ts'
@@ -121,7 +122,9 @@ const TRANSACTION = {
   writes: true,
   events: true,
   cancels: true,
-  ...TRANSACT_OPTIONS,
+  onExisting: true,
+  send: true,
+  token: true,
 } satisfies Record<keyof Parameters<Outbox['transact']>[0], true>
 
 const TABLE = { option: 'tableName', variable: VARIABLES.outboxTable, example: 'outbox-table', synchronous: ['pull'] }
@@ -146,7 +149,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
   const outbox = { tableName, delivery, region, traceparent, logger, turns: turnsOf(clock) }
   const chosen = chooseClient(options)
-  const session = createSession(chosen)
+  const session = withAdvice(createSession(chosen))
   const commit = (request: CommitRequest) => commitTransaction({ session, clock, outbox }, request)
   const transact: Outbox['transact'] = async (transaction) => {
     checkOptions('transact', transaction, TRANSACTION)
@@ -191,8 +194,10 @@ const COMMITTER_OPTIONS = {
  */
 export function createCommitter(options: CommitterOptions): Committer {
   checkOptions('createCommitter', options, COMMITTER_OPTIONS)
-  const session = createSession(chooseClient(options))
-  const { clock = systemClock } = options
+  return committerOf(withAdvice(createSession(chooseClient(options))), options.clock ?? systemClock)
+}
+
+export function committerOf(session: Session, clock: Clock): Committer {
   return { kind: session.kind, commit: (request) => commitTransaction({ session, clock }, request) }
 }
 

@@ -96,7 +96,7 @@ it.each([
   await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
     code: 'INVALID_TRANSACTION',
     message: expect.stringContaining('`next`'),
-    stack: expect.stringMatching(/`next`[^]*tooMuch/),
+    stack: expect.stringMatching(/`next`.*tooMuch/s),
   })
 })
 

@@ -39,7 +39,13 @@ describe('when a handler is made', () => {
       rateLimit: shared,
     })
     const { rateLimit } = on(Sent, 'b', () => {}, {
-      rateLimit: { ...limit, key: ({ data }) => (expectTypeOf(data).toEqualTypeOf<{ tenant: string }>(), data.tenant) },
+      rateLimit: {
+        ...limit,
+        key: ({ data }) => {
+          expectTypeOf(data).toEqualTypeOf<{ tenant: string }>()
+          return data.tenant
+        },
+      },
     })
     expect(await rateLimit?.key?.({ type: 'sent', data: { tenant: 'ACME' } } as never)).toBe('acme')
   })
