@@ -44,7 +44,9 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (unread !== undefined) return waitForLedger(dependencies, task, unread)
 
   const request = claimRequest(task)
-  const former = event?.life === undefined ? undefined : await lookUnderLongId(ledger, event, request)
+  // The role of a user's own loop needs no reads.
+  const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
+  const former = mayHaveLongId ? await lookUnderLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
   const [claimed, read] = await Promise.all([
     claimRow(dependencies, task, request),

@@ -146,9 +146,15 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const hand = (run: Run, { row, event, attempt }: ClaimedRow): ClaimedEvent => {
     const { claim } = attempt
     let { lease } = claim
+    /** The first end that the ledger has answered. A later one, such as a `release` in `finally`, must not count again. */
+    let ended: TaskOutcome | undefined
     const end = async (result: AttemptResult): Promise<TaskOutcome | undefined> => {
       open.delete(claim.token)
-      return clock.now() < lease ? endAttempt(table, attempt, result) : undefined
+      if (clock.now() >= lease) return undefined
+      if (ended !== undefined) return ended.status === 'handled' ? ended : undefined
+      const outcome = await endAttempt(table, attempt, result)
+      if (outcome.status !== 'retry' || outcome.because !== 'ledger') ended = outcome
+      return outcome
     }
     return {
       event,

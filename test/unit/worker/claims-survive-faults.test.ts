@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { hashedId } from '../../../src/event/life.ts'
+import { writeTombstone } from '../../../src/ledger/change-handling.ts'
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
 import { asks, refused, unanswered } from '../../support/wire.ts'
@@ -58,7 +60,62 @@ describe.each(Object.entries(ENDS))('`%s` returns false and changes nothing', (_
   })
 })
 
+describe.each(['acknowledge', 'fail', 'release'] as const)('after `%s`', (first) => {
+  it.each(['acknowledge', 'fail', 'release'] as const)('`%s` changes, counts and logs nothing', async (second) => {
+    const kit = openLoop()
+    await kit.write(inGroup('a'))
+    const one = await kit.claimOne()
+    expect(await kit.answered(ENDS[first](one))).toBe(true)
+    await kit.pass(100)
+    const traces = () => [kit.stored(), [...kit.counts], [...kit.logs]]
+    const before = traces()
+    expect(await kit.answered(ENDS[second](one))).toBe(first === 'acknowledge' && second === first)
+    expect(traces()).toEqual(before)
+  })
+})
+
 describe('a loop of your own', () => {
+  it.each([
+    ['acknowledge', 'handled'],
+    ['fail', 'failed'],
+  ] as const)('can repeat `%s` after an outage, and counts it once', async (name, metric) => {
+    const kit = openLoop()
+    await kit.write(inGroup('a'))
+    const one = await kit.claimOne()
+    const end = kit.wire.always(asks('BatchExecuteStatement', 'export/write'), refused())
+    expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([false, undefined])
+    end()
+    expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([true, 1])
+  })
+
+  it('gets an event with a hashed id, also if its role may not read ledger rows', async () => {
+    const kit = openLoop()
+    await kit.write({ key: 'a', data: 'a' })
+    const id = hashedId('shop', 'a')
+    const body = JSON.stringify({ ...JSON.parse(kit.row('a')?.['body']?.S ?? ''), id, life: String(kit.clock.now()) })
+    kit.rows.put({ ...kit.row('a'), id: { S: id }, body: { S: body } })
+    kit.wire.always(asks('BatchGetItem', 'export/write'), refused('AccessDeniedException'))
+    expect((await kit.claimOne()).event).toMatchObject({ id, life: expect.any(Number) })
+  })
+
+  it.each([
+    ['does not get it', undefined, 0],
+    ['gets it if its role may not read that', 'AccessDeniedException', 1],
+    ['does not get it while that cannot be read', 'InternalServerError', 0],
+  ])('when a redriven event has a tombstone, %s', async (_, error, length) => {
+    const kit = openLoop({ maxAttempts: 1 })
+    await kit.write(inGroup('a'))
+    const one = await kit.claimOne()
+    await kit.answered(one.fail('no'))
+    await kit.claim()
+    await redrive(kit.system, { by: 'ann', select: { all: true } })
+    const ledger = { client: kit.system.dynamo, tableName: kit.ledger.tableName, clock: kit.clock }
+    await writeTombstone(ledger, one.event.id, kit.clock.now(), true)
+    if (error !== undefined) kit.wire.always(asks('BatchGetItem', '! forgotten'), refused(error))
+    expect(await kit.claim()).toHaveLength(length)
+    expect(kit.isDead('a')).toBe(error === undefined)
+  })
+
   it('has marked the row when `acknowledge` returns', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
