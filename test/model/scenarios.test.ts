@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/base/clock.ts'
-import { permanentError } from '../../src/base/errors.ts'
+import { OutboxError, permanentError } from '../../src/base/errors.ts'
 import { createConsumer, type HandlerContext, type HandlerOptions, on, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { writeTombstone } from '../../src/ledger/change-handling.ts'
@@ -82,6 +82,18 @@ const NO_LETTERS = { processOnce: 'its user stores dead letters, and sends them 
 const NO_CONTEXT = { claimer: 'it runs no handler, so it has no context, and sees nothing that is thrown' }
 const NO_OPTIONS = { ...NO_CONTEXT, processOnce: 'it takes a function, not a handler with options' }
 const NO_SCHEDULE = { claimer: 'its user decides what runs when', processOnce: 'its user decides what runs when' }
+
+const doubling = (error: () => Error): Scenario => ({
+  not: NO_CONTEXT,
+  trouble: throwing(error),
+  play: async (site) => {
+    site.write()
+    await site.until(() => site.attempts.length === 6, 10 * MINUTE)
+    expect(site.gaps()).toHaveLength(5)
+    // A fifth is random, and an idle worker looks every five seconds.
+    for (const [n, gap] of site.gaps().entries()) expect(gap).toSatisfy((s) => s >= 5 * 2 ** n && s <= 6 * 2 ** n + 6)
+  },
+})
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'lists a retry, keeps causes and frames of each attempt, and logs no text of an error': {
@@ -166,17 +178,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(new Set(site.attempts)).toEqual(new Set([1]))
     },
   },
-  'waits twice as long after each retryLater': {
-    not: NO_CONTEXT,
-    trouble: throwing(() => retryLater()),
-    play: async (site) => {
-      site.write()
-      await site.until(() => site.attempts.length === 6, 10 * MINUTE)
-      expect(site.gaps()).toHaveLength(5)
-      // A fifth is random, and an idle worker looks every five seconds.
-      for (const [n, gap] of site.gaps().entries()) expect(gap).toSatisfy((s) => s >= 5 * 2 ** n && s <= 6 * 2 ** n + 6)
-    },
-  },
+  'waits twice as long after each retryLater': doubling(() => retryLater()),
+  'waits twice as long each time in an outage': doubling(() => new OutboxError('UNAVAILABLE', 'no answer')),
   'shortens the delay of a retry at random with `jitter`': {
     options: { maxAttempts: 9, backoff: { firstSeconds: 100, capSeconds: 100, jitter: true } },
     trouble: throwing(broken),

@@ -28,6 +28,9 @@ const LAYERS = [
   'test',
 ]
 
+/** The same within `src/ops`, after the files that lie in it directly. */
+const OPS = 'store wiring letters find pause show dead-letters replay forget verify status doctor'.split(' ')
+
 /** Adapters for the names of all layers. Entry files add them. */
 const DEPRECATED = 'src/deprecated'
 
@@ -58,6 +61,12 @@ it('a folder imports only folders above it', () => {
   expect(new Set(layered.map(({ from }) => layerOf(from)))).toEqual(new Set(LAYERS))
   const place = (file: string): number => LAYERS.indexOf(layerOf(file))
   expect(linesOf(layered.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
+})
+
+it('a folder of operations imports only those before it', () => {
+  const place = (file: string): number => OPS.indexOf(file.split('/')[2] ?? '')
+  const within = inner.filter(({ from, to }) => layerOf(from) === 'src/ops' && layerOf(to) === 'src/ops')
+  expect(linesOf(within.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
 })
 
 it('a consumer imports nothing of the relay, and a worker nothing of either', () => {
