@@ -51,7 +51,7 @@ type Parking =
   /** Another process runs the event, at most until then. */
   | { readonly status: 'deferred'; readonly until: number }
 
-type Found = Wanted & { readonly row: LedgerRow | undefined; readonly hold: Hold; readonly forgotten: boolean }
+type RowAndHold = Wanted & { readonly row: LedgerRow | undefined; readonly hold: Hold; readonly forgotten: boolean }
 
 /** How often a change is planned while other processes keep changing its items. */
 const MAX_TRIES = 5
@@ -69,7 +69,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     throw new OutboxError('TRANSACTION_BUSY', `Other processes kept changing a row of table ${table.tableName}.`)
   }
 
-  const find = async (wanted: Wanted, groupId: string): Promise<Found> => {
+  const find = async (wanted: Wanted, groupId: string): Promise<RowAndHold> => {
     const own = holdId(wanted.name, groupId)
     const [item = {}, stone, holdItem] = await readItems(table, [rowKey(wanted), tombstoneKey(wanted.id), holdKey(own)])
     const row = parseLedgerRow(item)
@@ -81,7 +81,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     return { ...wanted, row, hold, forgotten: isTombstone(stone) }
   }
 
-  const storing = (found: Found, letter: Letter, set: Item): readonly ItemChange[] =>
+  const storing = (found: RowAndHold, letter: Letter, set: Item): readonly ItemChange[] =>
     storeLetter(found, letter, {
       place: placeOf({ ...found, ...found.about }),
       set: { ...set, event: found.about?.event, keep: keepSeconds },
@@ -90,7 +90,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
 
   /** Stores the letter at a position of the hold. Returns the new hold too. */
   const holding = (
-    found: Found,
+    found: RowAndHold,
     letter: Letter,
     set: Item,
     position = found.hold.tail,
@@ -103,7 +103,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     return [next, [...storing(found, letter, { hold: hold.id, position, ...entering, ...set }), ...changes]]
   }
 
-  const forgetting = (found: Found): readonly ItemChange[] => toClosed(found, { as: 'forgotten', now: clock.now() })
+  const forgetting = (found: RowAndHold): readonly ItemChange[] =>
+    toClosed(found, { as: 'forgotten', now: clock.now() })
 
   const head: Letters['head'] = async (hold) =>
     hold.head < hold.tail ? readPosition(table, hold.id, hold.head) : undefined
@@ -175,14 +176,14 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
   }
 }
 
-function positionOf({ row, hold }: Found): number | undefined {
+function positionOf({ row, hold }: RowAndHold): number | undefined {
   const { position = -1 } = row ?? {}
   return position >= hold.head && position < hold.tail ? position : undefined
 }
 
 /** Returns how parking changes the row, or until when it has to wait. Undefined if there is nothing to do. */
 function decideParking(
-  found: Found,
+  found: RowAndHold,
   request: ClaimRequest,
   now: number,
 ): { readonly set: Item } | { readonly until: number } | undefined {

@@ -70,7 +70,7 @@ export function createHandlerDestination(worker: Worker): Destination {
         })
         return postpone(worker, row, clock.now() + IGNORE_MS)
       }
-      // A read first: it shows most events that other workers are worker, and saves a write. It asks for round 0, so
+      // A read first: it shows most events that other workers are handling, and saves a write. It asks for round 0, so
       // that after a redrive only handlers run that have not finished.
       const time = { lease: clock.now() + leaseMs, deadline: 0, signal: stop }
       const arrival = { id, event, round: roundFrom(life, 0), redriven: false }

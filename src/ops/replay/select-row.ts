@@ -6,7 +6,7 @@ import { eventIn } from '../store/row-event.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /** Whether a row is an event that the options select, in any state. */
-export function isReplayed(image: RowImage, options: ReplayOptions): boolean {
+export function fitsReplay(image: RowImage, options: ReplayOptions): boolean {
   const { source, type, from = 0, to = Number.POSITIVE_INFINITY } = options
   const key = keyOf(image)
   if (key === undefined || (image['body'] === undefined && image['forgotten'] === undefined)) return false

@@ -8,7 +8,7 @@ import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import { deliveredRow, type LeftReason } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'
-import { isReplayed } from './select-row.ts'
+import { fitsReplay } from './select-row.ts'
 import { createStaleCheck } from './stale-start.ts'
 
 /** How far a replay has come. A lane is a group, or one row without a group. */
@@ -100,7 +100,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   /** Yields the selected rows of a lane. The next ones are read after these were visited. */
   async function* rowsOf(key: RowKey, scanned?: Rows): AsyncGenerator<readonly [RowImage, number]> {
     for (let rows = scanned ?? (await readFrom(key)); !isStopped(); ) {
-      const selected = rows.images.filter((image) => isReplayed(image, options))
+      const selected = rows.images.filter((image) => fitsReplay(image, options))
       for (const image of selected) yield [image, rows.readAt]
       const last = rows.images.at(-1)
       if (last === undefined || !isOrderedKey(key) || !(rows.more || (follows && selected.length > 0))) return
@@ -153,7 +153,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     for await (const items of scanItems(system, { index: 0, total: 1, after })) {
       const readAt = clock.now()
       const last = keyOf(items.at(-1))
-      const selected = items.filter((item) => !hasBegun(keyIn(item)) && isReplayed(item, options))
+      const selected = items.filter((item) => !hasBegun(keyIn(item)) && fitsReplay(item, options))
       const lanes = Map.groupBy(selected, (item) => laneOf(keyIn(item)))
       await eachAtOnce(lanes.values(), LANES_AT_ONCE, (images) => {
         const key = keyIn(images[0])
