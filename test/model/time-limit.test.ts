@@ -123,7 +123,7 @@ describe('a handler that ignores its signal', () => {
   })
 
   it('lets running handlers finish, starts no other, and deletes what is done', async () => {
-    const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 3500)
+    const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 2700)
     site.calm()
     site.write('g')
     for (const group of [undefined, 'a', 'a', 'a', 'a']) site.write(group)
