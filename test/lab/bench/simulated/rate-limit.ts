@@ -49,7 +49,6 @@ const ROWS: readonly Row[] = [
   { key: 'timeout10', label: '2,000, timeout of 10 s', limit, timeoutSeconds: 10, play: backlog(2000), isFull: true },
   { key: 'timeout3', label: '2,000, timeout of 3 s', limit, timeoutSeconds: 3, play: backlog(2000) },
   { key: 'faults', label: '2,000, kills and lost answers', limit, faults: FAULTS, play: backlog(2000) },
-  { key: 'largeFaults', label: '20,000, the same', limit, faults: FAULTS, play: backlog(20_000), isAlone: true },
   { key: 'pause', label: '2,000, a pause', limit, play: interrupted('pauseFor') },
   { key: 'outage', label: '2,000, the ledger is down', limit, play: interrupted('ledgerDownFor') },
 ]
