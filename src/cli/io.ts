@@ -5,7 +5,7 @@ import type { Environment } from '../deployment/settings.ts'
 export type Io = {
   /** Only results. */
   readonly out: (text: string) => void
-  /** ProgressBar, hints and errors. */
+  /** Progress, hints and errors. */
   readonly err: (text: string) => void
   readonly env: Environment
   /** Whether standard error is a terminal. Progress is shown only there. */

@@ -71,7 +71,7 @@ export function checkSelection(owner: string, selection: Selection): void {
     throw invalidSetting(owner, 'must have ids, a handler, a failure, a source, a group, or all: true')
 }
 
-/** The one selector of all listings, and of what acts on their items. */
+/** Whether an item of any listing fits the selection. */
 export function isSelected(selection: Selection, item: Selectable): boolean {
   if (selection.ids !== undefined && !selection.ids.includes(item.id)) return false
   return FILTER_NAMES.every((field) => anyOf(selection[field], (value) => FILTERS[field].fits(item, value)))
