@@ -1,4 +1,4 @@
-import { ScopedAws, Stack } from 'aws-cdk-lib'
+import { Lazy, ScopedAws, Stack } from 'aws-cdk-lib'
 import { type IStringParameter, StringParameter } from 'aws-cdk-lib/aws-ssm'
 import type { Construct } from 'constructs'
 import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
@@ -24,6 +24,11 @@ export function writeSystemParameter(scope: Construct, content: OutboxParameter 
     description: 'Names of resources, for the command dynamodb-outbox',
     stringValue: Stack.of(scope).toJsonString(content),
   })
+}
+
+/** The name of that parameter, which `--system` takes. It may be written later. */
+export function systemName(scope: Construct): string {
+  return Lazy.string({ produce: () => (scope.node.findChild('Parameter') as IStringParameter).parameterName })
 }
 
 function checkSize(scope: Construct, content: OutboxParameter | ConsumerParameter): string[] {

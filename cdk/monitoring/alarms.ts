@@ -1,8 +1,9 @@
-import { Duration } from 'aws-cdk-lib'
+import { Duration, Stack } from 'aws-cdk-lib'
 import { Alarm, ComparisonOperator, type IMetric, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
 import { SnsAction } from 'aws-cdk-lib/aws-cloudwatch-actions'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import { Construct } from 'constructs'
+import { systemName } from '../system-parameter.ts'
 import { allowAlarms, warnIfSilent } from './alarm-topic.ts'
 
 /** An alarm as data. It goes off if the metric reaches `threshold`, or with `below`, if it falls below it. */
@@ -16,7 +17,7 @@ export type AlarmSpec = {
   readonly missing: TreatMissingData
   /** What the alarm means, in whole sentences. */
   readonly meaning: string
-  /** The command to run next. */
+  /** The commands to run next, with `; ` between them. Each gets the flags that name the system. */
   readonly next: string
 }
 
@@ -41,9 +42,20 @@ type Alarms = { readonly effects: readonly AlarmSpec[]; readonly causes: readonl
 export function createAlarms(scope: Construct, { effects, causes }: Alarms, options: AlarmOptions): void {
   const parent = new Construct(scope, 'Alarms')
   const { topic } = options
-  const alarms = (options.causes ? [...effects, ...causes] : effects).map((spec) => createAlarm(parent, spec, topic))
+  const alarms = (options.causes ? [...effects, ...causes] : effects).map((spec) =>
+    createAlarm(parent, { ...spec, next: inSystem(scope, spec.next) }, topic),
+  )
   if (topic === undefined) warnIfSilent(scope, alarms)
   else allowAlarms(scope, topic)
+}
+
+/** Whoever gets an alarm may be in a shell for another outbox or Region. */
+function inSystem(scope: Construct, commands: string): string {
+  const system = (command: string): string => (command.startsWith('aws ') ? '' : ` --system ${systemName(scope)}`)
+  return commands
+    .split('; ')
+    .map((command) => `${command}${system(command)} --region ${Stack.of(scope).region}`)
+    .join('; ')
 }
 
 function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefined): Alarm {

@@ -1,4 +1,4 @@
-import { Duration } from 'aws-cdk-lib'
+import { Duration, Stack } from 'aws-cdk-lib'
 import { Stats, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { AlarmSpec } from './alarms.ts'
@@ -57,5 +57,5 @@ export function throttledAlarm(tableName: string, indexName: string | undefined,
 /** The command that shows a function's log. Lambda knows the name of the log group. */
 export function tailLogs(handler: IFunction): string {
   const name = handler.functionName
-  return `aws logs tail "$(aws lambda get-function-configuration --function-name ${name} --query LoggingConfig.LogGroup --output text)" --since 30m`
+  return `aws logs tail "$(aws lambda get-function-configuration --function-name ${name} --query LoggingConfig.LogGroup --output text --region ${Stack.of(handler).region})" --since 30m`
 }

@@ -45,7 +45,8 @@ export function createVerifier({
     // The alarm VerifierLate goes off when this metric stops.
     if (!report.isLate) telemetry.count('unverified', findings)
     if (report.isLate) logger.error('no pass was whole for two days', report)
-    else if (findings > 0) logger.error('events are unaccounted or unchecked; run `dynamodb-outbox verify`', report)
+    else if (findings > 0)
+      logger.error('events are unaccounted or unchecked; run the command in the alarm Unverified', report)
     else logger.info(report.seen === undefined ? 'nothing is unaccounted' : 'the pass goes on in the next run', report)
     return report
   }

@@ -21,7 +21,7 @@ export function explainError(error: unknown): string {
   if (NOT_FOUND.has(name))
     return `${name}: a table or queue does not exist. Check --system, the Region and the account (\`aws sts get-caller-identity\`).`
   if (name === 'ValidationException' && /index/i.test(text))
-    return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `dynamodb-outbox doctor`.'
+    return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `doctor` with them.'
   return explainConnection(error) ?? otherwise(name)
 }
 

@@ -27,7 +27,7 @@ export type SystemOptions = {
 }
 
 /** Every flag that says which system is meant. */
-export function systemFlagsOf(options: SystemOptions): string {
+function systemFlagsOf(options: SystemOptions): string {
   const { system, region, outboxTable, consumer, relay, sweeper } = options
   return asFlags({
     system,
@@ -48,10 +48,10 @@ export type FoundSystem = {
   /** Also has the names of the functions. */
   readonly entry: DeployedOutbox
   readonly target: Target
-  /** Whether it was found in SSM, so that `--system` can name it. */
-  readonly isListed: boolean
   /** What a printed command needs to go to the same system. */
   readonly systemFlags: string
+  /** The same for another shell: it also names the Region, and an outbox that is the only one. */
+  readonly wholeSystemFlags: string
 }
 
 type DeployedConsumer = DeployedOutbox['consumers'][number]
@@ -68,12 +68,9 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   const byName = await findByName(options, { env: options.system === undefined ? io.env : {}, sqs })
   if (byName !== undefined && options.system !== undefined)
     io.err('--system is ignored, because --outbox-table or --consumer names the resources.\n')
+  const wanted = options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM']
   const whole =
-    byName?.entry ??
-    choose(
-      readDeployedOutboxes(await readSystemParameters(new SSMClient({ ...withTimeout(), ...region }))),
-      options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM'],
-    )
+    byName?.entry ?? choose(await readSystemParameters(new SSMClient({ ...withTimeout(), ...region })), wanted)
   const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
   const entry = {
     ...whole,
@@ -106,12 +103,19 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     })),
   }
   const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
+  // A variable may have been set for this one command, so what it has chosen is named too.
+  const naming = {
+    ...options,
+    ...given({ ledgerTable: ledgerTables }),
+    ...(byName?.flags ?? given({ system: wanted })),
+  }
+  const system = { dynamo, sqs, consumers, ...optional }
   return {
-    system: { dynamo, sqs, consumers, ...optional },
+    system,
     entry,
     target,
-    isListed: byName === undefined,
-    systemFlags: systemFlagsOf(options),
+    systemFlags: systemFlagsOf(naming),
+    wholeSystemFlags: systemFlagsOf({ ...naming, region: target.region, ...(!byName && { system: entry.name }) }),
   }
 }
 
@@ -132,7 +136,7 @@ function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []
 async function findByName(
   { system, outboxTable: table, consumer: specs, relay, sweeper }: SystemOptions,
   { env, sqs }: { readonly env: Io['env']; readonly sqs: SQSClient },
-): Promise<{ readonly entry: DeployedOutbox; readonly title: string } | undefined> {
+): Promise<{ readonly entry: DeployedOutbox; readonly title: string; readonly flags: SystemOptions } | undefined> {
   const outboxTable = table ?? (env['OUTBOX_TABLE'] || undefined)
   const consumer = specs ?? (table === undefined ? consumerIn(env) : [])
   if (outboxTable === undefined && consumer.length === 0 && system !== undefined) return undefined
@@ -144,7 +148,12 @@ async function findByName(
     ...(outboxTable === undefined ? [] : [`table ${outboxTable}${table === undefined ? ' (from OUTBOX_TABLE)' : ''}`]),
     ...consumers.map(({ name }) => `consumer ${name}`),
   ]
-  return { entry: { name: outboxTable ?? 'consumers', consumers, ...given({ outboxTable }) }, title: parts.join(', ') }
+  const named = given({ outboxTable })
+  return {
+    entry: { name: outboxTable ?? 'consumers', consumers, ...named },
+    title: parts.join(', '),
+    flags: { ...named, consumer },
+  }
 }
 
 /** A shell that `dev` has started knows its consumers, and a deployed function knows its own. */
@@ -157,8 +166,13 @@ function consumerIn(env: Io['env']): readonly string[] {
   return [`${name}=${LEDGER_TABLE},${QUEUE_URL},${DEAD_LETTER_QUEUE_URL}`]
 }
 
-function choose(entries: readonly DeployedOutbox[], wanted: string | undefined): DeployedOutbox {
-  const named = entries.filter(({ name }) => wanted === undefined || name === wanted || name.startsWith(`${wanted}/`))
+/** `wanted` can also be the name of an SSM parameter, as in an alarm. That of a consumer means its outbox. */
+function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: string | undefined): DeployedOutbox {
+  const entries = readDeployedOutboxes(parameters)
+  const [own] = readDeployedOutboxes(parameters.filter(({ name }) => name === wanted))
+  const isOwn = ({ name, consumers }: DeployedOutbox): boolean =>
+    name === own?.name || consumers.some(({ queueUrl }) => queueUrl === own?.consumers[0]?.queueUrl)
+  const named = entries.filter((one) => wanted === undefined || covers(wanted, one.name) || isOwn(one))
   const [only, ...more] = named
   const names = entries.map(({ name }) => name).join(', ')
   if (only === undefined)

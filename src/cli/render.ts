@@ -54,9 +54,16 @@ export function widthOf(head: Row, rows: readonly Row[]): number {
 export function renderTable(columns: readonly Column[], rows: readonly Row[], width: number): string {
   const head = columns.map((column) => column.head)
   const wide = columns.findIndex((column) => column.wide)
-  const table = createTable(head, { colAligns: columns.map(({ right }) => (right ? 'right' : 'left')) })
-  if (rows.length > 0) table.push(together(fitted(head, rows, { wide, width })))
-  return `${table.toString()}\n`
+  const draw = (page: readonly Row[]): string => {
+    const table = createTable(head, { colAligns: columns.map(({ right }) => (right ? 'right' : 'left')) })
+    table.push(...together(page))
+    return `${table.toString()}\n`
+  }
+  return rows.length === 0
+    ? draw([])
+    : pagesOf(fitted(head, rows, { wide, width }), ENTRIES_PER_TABLE)
+        .map(draw)
+        .join('')
 }
 
 /** `exact` follows the text, and is not wrapped. */
@@ -88,14 +95,14 @@ function renderEntryTable(head: Row, entries: readonly TextEntry[], width: numbe
     const others = entries.slice(at).findIndex((entry) => entry.text !== text || entry.exact !== exact)
     const end = others === -1 ? entries.length : at + others
     const content = [wrap(text, width - FRAME), exact].filter(Boolean).join('\n')
-    table.push(together(rows.slice(at, end)), [{ content, colSpan: head.length }])
+    table.push(...together(rows.slice(at, end)), [{ content, colSpan: head.length }])
     at = end
   }
   return `${table.toString()}\n`
 }
 
 function naturalWidths(head: Row, rows: readonly Row[]): number[] {
-  return head.map((name, n) => Math.max(name.length, ...rows.map((row) => (row[n] ?? '').length)))
+  return head.map((name, n) => rows.reduce((widest, row) => Math.max(widest, (row[n] ?? '').length), name.length))
 }
 
 /** Wraps one column, so that the others fit. */
@@ -110,14 +117,10 @@ function fitted(
   return rows.map((row) => row.map((cell, n) => (n === wide ? wrap(cell, room) : cell)))
 }
 
-/** Joins rows into one, because cli-table3 draws a line between rows. */
-function together(rows: readonly Row[]): string[] {
-  const padded = rows.map((row) => {
-    const lines = row.map((cell) => cell.split('\n'))
-    const height = Math.max(...lines.map(({ length }) => length))
-    return lines.map((cell) => [...cell, ...Array<string>(height - cell.length).fill('')])
-  })
-  return (rows[0] ?? []).map((_, n) => padded.flatMap((row) => row[n] ?? []).join('\n'))
+/** cli-table3 draws a line between rows. One cell with many lines would do too, but takes cubic time. */
+function together(rows: readonly Row[]): Table.Cell[][] {
+  const chars = { mid: '', 'left-mid': '', 'mid-mid': '', 'right-mid': '' }
+  return rows.map((row, n) => row.map((content) => (n === 0 ? content : { content, chars })))
 }
 
 /** Prints what the scan will read. The option `--scan` is the consent. */

@@ -10,6 +10,7 @@ import { listDeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
 import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../ops/dead-letters/redrive.ts'
 import { checkDeployment } from '../ops/doctor/check-deployment.ts'
 import type { Deployment } from '../ops/doctor/deployment.ts'
+import { inRegion } from '../ops/doctor/deployment.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
@@ -107,12 +108,15 @@ function addReads(app: Hono, { system, about, deployment, declared, dev }: Conso
   answer('pulse', () => readPulse(system))
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
-  answer('status', () => readHealth(checked, dev, runs.latest()))
+  answer('status', () => readHealth(checked, dev, runs.latest(), about.options))
   answer('map', () => (dev === undefined ? readMap(checked, deployment, declared) : readDevMap(checked, dev.files())))
   answer('retries', (c) => listRetries(system, after(c)))
   answer('timers', () => listTimers(checked))
   answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
-  answer('findings', async () => given({ findings: deployment && checkDeployment(await deployment()) }))
+  answer('findings', async () => {
+    const found = await deployment?.()
+    return given({ findings: found && checkDeployment(found).map((finding) => inRegion(finding, found.region)) })
+  })
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
   answer('event', (c) => readEventDetails(checked, c.req.query(), dev))
   answer('group', (c) => readGroup(checked, c.req.query(), dev))

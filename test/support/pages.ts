@@ -84,3 +84,11 @@ export async function readJson(page: string): Promise<readonly unknown[]> {
   const text = await readFile(join(ROOT, page), 'utf8')
   return Array.from(text.matchAll(/^```json\n(.*?)^```$/gms), ([, json = '']) => JSON.parse(json))
 }
+
+/** Commands that can run an event twice or drop one. */
+export const HARMFUL = /^(?:npx )?(?:dynamodb-outbox )?(?:discard|forget|replay|verify .*--accept)\b/
+
+/** The pages print such a command as a dry run. This is what their reader types after it, if anything. */
+export function withYes(line: string): readonly string[] {
+  return HARMFUL.test(line) && !line.includes('--yes') ? [`${line.replace(/ +#.*/, '')} --yes`] : []
+}

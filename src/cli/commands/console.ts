@@ -3,7 +3,6 @@ import { systemCommand } from '../command.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { addEventName, type NameFlags, parseEventName } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
-import { systemFlagsOf } from '../find-system.ts'
 import type { Io } from '../io.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
@@ -15,14 +14,14 @@ export function consoleCommand(io: Io): Command {
       examples: ['console', 'console 3fa9c1d2', 'console shop order/17', 'console shop --group customer-9'],
     },
     io,
-    async ({ system, entry, isListed, options, args }) => {
+    async ({ system, entry, wholeSystemFlags, options, args }) => {
       const { serveConsole } = await import('../../console/serve.ts')
       const shown = {
         system,
         about: {
           mode: 'console',
           title: entry.name,
-          options: systemFlagsOf({ ...options, ...(isListed && { system: entry.name }) }),
+          options: wholeSystemFlags,
         },
         page: PAGE,
         explain: explainError,

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
+import { commandLine } from '../../ops/command-line.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { nameInListing } from '../../ops/state-names.ts'
@@ -85,10 +86,13 @@ function describeSummary(found: DeadLetters, { each, seen }: { readonly each: bo
     redriven > 0 && `${count(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
     firstOf(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
     queueNotes(found),
-    !each && seen === 0 && found.leftover && toPaste('redrive --all --yes', 'Next: '),
+    !each &&
+      seen === 0 &&
+      found.leftover &&
+      toPaste(commandLine('redrive', [], { all: true, yes: hidden === 0 }), 'Next: '),
     notChecked(found),
     nextPage(next),
-    !each && groups.length > 0 && toPaste('show <example>', 'Next: '),
+    !each && groups[0] && toPaste(commandLine('show', [groups[0].example]), 'Next: '),
   ]
 }
 

@@ -4,6 +4,7 @@ import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
 import { upgradeAdvice } from '../../ops/doctor/check-tables.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
+import { inRegion, sentenceOf } from '../../ops/doctor/deployment.ts'
 import { readVersions } from '../../ops/doctor/versions.ts'
 import { checkRoutes } from '../../ops/status/wiring-notes.ts'
 import { checkSystem } from '../../ops/system.ts'
@@ -13,7 +14,7 @@ import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { describeVersions, mixNotes } from '../doctor/render-versions.ts'
 import { type Io, usageError } from '../io.ts'
-import { type Block, exact, fields, tell } from '../report.ts'
+import { type Block, exact, fields, tell, toPaste } from '../report.ts'
 import { createTally, describeTarget, withTarget } from '../target.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean; readonly strict?: boolean }
@@ -35,13 +36,14 @@ export function doctorCommand(io: Io): Command {
       const advice = upgradeAdvice(deployment.outboxTable)
       tell(io, advice)
       const findings = checkDeployment(deployment)
+      const shown = findings.map((finding) => inRegion(finding, options.region))
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
       const notes = [...routes.notes, ...mixNotes(versions)]
       tell(io, [describeScope(entry), routes.skipped])
       const result = {
-        findings,
+        findings: shown,
         fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })),
         versions,
         ...(notes.length > 0 && { notes }),
@@ -53,7 +55,7 @@ export function doctorCommand(io: Io): Command {
         text: [
           options.fix && describeTarget(target, createTally()),
           describeVersions(versions, checked.clock.now()),
-          findings.length === 0 ? 'No problems found.' : findings.map(describeFinding),
+          findings.length === 0 ? 'No problems found.' : shown.map(describeFinding),
           fixes.map(describeFix),
           nextStep(findings, options),
           notes,
@@ -73,13 +75,16 @@ function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
   return `Looked at ${outbox} and ${count(consumers.length, 'consumer')}. \`doctor\` does not check IAM roles, key policies and event buses.`
 }
 
-function describeFinding({ severity, advice, resource, wrong, effect, property, command, fix }: Finding): Block {
+function describeFinding(finding: Finding): Block {
+  const { severity, advice, resource, wrong, effect, property, shell, fix } = finding
+  const sentence = [fix && '`doctor` with --fix, or:', sentenceOf(finding)].filter(Boolean).join(' ')
   return [
     `${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${advice ? ' (advice)' : ''}`,
     fields([
       ['  effect', effect],
       ['  in CDK ', property],
-      ['  fix', fix === undefined ? command : `doctor --fix --yes, or: ${command}`],
+      ['  fix', sentence || 'run:'],
+      ['', shell, 'exact'],
     ]),
     exact(''),
   ]
@@ -91,16 +96,16 @@ function describeFix({ finding: { resource, wrong }, outcome, reason }: AppliedF
   return `changed, but AWS does not show it yet: ${resource} ${wrong}. Run \`doctor\` again in a minute.`
 }
 
-function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options): string {
+function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options): Block {
   if (findings.length === 0 || (fix && yes)) return ''
   const fixable = findings.filter((finding) => finding.fix !== undefined).length
   const advice = findings.filter((finding) => finding.advice).length
   const problems = findings.length - advice
   const sentences = [
     `${problems === 0 ? 'No problems' : count(problems, 'problem')} found.`,
-    fixable > 0 && `\`doctor --fix --yes\` fixes ${fixable} of them, and changes nothing else.`,
     advice > 0 && `${count(advice, 'finding is', 'findings are')} advice.`,
     problems === 0 && !strict && 'To exit with 1 for advice, add --strict.',
   ]
-  return sentences.filter(Boolean).join(' ')
+  const fixAll = [`This fixes ${fixable} of them, and changes nothing else:`, toPaste('doctor --fix --yes')]
+  return [sentences.filter(Boolean).join(' '), fixable > 0 && fixAll]
 }

@@ -20,8 +20,8 @@ export function forgetCommand(io: Io): Command {
     summary: 'delete the data of an event or a group (needs --yes)',
     examples: [
       'forget shop order/17',
-      'forget 3fa9c1d2 --reason "request 204" --yes',
-      'forget shop --group customer-9 --related --yes',
+      'forget 3fa9c1d2 --reason "request 204"',
+      'forget shop --group customer-9 --related',
     ],
   }
   const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {

@@ -34,8 +34,8 @@ const ABOUT_WAITING =
 /** Where to find events in the states that this command does not take. */
 const ELSEWHERE = new Map([
   ['running', '`--state retrying` has running events that failed or waited before. `show` has any event.'],
-  ['parked', '`dead-letters --each` lists parked events.'],
-  ['redriven', '`dead-letters --each` lists redriven events.'],
+  ['parked', '`dead-letters` with --each lists parked events.'],
+  ['redriven', '`dead-letters` with --each lists redriven events.'],
   ['handled', '`verify` checks that events were handled, and `show` has one event.'],
   ['discarded', '`--state relayed --scan` marks rows that were discarded. `show` has the handlers of one event.'],
   ['forgotten', '`--state relayed --scan` marks rows that were forgotten.'],

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { given, HANDLER } from '../../base/options.ts'
-import { commandLine } from '../../ops/command-line.ts'
+import { commandLine, pastable } from '../../ops/command-line.ts'
 import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
 import { resolveIds } from '../../ops/find/resolve-ids.ts'
 import { type HandlerCounts, itemState } from '../../ops/letters/dead-item.ts'
@@ -47,7 +47,7 @@ const COMMANDS = {
     done: 'discarded',
     lists: 'one-by-one',
     summary: 'give dead letters up, with a reason (needs --yes)',
-    examples: ['discard 3fa9c1 --reason "a test"', 'discard --handler shop/mail --reason "a test" --yes'],
+    examples: ['discard 3fa9c1 --reason "a test"', 'discard --handler shop/mail --reason "a test"'],
   },
 } as const
 
@@ -59,14 +59,14 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
   const command = systemCommand<Options>(
     { name, ...about, changes: true },
     io,
-    async ({ system, target, options, args }) => {
+    async ({ system, target, systemFlags, options, args }) => {
       const { all, as, retrying, parked, reason, yes = false } = options
       const renamed = as === undefined ? undefined : lastOf(io, 'handler', valuesOf(options.handler))
       const filter = filterOf({ ...options, ...given({ handler: renamed }) })
       const isNarrowed = args.length + Object.keys(filter).length > 0
       if (!isNarrowed && !all)
         throw usageError(
-          'Select dead letters by id, --handler, --failure, --group or --all. To see them: `dynamodb-outbox dead-letters`.',
+          `Select dead letters by id, --handler, --failure, --group or --all. To see them: ${pastable('dead-letters', systemFlags)}`,
         )
       if (name === 'discard' && reason === undefined)
         throw usageError('discard needs --reason. Say why you give these events up. The reason is recorded.')
@@ -219,11 +219,14 @@ function describeOvertaken(outcome: RedriveOutcome, { as, consumers }: Repair): 
   const what = `! Later events of ${groupText(outcome)} ${overtaken === 'yes' ? 'were handled or are on their way' : 'may have been handled'}, so this redrive can overwrite a newer state.`
   const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
   if (overtaken === 'unknown' || handler === 'worker') return `${what} ${advice}, or write that state again afterwards.`
+  const replay = `${what} ${advice}, or replay the group afterwards. A replay runs finished events again, so a handler that adds would count twice.`
+  // A dead row, or a message that SQS moved, does not say which handler that is.
+  if (!HANDLER.test(handler)) return replay
   const own = consumers.find(({ deadLetterQueueUrl }) => deadLetterQueueUrl === outcome.queueUrl)
   const into = matchConsumer(consumers, { name: handler }).status === 'unknown' ? own?.name : undefined
-  const flags = { source, group, handler: HANDLER.test(handler) ? handler : 'CONSUMER/HANDLER', into }
-  const repair = commandLine('replay', [], { ...flags, again: true, yes: true })
-  return [`${what} ${advice}, or repair the group afterwards:`, toPaste(repair)]
+  const flags = { source, group, handler, into }
+  const repair = commandLine('replay', [], { ...flags, again: true })
+  return [`${replay} Its dry run:`, toPaste(repair)]
 }
 
 function sentence(

@@ -42,9 +42,9 @@ export function replayCommand(io: Io): Command {
     examples: [
       'replay --source shop --handler stats/count',
       'replay --source shop --handler stats/count --scan',
-      'replay --source shop --from 2026-01-01 --handler a/b --yes',
-      'replay --source shop --group customer-7 --handler a/b --yes',
-      'replay --source shop --missing --handler a/b --yes',
+      'replay --source shop --from 2026-01-01 --handler a/b',
+      'replay --source shop --group customer-7 --handler a/b',
+      'replay --source shop --missing --handler a/b',
     ],
   }
   const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options }) => {
@@ -74,6 +74,7 @@ export function replayCommand(io: Io): Command {
       onProgress: progress.seen,
       // With --yes, you can still press Ctrl-C.
       onWarning: (warning) => yes && tell(io, `! ${warning}`),
+      onCounted: (repeated) => tell(io, repeated > 0 && repeatWarning(repeated)),
       onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
     }
     if (options.handler.some((name) => name.includes(',')))
@@ -87,7 +88,7 @@ export function replayCommand(io: Io): Command {
     return {
       json: { ...withTarget(summary, target, tally), life: summary.life, before: summary.before, estimate: plan },
       text: [
-        plan === undefined ? describeSummary(summary, { ...selection, yes }) : describePlan(plan),
+        plan === undefined ? describeSummary(summary, { ...selection, yes }) : describePlan(plan, options),
         summary.warnings?.map((warning) => `! ${warning}`),
         describeTarget(target, tally),
         notChecked(summary),
@@ -124,15 +125,23 @@ function selectionOf(io: Io, { source, handler, into, type, group, from, to, per
   }
 }
 
-function describePlan(estimate: ScanEstimate): Block {
+function describePlan(estimate: ScanEstimate, { missing }: Options): Block {
   const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
-  const what = `A replay reads the whole table, and then the selected events: ${costs}. That is the price if all rows are selected. These figures can be six hours old.`
+  const what = `A replay reads the whole table, and then the selected events${missing ? '' : ', once to count and once to send'}: ${costs}. That is the price if all rows are selected. These figures can be six hours old.`
   return [
     what,
+    !missing && `! Events that a handler has finished will commit again. ${COUNTS_TWICE}`,
     'Nothing was read yet, and nothing changed. Next, add:',
     exact('  --scan   to read the table and count the events'),
     exact('  --yes    to read the table and send the events'),
   ]
+}
+
+const COUNTS_TWICE =
+  'A handler that adds, such as one that takes stock or charges, then counts twice. To send only what is not finished, use --missing.'
+
+function repeatWarning(repeated: number): string {
+  return `! ${count(repeated, 'finished event')} will commit again. ${COUNTS_TWICE}`
 }
 
 const DOLLARS_PER_MILLION_READ_UNITS = 0.125
@@ -147,6 +156,8 @@ type Asked = Pick<ReplayOptions, 'from' | 'to'> & { readonly yes: boolean }
 function describeSummary(summary: ReplaySummary, asked: Asked): Block {
   const {
     replayed,
+    notTaken = 0,
+    repeated,
     left,
     leftBecause = {},
     discarded = {},
@@ -159,12 +170,15 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
   if (ended !== undefined) return `The same replay ended at ${time(ended)}. Add --again to repeat it.`
   const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameInCounts('outbox', reason)}`)
   const parts = [
-    `${count(replayed, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
+    `${count(replayed - notTaken, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
     ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),
     ...(tooOld > 0 ? [`${tooOld} left out: too old for the ledger`] : []),
   ]
   return [
+    !asked.yes && repeated && repeatWarning(repeated),
     `${parts.join('; ')}.${asked.yes ? '' : ' Add --yes to do it.'}`,
+    notTaken > 0 &&
+      `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
     ...Object.entries(discarded).map(([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`),
     (summary.discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
     leftBecause.expired &&

@@ -1,5 +1,6 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
+import { commandLine } from '../../ops/command-line.ts'
 import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import type { Selection } from '../../ops/selection.ts'
 import { count } from '../../ops/words.ts'
@@ -22,10 +23,7 @@ export function Resolve({ select }: { readonly select: Chosen }) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)
   const { ids = [], ...flags } = select
-  if (!isDev)
-    return (
-      <Command args={['redrive', ...ids, ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])]} />
-    )
+  if (!isDev) return <Command args={commandLine('redrive', ids, flags)} />
   const dryRun = async (action: Action, also: Also = {}): Promise<void> => {
     plan.value = {
       ...(await act<RedriveSummary>(action, { select, ...also, dryRun: true, reason: 'dry run' })),

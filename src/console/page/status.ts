@@ -1,4 +1,5 @@
 import { createContext } from 'preact'
+import { messagesIn } from '../../ops/status/status-facts.ts'
 import type { Answers } from '../views/api.ts'
 
 type Status = Answers['status']
@@ -15,7 +16,7 @@ export function totalsOf({
   consumers,
 }: Status): Record<'retrying' | 'waiting' | 'dead' | 'parked', number> {
   const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
-  const copies = sum(consumers.map(({ deadLetters }) => deadLetters.visible + deadLetters.inFlight))
+  const copies = messagesIn(consumers.map(({ deadLetters }) => deadLetters))
   return {
     retrying: sum(handlers.map(({ retrying }) => retrying)),
     waiting: sum(handlers.map(({ waiting }) => waiting)),

@@ -5,6 +5,7 @@ import type { PauseState } from '../../ops/pause/pause.ts'
 import { holdText, pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { NotedStatus } from '../../ops/status/status.ts'
+import { messagesIn } from '../../ops/status/status-facts.ts'
 import { covers } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
 
@@ -101,8 +102,7 @@ function isToldByHandlers(concern: Concern, { concerns, handlers, consumers, dea
   // Dead rows of the outbox table come first, and belong to no handler.
   if (concern.kind !== 'dead' || (dead.count > 0 && concern === concerns.find(({ kind }) => kind === 'dead')))
     return false
-  const queues = new Map(consumers.map(({ deadLetters }) => [deadLetters.queueUrl, deadLetters]))
-  return sum([...queues.values()].map(({ visible, inFlight }) => visible + inFlight)) <= sum(handlers.map(deadOf))
+  return messagesIn(consumers.map(({ deadLetters }) => deadLetters)) <= sum(handlers.map(deadOf))
 }
 
 /** An old message is no cause of its own if something else keeps the messages of its consumer in the queue. */

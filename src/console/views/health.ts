@@ -1,4 +1,5 @@
 import type { Concern } from '../../ops/notice.ts'
+import { noticeText } from '../../ops/notice.ts'
 import { asResult, readNotedStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { deliveries } from '../../ops/verify/words.ts'
@@ -15,13 +16,16 @@ export async function readHealth(
   system: CheckedSystem,
   dev: DevTools | undefined,
   run?: VerifyRun,
+  systemFlags = '',
 ): Promise<Answers['status']> {
   const read = await readNotedStatus(system)
   const { unaccounted = 0 } = run?.result ?? {}
   const text = `the last check on this page has found ${deliveries(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
-  if (dev === undefined) return { ...asResult(status), causes: findCauses(status) }
+  // The page names the system in each command that it shows, but a note is only text to it.
+  const named = status.notes.map((note) => noticeText(note, systemFlags))
+  if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses(status) }
   const broken = dev
     .files()
     .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))

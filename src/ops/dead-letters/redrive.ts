@@ -1,8 +1,5 @@
 import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../base/options.ts'
 import { eachAtOnce } from '../../base/pool.ts'
-import { discardHandling, discardTogether } from '../../ledger/change-handling.ts'
-import { isGivenUp } from '../../ledger/state.ts'
-import { eventIdOf } from '../find/find-event.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../letters/dead-item.ts'
 import { createOrderCheck } from '../letters/overtaken.ts'
@@ -12,15 +9,15 @@ import type { ProgressOptions } from '../progress.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../row-summary.ts'
 import { checkSelection, isSelected, refuseLists, type Selection, selectsRowsOnly } from '../selection.ts'
 import { valuesOf } from '../several.ts'
-import { readRow } from '../store/dynamo-outbox-rows.ts'
-import { discardDeadRow, discardUpdate, type RowChange, redriveDeadRow } from '../store/dynamo-row-changes.ts'
-import { readEverywhere } from '../store/read-event.ts'
-import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
+import { redriveDeadRow } from '../store/dynamo-row-changes.ts'
+import { checkSwitches } from '../switches.ts'
+import { checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import type { MaybeWarned } from '../wiring/handler-names.ts'
 import { actOnLetters, type Pass, type Result } from './act-on-letters.ts'
 import { checkNewName } from './check-new-name.ts'
 import { eachDeadRow } from './dead-rows.ts'
+import { discardRow } from './discard-row.ts'
 import { nameRow } from './name-row.ts'
 
 export type RedriveOptions = ProgressOptions & {
@@ -158,6 +155,7 @@ async function act(
   checkSelection(`${action}.select`, options.select)
   if (action === 'discard') refuseLists('discard.select', options.select)
   inRange('perSecond', perSecond, PER_SECOND)
+  checkSwitches(options, ['dryRun', 'retrying'])
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
   const select = await readPastedSelection(system, options.select, signal)
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
@@ -226,19 +224,4 @@ async function actOnRows(
     (rows) => eachAtOnce(Map.groupBy(rows, ({ pk }) => pk).values(), GROUPS_AT_ONCE, doGroup),
     signal,
   )
-}
-
-/**
- * The dead row of a worker stands for the dead ledger rows of its handlers, which end with it. That is one transaction:
- * once the row is discarded, no command finds them.
- */
-async function discardRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
-  const found = row.origin === undefined ? undefined : await readRow(system, row)
-  const handlings = found === undefined ? [] : (await readEverywhere(system, eventIdOf(found))).handlings
-  const dead = handlings.filter((one) => one.parts === 0 && isGivenUp(one.row))
-  if (await discardTogether(dead, entry, discardUpdate(system, row, entry))) return 'written'
-  // It has no such rows, something has changed, or it is a foreign row with a derived id.
-  const change = await discardDeadRow(system, row, entry)
-  if (change === 'written') for (const one of dead) await discardHandling(one, entry)
-  return change
 }

@@ -1,10 +1,12 @@
 import { METRICS } from '../../base/telemetry.ts'
 import { NO_METRICS_VARIABLE } from '../../deployment/settings.ts'
+import { shellWord } from '../words.ts'
 import {
   type AlarmFacts,
   type ConsumerFacts,
   type Deployment,
   type Finding,
+  inShell,
   notChecked,
   type TopicFacts,
 } from './deployment.ts'
@@ -94,8 +96,10 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
       wrong: `${silent.length === 1 ? 'notifies' : 'notify'} no one: there is no action, or actions are disabled`,
       effect: UNHEARD,
       property: 'alarms: { topic } of TransactionalOutbox and OutboxConsumer',
-      command:
-        'deploy the stack with a topic. If actions are disabled: aws cloudwatch enable-alarm-actions --alarm-names <names>',
+      ...inShell(
+        `aws cloudwatch enable-alarm-actions --alarm-names ${silent.map(shellWord).join(' ')}`,
+        'deploy the stack with a topic. If actions are disabled',
+      ),
     },
   ]
 }
@@ -111,7 +115,7 @@ function checkTopic(topic: TopicFacts): readonly Finding[] {
       : [notChecked({ resource, reason: topic.error, advice: 'allow sns:GetTopicAttributes on it, then try again' })]
   const findings: Finding[] = []
   if (topic.subscriptions === 0) {
-    const command = `aws sns subscribe --topic-arn ${topic.arn} --protocol email --notification-endpoint <address>, then confirm the mail`
+    const command = 'subscribe your address to it in the SNS console, then confirm the mail'
     // A subscription is optional. A topic that is gone or refuses the alarms is a mistake.
     findings.push({ ...found('has no confirmed subscription', 'topic.addSubscription', command), advice: true })
   }

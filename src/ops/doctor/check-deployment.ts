@@ -11,6 +11,7 @@ import {
   type Deployment,
   type Finding,
   type FunctionFacts,
+  inShell,
   missing,
   notChecked,
 } from './deployment.ts'
@@ -50,7 +51,7 @@ function checkProcess({ name, handlerName, handler }: ConsumerFacts): readonly F
       wrong: 'runs several invocations in one process',
       effect: 'If one event crashes the process, other events lose an attempt too.',
       property: 'perExecutionEnvironmentMaxConcurrency: 1 of the function’s capacity provider',
-      command: `aws lambda update-function-configuration --function-name ${handlerName} --capacity-provider-config, with PerExecutionEnvironmentMaxConcurrency=1`,
+      command: `set PerExecutionEnvironmentMaxConcurrency=1 in the capacity provider settings of ${handlerName}`,
     },
   ]
 }
@@ -121,7 +122,10 @@ function otherName(resource: string, name: string, variable: string): Finding {
     wrong: `has a different ${variable} than its stack`,
     effect: 'It uses another table or queue than the rest of the outbox.',
     property: 'environment of the function',
-    command: `deploy the stack again. To see the current value: aws lambda get-function-configuration --function-name ${name} --query Environment`,
+    ...inShell(
+      `aws lambda get-function-configuration --function-name ${name} --query Environment`,
+      'deploy the stack again. To see the current value',
+    ),
   }
 }
 
@@ -136,7 +140,10 @@ function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: n
       wrong: `runs on ${runtime}, which AWS no longer patches`,
       effect: 'It gets no security fixes, and later AWS blocks updates of the function.',
       property: 'runtime: Runtime.NODEJS_24_X of the function',
-      command: `test its code on Node.js 24, then: aws lambda update-function-configuration --function-name ${name} --runtime nodejs24.x`,
+      ...inShell(
+        `aws lambda update-function-configuration --function-name ${name} --runtime nodejs24.x`,
+        'test its code on Node.js 24, then',
+      ),
     },
   ]
 }
@@ -151,8 +158,10 @@ function checkSweeps({ names, sweptAt, now }: Deployment): readonly Finding[] {
         sweptAt === undefined ? 'has never run here' : `last ran ${Math.round((now - sweptAt) / 60_000)} minutes ago`,
       effect: 'Events that the relay misses are not delivered, and the alarm OldestPending does not work.',
       property: 'TransactionalOutbox (its schedule)',
-      command:
-        'after a first deployment, wait two minutes. Otherwise look for its schedule with aws scheduler list-schedules --query "Schedules[].[Name,State]". If it is missing, deploy the stack again',
+      ...inShell(
+        'aws scheduler list-schedules --query "Schedules[].[Name,State]"',
+        'after a first deployment, wait two minutes. Otherwise deploy the stack again if its schedule is missing from',
+      ),
     },
   ]
 }

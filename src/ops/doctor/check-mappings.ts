@@ -1,9 +1,11 @@
 import { trustsMapping } from '../../deployment/settings.ts'
+import { shellWord } from '../words.ts'
 import { checkFilters } from './check-filters.ts'
 import {
   type ConsumerFacts,
   type Deployment,
   type Finding,
+  inShell,
   type MappingChange,
   type MappingFacts,
   missing,
@@ -92,7 +94,10 @@ function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError 
       wrong: 'has a filter',
       effect: 'Lambda deletes each message that does not match it. No handler gets these events.',
       property: 'filters of the EventSourceMapping: leave them out',
-      command: `remove it where you deploy the function, or: aws lambda update-event-source-mapping --uuid ${id} --filter-criteria '{}'`,
+      ...inShell(
+        `aws lambda update-event-source-mapping --uuid ${id} --filter-criteria '{}'`,
+        'remove it where you deploy the function, or',
+      ),
     },
   ]
 }
@@ -120,7 +125,10 @@ function noStreamMapping(relay: string, stream: string, mappings: readonly Mappi
         : `reads an old stream of the table (${other.sourceArn.split('/').at(-1)})`,
     effect: ONLY_SWEEPER,
     property: 'TransactionalOutbox.table',
-    command: `aws lambda create-event-source-mapping --function-name ${relay} --event-source-arn ${stream} --starting-position TRIM_HORIZON; or deploy the stack again`,
+    ...inShell(
+      `aws lambda create-event-source-mapping --function-name ${relay} --event-source-arn ${stream} --starting-position TRIM_HORIZON`,
+      'deploy the stack again, or',
+    ),
   }
 }
 
@@ -133,7 +141,10 @@ function checkStart(resource: string, { id, startingPosition }: MappingFacts): r
       wrong: `starts at ${startingPosition}`,
       effect: 'Events written while a mapping is created are delivered by the sweeper, up to 3 minutes late.',
       property: 'startingPosition',
-      command: `this cannot be changed in place: aws lambda delete-event-source-mapping --uuid ${id}, then deploy the stack again`,
+      ...inShell(
+        `aws lambda delete-event-source-mapping --uuid ${id}`,
+        'this cannot be changed in place. Delete the mapping, then deploy the stack again. Until then, only the sweeper delivers',
+      ),
     },
   ]
 }
@@ -210,7 +221,7 @@ function findWrong(resource: string, id: string, settings: readonly Setting[]): 
       wrong,
       effect,
       property: `${property} of the EventSourceMapping`,
-      command: `aws lambda update-event-source-mapping --uuid ${id} ${flagOf(change)}`,
+      ...inShell(`aws lambda update-event-source-mapping --uuid ${id} ${flagOf(change)}`),
       fix: { kind: 'mapping', id, change },
     }))
 }
@@ -221,5 +232,5 @@ function flagOf(change: MappingChange): string {
   if (name === 'Enabled') return '--enabled'
   const flag = name.replace(/[A-Z]/g, (letter, at) => (at === 0 ? '' : '-') + letter.toLowerCase())
   if (Array.isArray(value)) return `--${flag} ${value.join(' ')}`
-  return `--${flag} ${typeof value === 'object' ? `'${JSON.stringify(value)}'` : value}`
+  return `--${flag} ${typeof value === 'object' ? shellWord(JSON.stringify(value)) : value}`
 }

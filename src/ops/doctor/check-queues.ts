@@ -1,5 +1,6 @@
 import { VARIABLES } from '../../deployment/settings.ts'
-import { type ConsumerFacts, type Finding, missing, type QueueFacts } from './deployment.ts'
+import { shellWord } from '../words.ts'
+import { type ConsumerFacts, type Finding, inShell, missing, type QueueFacts } from './deployment.ts'
 
 /** The highest values that SQS allows. */
 const MAX_RETENTION_SECONDS = 1_209_600
@@ -154,7 +155,9 @@ function queueFinding(url: string, { attributes, ...rest }: QueueFix): Finding {
   return {
     ...rest,
     resource: `queue ${nameOf(url)}`,
-    command: `aws sqs set-queue-attributes --queue-url ${url} --attributes '${JSON.stringify(attributes)}'`,
+    ...inShell(
+      `aws sqs set-queue-attributes --queue-url ${shellWord(url)} --attributes ${shellWord(JSON.stringify(attributes))}`,
+    ),
     fix: { kind: 'queue', url, attributes },
   }
 }

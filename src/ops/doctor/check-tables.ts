@@ -1,14 +1,17 @@
 import {
+  createTableInput,
   INDEX_WITHOUT_ID,
+  indexInput,
   isRightIndex,
   LEDGER_TABLE,
   OUTBOX_TABLE,
   type TableDefinition,
   wantedKeys,
 } from '../../table/definition.ts'
-import { type Finding, missing, type TableFacts } from './deployment.ts'
+import { shellWord } from '../words.ts'
+import { type Finding, inShell, missing, type TableFacts } from './deployment.ts'
 
-type Named = { readonly name: string; readonly title: string; readonly facts: TableFacts | undefined }
+type TitledTable = { readonly name: string; readonly title: string; readonly facts: TableFacts | undefined }
 
 export function checkOutboxTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `outbox table ${name}`, facts }
@@ -20,7 +23,7 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
       severity: 'error',
       effect: 'The sweeper finds no events. Those that the relay misses are not delivered.',
       property: 'leave out `table`, and the construct creates one with its index',
-      command: `aws dynamodb update-table --table-name ${name} --attribute-definitions … --global-secondary-index-updates …`,
+      ...inShell(addIndexCommand(name)),
     }),
     ...(facts.hasReplicas && facts.streamView === 'NEW_IMAGE' ? [noOldImages(table)] : []),
     ...(facts.stronglyConsistentReplicas ? [strongReplicas(table)] : []),
@@ -38,12 +41,15 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
       advice: true,
       effect: 'Events are handled, but the commands cannot list retries and stored dead letters from the index.',
       property: 'OutboxConsumer adds it. To a `ledgerTable` of your own, add LEDGER_TABLE.index',
-      command: `deploy the stack with this version. If no stack owns the table: dynamodb-outbox install --no-outbox-table --ledger-table ${name} --yes`,
+      ...inShell(
+        `dynamodb-outbox install --no-outbox-table --ledger-table ${name} --yes`,
+        'deploy the stack with this version. If no stack owns the table',
+      ),
     }),
   ]
 }
 
-function checkShape({ title, name }: Named, facts: TableFacts, definition: TableDefinition): readonly Finding[] {
+function checkShape({ title, name }: TitledTable, facts: TableFacts, definition: TableDefinition): readonly Finding[] {
   const { timeToLiveAttribute } = definition
   const keys = wantedKeys(definition)
   const findings: Finding[] = []
@@ -54,7 +60,7 @@ function checkShape({ title, name }: Named, facts: TableFacts, definition: Table
       wrong: `has the keys ${facts.keys.join(', ')} instead of ${keys.join(', ')}`,
       effect: 'Every read and write fails.',
       property: 'leave out `table`, and the construct creates one',
-      command: 'the keys of a table cannot be changed: create a new table with dynamodb-outbox install',
+      command: 'the keys of a table cannot be changed: create a new table with the command `install`',
     })
   if (facts.timeToLive !== timeToLiveAttribute)
     findings.push({
@@ -63,7 +69,9 @@ function checkShape({ title, name }: Named, facts: TableFacts, definition: Table
       wrong: `has ${facts.timeToLive === undefined ? 'no time to live' : `its time to live on \`${facts.timeToLive}\``}`,
       effect: `Old rows are never deleted, so you pay for more and more storage. It must be on \`${timeToLiveAttribute}\`.`,
       property: 'timeToLiveAttribute of the table',
-      command: `aws dynamodb update-time-to-live --table-name ${name} --time-to-live-specification Enabled=true,AttributeName=${timeToLiveAttribute}`,
+      ...inShell(
+        `aws dynamodb update-time-to-live --table-name ${name} --time-to-live-specification Enabled=true,AttributeName=${timeToLiveAttribute}`,
+      ),
       // Otherwise the old attribute must be disabled first, and DynamoDB allows one change per hour.
       ...(facts.timeToLive === undefined
         ? { fix: { kind: 'time-to-live', table: name, attribute: timeToLiveAttribute } as const }
@@ -72,7 +80,7 @@ function checkShape({ title, name }: Named, facts: TableFacts, definition: Table
   return findings
 }
 
-function checkStream({ title, name }: Named, { streamArn, streamView }: TableFacts): readonly Finding[] {
+function checkStream({ title, name }: TitledTable, { streamArn, streamView }: TableFacts): readonly Finding[] {
   const images = ['NEW_IMAGE', 'NEW_AND_OLD_IMAGES']
   if (streamArn !== undefined && images.includes(streamView ?? '')) return []
   return [
@@ -83,13 +91,16 @@ function checkStream({ title, name }: Named, { streamArn, streamView }: TableFac
       effect: 'The relay gets no events. The sweeper delivers them, up to 3 minutes late.',
       property: 'dynamoStream: StreamViewType.NEW_IMAGE of the table',
       // A new stream has a new ARN, and the source of a mapping cannot be changed.
-      command: `aws dynamodb update-table --table-name ${name} --stream-specification StreamEnabled=true,StreamViewType=NEW_IMAGE, then deploy the stack again, which connects the relay to the new stream`,
+      ...inShell(
+        `aws dynamodb update-table --table-name ${name} --stream-specification StreamEnabled=true,StreamViewType=NEW_IMAGE`,
+        'run this, then deploy the stack again, which connects the relay to the new stream',
+      ),
     },
   ]
 }
 
 function checkIndex(
-  { title: resource }: Named,
+  { title: resource }: TitledTable,
   { indexes }: TableFacts,
   { index }: TableDefinition,
   without: Omit<Finding, 'resource' | 'wrong'>,
@@ -103,12 +114,20 @@ function checkIndex(
     return [{ ...without, resource, wrong: `has a wrong index \`${index.name}\`: ${needs}`, command }]
   }
   if (found.status !== 'CREATING') return []
+  const { shell: _, ...waiting } = without
   return [
-    { ...without, resource, wrong: `is still building its index \`${index.name}\``, command: 'wait until it is ready' },
+    { ...waiting, resource, wrong: `is still building its index \`${index.name}\``, command: 'wait until it is ready' },
   ]
 }
 
-function noOldImages({ title }: Named): Finding {
+function addIndexCommand(table: string): string {
+  const { index } = OUTBOX_TABLE
+  const attributes = shellWord(JSON.stringify(createTableInput(table, OUTBOX_TABLE).AttributeDefinitions))
+  const updates = shellWord(JSON.stringify([{ Create: index && indexInput(index) }]))
+  return `aws dynamodb update-table --table-name ${table} --attribute-definitions ${attributes} --global-secondary-index-updates ${updates}`
+}
+
+function noOldImages({ title }: TitledTable): Finding {
   return {
     severity: 'error',
     resource: title,
@@ -119,7 +138,7 @@ function noOldImages({ title }: Named): Finding {
   }
 }
 
-function strongReplicas({ title }: Named): Finding {
+function strongReplicas({ title }: TitledTable): Finding {
   return {
     severity: 'error',
     resource: title,

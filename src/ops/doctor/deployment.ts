@@ -2,6 +2,7 @@ import type { TimeLimit } from '../../deployment/declaration.ts'
 import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
 import type { TableLoad } from '../../deployment/verifier-pace.ts'
 import type { IndexFacts } from '../../table/definition.ts'
+import { asFlags } from '../command-line.ts'
 
 /** A deployment as plain data, for `checkDeployment`. A resource that does not exist is undefined. */
 export type Deployment = {
@@ -139,10 +140,29 @@ export type Finding = {
   readonly effect: string
   /** The property that sets it in the CDK. */
   readonly property: string
-  /** The command that fixes it. */
+  /** How to fix it: a sentence, a command, or a sentence and then a command. */
   readonly command: string
+  /** The end of `command`, if that can be pasted into a shell as it is. */
+  readonly shell?: string
   /** What `--fix` does. Absent if AWS cannot change this in place. */
   readonly fix?: Fix
+}
+
+/** A fix with a command to paste. `before` says what else to do, and in which order. */
+export function inShell(shell: string, before?: string): Pick<Finding, 'command' | 'shell'> {
+  return { command: before === undefined ? shell : `${before}: ${shell}`, shell }
+}
+
+/** Tables and functions of another Region can have the same names. */
+export function inRegion(finding: Finding, region: string | undefined): Finding {
+  const { command, shell } = finding
+  const flag = asFlags({ region })
+  return shell === undefined ? finding : { ...finding, command: command + flag, shell: shell + flag }
+}
+
+/** What a fix says before its `shell`. This also runs in the browser. */
+export function sentenceOf({ command, shell = '' }: Pick<Finding, 'command' | 'shell'>): string {
+  return command.slice(0, command.length - shell.length).trimEnd()
 }
 
 /** The finding for a resource that does not exist. */

@@ -2,6 +2,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { given, invalidSetting, isText } from '../../base/options.ts'
 import type { Selection } from '../selection.ts'
 import { readEverywhere } from '../store/read-event.ts'
+import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { eventIdOf, mayHaveOtherId, onlyId } from './find-event.ts'
 import { isOwnId, spellingsOf, splitIds } from './pasted-id.ts'
@@ -29,6 +30,7 @@ export async function resolveIds(
   options: SearchOptions = {},
 ): Promise<readonly string[]> {
   const checked = checkSystem('resolveIds', system)
+  checkSwitches(options, ['scanLedgers'])
   if (!Array.isArray(typed) || !typed.every(isText))
     throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')
   return resolveEach(checked, typed, (text) => resolveId(checked, text, { ...options, unchecked: new Set() }, true))

@@ -6,6 +6,7 @@ import type { Search, SearchOptions } from '../find/search.ts'
 import { wakeHolds } from '../letters/holds.ts'
 import { historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
+import { checkSwitches } from '../switches.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { shellWord } from '../words.ts'
@@ -69,7 +70,7 @@ const AT_ONCE = 8
  * Deletes the data of one event or of a whole group, for a privacy request: from the outbox, from the ledgers with their
  * stored dead letters, and from the dead-letter queues. It is complete if the report has no `remains` and no `unchecked`.
  *
- * A key names every event that was written with it, also an earlier one that is still a dead letter.
+ * A key, or a group with a sequence, names every event that was written with it, also an earlier one that is still a dead letter.
  *
  * Until the rows expire, they still show the event's source, type, key or group, its times, and which handlers ran. So
  * a key that contains personal data stays until then. This function cannot reach records in the stream (24 hours),
@@ -84,6 +85,7 @@ export async function forget(
   options: ForgetOptions,
 ): Promise<ForgetReport> {
   checkOptions('forget', options, OPTIONS)
+  checkSwitches(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   checkRef('forget', isGroup(ref) ? { ...ref, sequence: 0 } : ref)
   const checked = checkSystem('forget', system)
   const { by, reason, undelivered = false, dryRun, signal } = options
@@ -91,7 +93,7 @@ export async function forget(
   const search: Search = { ...options, unchecked: new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : []) }
   if (checked.outboxTable === undefined) search.unchecked.add('the outbox table: none is known (--outbox-table)')
 
-  const { events: named, isWhole } = await findNamed(checked, await readPastedRef(checked, ref, search), search)
+  const { events: named, isWhole, reused } = await findNamed(checked, await readPastedRef(checked, ref, search), search)
   for (const event of named) for (const what of outOfSight(checked, event)) search.unchecked.add(what)
   const { causes, effects } = await findRelated(checked, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
@@ -111,8 +113,7 @@ export async function forget(
     if (!signal?.aborted) erased.push(await erase(checked, event, act, undelivered))
   })
   const after = erased.map(({ event }) => event)
-  const copies =
-    erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search, 'key' in ref ? ref : undefined)
+  const copies = erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search, reused)
   const queued = await inQueues(checked, after)
   await wakeHolds(checked, {
     left: erased.flatMap(({ letters }) => letters),

@@ -56,7 +56,7 @@ export async function reportOrphans(system: CheckedSystem, { named, found }: Sco
   if (orphans.size === 0) return
   const ids = [...orphans].slice(0, NAMED).map(shellWord).join(', ') + (orphans.size > NAMED ? ', …' : '')
   search.unchecked.add(
-    `${count(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired or is in another ledger, so such an event may be an effect. Look at each with \`show --data\`, and forget it by its id`,
+    `${count(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired or is in another ledger, so such an event may be an effect. Look at each with \`show\` and --data, and forget it by its id`,
   )
 }
 

@@ -3,8 +3,8 @@ import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import { READ_AGE_MS } from '../../engine/relay-rows.ts'
 import { REFRESH_MS, readPauseEnds } from '../../ledger/dynamo-pauses.ts'
 import { messageDue, stateOf } from '../../ledger/state.ts'
-import { GRACE_MS, KEEP_RELAYED_SECONDS } from '../../table/row.ts'
-import { type FoundEvent, isOpaque } from '../find/find-event.ts'
+import { GRACE_MS, KEEP_RELAYED_SECONDS, type RowNames } from '../../table/row.ts'
+import { type FoundEvent, hasNames, isOpaque } from '../find/find-event.ts'
 import type { Search } from '../find/search.ts'
 import { eachCopy } from '../letters/each-copy.ts'
 import { readStored } from '../letters/stored-letters.ts'
@@ -80,7 +80,7 @@ export async function eraseCopies(
   found: readonly FoundEvent[],
   erased: readonly Erased[],
   search: Search,
-  key?: { readonly source: string; readonly key: string },
+  reused?: RowNames,
 ): Promise<{ readonly messages: number; readonly remains: readonly Remnant[] }> {
   const ids = new Set(found.map(({ id }) => id))
   const letters = erased.flatMap((one) => one.letters)
@@ -106,10 +106,15 @@ export async function eraseCopies(
         if (gone.includes(copy)) messages += 1
         else await remain(queueUrl, since, 'SQS did not delete its copy. Run `forget` again', id)
       }
-      const missed = copies.filter((copy) => key !== undefined && copy.kind !== 'resolved' && !own.includes(copy))
+      const missed = copies.filter((copy) => copy.kind !== 'resolved' && !own.includes(copy))
       for (const { id, item } of missed.map(({ letter }) => letter))
-        if (item.source === key?.source && item.key === key?.key)
-          await remain(item.queueUrl ?? '', item.since, 'it has the same key. Forget it by its id', id)
+        if (reused !== undefined && hasNames({ id, event: item }, reused))
+          await remain(
+            item.queueUrl ?? '',
+            item.since,
+            `it has the same ${'key' in reused ? 'key' : 'sequence'}. Forget it by its id`,
+            id,
+          )
       seen += copies.length
       search.onProgress?.(seen)
     },

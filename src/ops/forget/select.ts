@@ -1,3 +1,5 @@
+import { given } from '../../base/options.ts'
+import type { RowNames } from '../../table/row.ts'
 import { readCauses, walkEffects } from '../find/chain.ts'
 import {
   type EventRef,
@@ -22,18 +24,34 @@ export function isGroup(ref: EventRef | GroupRef): ref is GroupRef {
 }
 
 /** `isWhole`: false if the ledgers may have more events of the group. `unchecked` then says so. */
-type NamedEvents = { readonly events: readonly FoundEvent[]; readonly isWhole: boolean }
+type NamedEvents = {
+  readonly events: readonly FoundEvent[]
+  readonly isWhole: boolean
+  /** The names that earlier events may have had too. */
+  readonly reused?: RowNames
+}
 
 export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef, search: Search): Promise<NamedEvents> {
   if (isGroup(ref)) return findGroup(system, ref, search)
   const event = await findEvent(system, ref, search)
   if (event === undefined) return { events: [], isWhole: true }
-  // A key is free again when its row has expired. The earlier event may still be a dead letter.
-  const isByKey = 'key' in ref && (event.names?.group === undefined || event.names.key === ref.key)
-  const earlier = isByKey ? await findOlder(system, { source: ref.source, key: ref.key }, [event], search) : undefined
+  const reused = reusableNames(ref, event)
+  const earlier = reused && (await findOlder(system, reused, [event], search))
   const replaced = await findReplaced(system, event, search)
   const events = new Map([...replaced, ...(earlier?.events ?? []), event].map((one) => [one.id, one]))
-  return { events: [...events.values()], isWhole: true }
+  return { events: [...events.values()], isWhole: true, ...given({ reused }) }
+}
+
+/** A key, or a place in a group, is free again when its row has expired. The earlier event may still be a dead letter. */
+function reusableNames(ref: EventRef, { names }: FoundEvent): RowNames | undefined {
+  if ('id' in ref) return undefined
+  if (!('key' in ref)) return ref
+  const { source, key } = ref
+  const { group, sequence } = names ?? {}
+  // The key can also be the short form, "group sequence".
+  return group === undefined || sequence === undefined || names?.key === key
+    ? { source, key }
+    : { source, group, sequence }
 }
 
 /** Many events are held in memory, and their bodies are not needed. */
@@ -71,8 +89,8 @@ async function findOlder(
   const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
   const { found, whole } = await searchLedgers(system, fits, search)
   for (const { id } of found) events.set(id, await readKnown(system, id))
-  // A search of the queues takes seconds. If their counts are out of date, `eraseCopies` still reports a copy of the key.
-  const mayHaveCopies = names.key === undefined || (await hasDeadLetters(system))
+  // A search of the queues takes seconds. If their counts are out of date, `eraseCopies` still reports such a copy.
+  const mayHaveCopies = (names.key ?? names.sequence) === undefined || (await hasDeadLetters(system))
   for (const copy of mayHaveCopies ? await searchQueues(system, fits, search) : [])
     events.set(copy.letter.id, { ...(await readKnown(system, copy.letter.id)), copies: [copy] })
   return { events: [...events.values()], isWhole: whole }

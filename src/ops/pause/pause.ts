@@ -4,6 +4,7 @@ import type { LedgerTable } from '../../ledger/items.ts'
 import { signature } from '../row-summary.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
+import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type Unchecked } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
@@ -54,6 +55,7 @@ export type PauseReport = KnownNames & {
  */
 export async function pause(system: OutboxSystem, options: PauseOptions): Promise<PauseReport> {
   checkOptions('pause', options, PAUSE)
+  checkSwitches(options, ['dryRun'])
   const checked = checkTarget('pause', system, options)
   const { name, until, dryRun } = options
   const { at, by, reason } = signature({ ...options, at: checked.clock.now() })
@@ -90,6 +92,7 @@ export type ResumeReport = {
  */
 export async function resume(system: OutboxSystem, options: ResumeOptions): Promise<ResumeReport> {
   checkOptions('resume', options, RESUME)
+  checkSwitches(options, ['dryRun'])
   const checked = checkTarget('resume', system, options)
   const all = (await Promise.all(ledgers(checked).map((ledger) => pausesIn(checked, ledger)))).flat()
   const { ended = [], pauses = [] } = Object.groupBy(all, ({ name }) => (name === options.name ? 'ended' : 'pauses'))

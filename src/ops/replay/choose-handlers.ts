@@ -1,4 +1,4 @@
-import { type State, stateOf } from '../../ledger/state.ts'
+import { type State, stateOf, wasHandled } from '../../ledger/state.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
@@ -8,7 +8,11 @@ import type { ReplayOptions } from './replay-options.ts'
 /** What a replay does with one event. */
 export type HandlerChoice = {
   /** The handlers that get it, each with the state of its ledger row. `unknown`: the ledger cannot be read. */
-  readonly takers: readonly { readonly name: string; readonly state: State | 'unknown' }[]
+  readonly takers: readonly {
+    readonly name: string
+    readonly state: State | 'unknown'
+    readonly hasFinished?: boolean
+  }[]
   /** The handlers for which it stays discarded. */
   readonly discarded: readonly string[]
   /** Why no handler gets it. Absent if none needs it. */
@@ -17,7 +21,11 @@ export type HandlerChoice = {
 
 export type Choose = (row: PendingRow) => Promise<HandlerChoice>
 
-export const takerOf = ({ name, row }: HandlerRow): HandlerChoice['takers'][number] => ({ name, state: stateOf(row) })
+export const takerOf = ({ name, row }: HandlerRow): HandlerChoice['takers'][number] => ({
+  name,
+  state: stateOf(row),
+  hasFinished: wasHandled(row),
+})
 
 /** Chooses all handlers but those for which an event was discarded. Errors of the AWS SDK stop the replay. */
 export function chooseUndiscarded(

@@ -5,6 +5,7 @@ import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { checkSeveral, type Several, valuesOf } from '../several.ts'
 import type { ScanConsent } from '../store/scan.ts'
+import { checkSwitches } from '../switches.ts'
 import type { CheckedSystem } from '../system.ts'
 
 export type ReplayOptions = ProgressOptions &
@@ -69,6 +70,11 @@ export type ReplayOptions = ProgressOptions &
     readonly onSent?: (sent: ReplayedEvent) => void
     /** Called before the table is read, for each of the `warnings` that is known by then. To stop, abort `signal`. */
     readonly onWarning?: (warning: string) => void
+    /**
+     * Called before anything is sent, with what will be `repeated`. To stop, abort `signal`. Counting reads the selection
+     * once more. Not in a dry run, and not with `missing` or `handle`.
+     */
+    readonly onCounted?: (repeated: number) => void
   }
 
 export type ReplayedEvent = {
@@ -92,6 +98,7 @@ const OPTIONS = {
   withDiscarded: true,
   onSent: true,
   onWarning: true,
+  onCounted: true,
   by: true,
   reason: true,
   dryRun: true,
@@ -137,6 +144,7 @@ export function groupsOf({
 /** Throws `INVALID_SETTING` for wrong options, before the first request. */
 export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptions): void {
   checkOptions('replay', options, OPTIONS)
+  checkSwitches(options, ['missing', 'withEvents', 'withDiscarded', 'dryRun', 'again'])
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
   const { source, type, group, from, to, handle } = options
   checkSeveral('source', [source].flat(), (name) => checkName('source', name, 'source'))

@@ -21,7 +21,7 @@ import { checkReplay, formerNameOf, nameOf, type ReplayedEvent, type ReplayOptio
 import { callHandle, openQueue } from './replay-target.ts'
 import { commandOf } from './unfinished.ts'
 import { type Unmatched, watchMatches } from './unmatched.ts'
-import { walkTable } from './walk-table.ts'
+import { type Position, walkTable } from './walk-table.ts'
 
 export type { ReplayedEvent, ReplayOptions }
 
@@ -31,6 +31,13 @@ export type ReplaySummary = MaybeUnchecked &
     readonly round?: number
     /** Events that this call has sent. In a dry run: events that would be sent. */
     readonly replayed: number
+    /** Those of `replayed` whose types the handlers did not take when they last ran. The consumer drops them. */
+    readonly notTaken?: number
+    /**
+     * Those of `replayed` that a handler commits again: it has finished them before, or the ledger cannot tell. A handler
+     * that adds counts them twice. Absent if there are none.
+     */
+    readonly repeated?: number
     /** @deprecated Use `round`. */
     readonly life?: number | undefined
     /** @deprecated Always 0: an event that an earlier run has sent too counts in `replayed`. */
@@ -129,9 +136,19 @@ async function sendRecorded(system: CheckedSystem, options: ReplayOptions, sendi
   const record = await beginReplay(system, { name, entry, again, command: commandOf(options) }, former)
   const { round, ended } = record
   if (ended !== undefined) return { round, replayed: 0, left: 0, whole: true, ended }
-  const summary = await sendAll(system, options, { ...sending, record })
+  const start = record.position
+  if (countsFirst(options)) {
+    const dry = { ...options, dryRun: true, onSent: () => {} }
+    const { repeated = 0 } = await sendAll(system, dry, { ...sending, start })
+    if (!options.signal?.aborted) options.onCounted?.(repeated)
+  }
+  const summary = await sendAll(system, options, { ...sending, record, start })
   if (summary.whole) await endReplay(system, record)
   return { ...summary, round }
+}
+
+function countsFirst({ onCounted, missing, handle }: ReplayOptions): boolean {
+  return onCounted !== undefined && !missing && handle === undefined
 }
 
 const NEEDS_SCAN = 'A replay without `group` reads the whole table. Set `onEstimate`: it gets the price and can agree.'
@@ -146,10 +163,12 @@ async function mayRead(system: CheckedSystem, options: ReplayOptions): Promise<b
  * The price if every row is selected. Beside the scan, a row may be read again, consistently, and its ledger rows are
  * read. Then the end of its group is read. `missing` does not do that.
  */
-function estimateReplay(scan: ScanEstimate, { missing, handlers = [] }: ReplayOptions): ScanEstimate {
+function estimateReplay(scan: ScanEstimate, options: ReplayOptions): ScanEstimate {
+  const { missing, handlers = [] } = options
   const readAgain = scan.rows + 2 * scan.readUnits
   const ledgerRows = handlers.length === 0 ? 0 : scan.rows * (handlers.length + 1)
-  return { ...scan, readUnits: scan.readUnits + readAgain + ledgerRows + (missing ? 0 : scan.rows) }
+  const onePass = scan.readUnits + readAgain + ledgerRows + (missing ? 0 : scan.rows)
+  return { ...scan, readUnits: countsFirst(options) ? 2 * onePass : onePass }
 }
 
 type Sending = {
@@ -159,17 +178,18 @@ type Sending = {
   readonly unchecked: Unchecked
   /** Absent in a dry run. */
   readonly record?: ReplayRecord
+  readonly start?: Position | undefined
 }
 
 async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
-  const { consumer, choose, unchecked, record } = sending
+  const { consumer, choose, unchecked, record, start } = sending
   const { perSecond = PER_SECOND.default, missing, withEvents, onSent } = options
   const stop = new AbortController()
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
   const pace = createPace(system.clock, record && perSecond, signal)
   const send = record && (consumer ? openQueue(system, consumer.queueUrl, record, options) : callHandle(options, stop))
-  const isForgotten = consumer && !missing && !withEvents ? await readMemoryOrLeast(consumer) : undefined
-  const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0 }
+  const isForgotten = consumer && !missing ? await readMemoryOrLeast(consumer) : undefined
+  const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0, notTaken: 0, repeated: 0 }
   const leftBecause: Partial<Record<LeftReason, number>> = {}
   const otherTypes = new Set<string>()
   const discarded: Record<string, number> = {}
@@ -194,9 +214,15 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
       leave('refused')
     else {
       counts.replayed += 1
-      if (isForgotten?.(firstDelivery(row))) counts.mayRepeatEvents += 1
       const { id, type } = identityOf(row)
-      for (const { name, state } of takers) if (mayTake(name, type)) onSent?.({ id, handler: name, state })
+      const running = takers.filter(({ name }) => mayTake(name, type))
+      const isOld = isForgotten?.(firstDelivery(row)) === true
+      const repeats = ({ state, hasFinished }: HandlerChoice['takers'][number]): boolean =>
+        hasFinished || state === 'unknown' || (state === 'none' && isOld)
+      if (running.length === 0 && takers.length > 0) counts.notTaken += 1
+      if (!missing && running.some(repeats)) counts.repeated += 1
+      if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
+      for (const { name, state } of running) onSent?.({ id, handler: name, state })
     }
     return true
   }
@@ -216,9 +242,10 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     visit,
     leave,
     notice: matches.notice,
-    ...(record && { start: record.position, save: (position) => noteProgress(system, record, position) }),
+    start,
+    ...(record && { save: (position) => noteProgress(system, record, position) }),
   })
-  const { replayed, left, tooOld, mayRepeatEvents } = counts
+  const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated } = counts
   const details = given({
     leftBecause: left > 0 ? leftBecause : undefined,
     discarded: Object.keys(discarded).length > 0 ? discarded : undefined,
@@ -226,7 +253,9 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     unchecked: ifAny(unchecked),
     tooOld: missing ? tooOld : undefined,
     otherTypes: otherTypes.size > 0 ? [...otherTypes].sort() : undefined,
-    mayRepeatEvents: mayRepeatEvents > 0 ? mayRepeatEvents : undefined,
+    mayRepeatEvents: mayRepeatEvents || undefined,
+    notTaken: notTaken || undefined,
+    repeated: repeated || undefined,
   })
   return { replayed, left, ...details, whole }
 }

@@ -13,6 +13,7 @@ import { type PauseState, readPauses } from '../pause/pause.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { findStoredLosses } from '../store/dynamo-verifier-items.ts'
 import { countMessages, type DeadLetterQueue, deadLetterQueues, peek } from '../store/sqs-queues.ts'
+import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { type Owed, readProgress } from '../wiring/owed.ts'
@@ -79,6 +80,7 @@ export async function showEvent(
   options: ShowOptions = {},
 ): Promise<EventView | undefined> {
   checkOptions('showEvent', options, OPTIONS)
+  checkSwitches(options, ['data', 'scanLedgers'])
   checkRef('showEvent', ref)
   const checked = checkSystem('showEvent', system)
   const paging = {
@@ -151,7 +153,9 @@ async function findCopies(
     const counts = isUnseen || isLate ? await Promise.all(deadLetterQueues(system).map(countOrPeek)) : []
     const messages = counts.reduce((sum: number, one = Number.POSITIVE_INFINITY) => sum + one, 0)
     if (messages > SHORT_QUEUES)
-      search.unchecked.add('whether SQS has moved it to a dead-letter queue: `dead-letters --handler sqs` says')
+      search.unchecked.add(
+        'whether SQS has moved it to a dead-letter queue: `dead-letters` lists such events under the handler sqs',
+      )
     if (messages === 0 || messages > SHORT_QUEUES) return []
   }
   return searchQueues(system, (known) => known.id === id, search, handlings)

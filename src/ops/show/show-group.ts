@@ -13,6 +13,7 @@ import { type FoundRow, foundRow, readGroupItems } from '../store/dynamo-outbox-
 import { ifListed, scanLedger } from '../store/open-lists.ts'
 import { readNamed } from '../store/read-event.ts'
 import { eventIn } from '../store/row-event.ts'
+import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { type EventProgress, type FindProgress, readProgress } from '../wiring/owed.ts'
@@ -103,6 +104,7 @@ export async function showGroup(
   options: ShowGroupOptions = {},
 ): Promise<GroupView> {
   checkOptions('showGroup', options, OPTIONS)
+  checkSwitches(options, ['data', 'scanLedgers'])
   const group = checkGroup(ref)
   const checked = checkSystem('showGroup', system)
   const { after, data = false, scanLedgers, signal } = options

@@ -11,6 +11,7 @@ import { isDenied, type Unchecked } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
+import { messagesIn } from './status-facts.ts'
 import { aboutVerified } from './verified.ts'
 
 export type Verdict = {
@@ -136,7 +137,8 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
   if (leftover > 0)
     yield {
       kind: 'leftover',
-      text: `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. \`redrive --all --yes\` deletes such copies.`,
+      text: `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. A redrive deletes such copies, and sends all dead letters again. Add --yes to this dry run:`,
+      command: 'redrive --all',
     }
 }
 
@@ -156,15 +158,12 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
         command,
       }
     if (late === 0 || pauses.some((pause) => covers(pause.name, name))) continue
-    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, or the messages are gone, as after a purge or a rollback (then use \`verify --repair\`). If you have renamed or removed the handler for good, use \`discard --retrying\``
+    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, or the messages are gone, as after a purge or a rollback (then use \`verify\` with --repair). If you have renamed or removed the handler for good, give its events up: \`discard\` with --retrying`
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
   const failed = handlers.filter(({ dead }) => dead > 0)
   const stored = failed.reduce((sum, { dead }) => sum + dead, 0)
-  const queues = new Map(
-    consumers.map(({ deadLetters }) => [deadLetters.queueUrl, deadLetters.visible + deadLetters.inFlight]),
-  )
-  const copies = [...queues.values()].reduce((sum, messages) => sum + messages, 0)
+  const copies = messagesIn(consumers.map(({ deadLetters }) => deadLetters))
   const more =
     stored > 0 && copies > stored ? `, and ${count(copies - stored, 'more message')} in the dead-letter queues` : ''
   const since = stored === 0 ? undefined : Math.min(...failed.map((handler) => handler.since))

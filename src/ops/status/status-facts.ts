@@ -41,3 +41,9 @@ export type StatusFacts = Pulse &
     /** Only if the outbox has `verify: true`, and its verifier has run. */
     readonly verified?: Verified
   }
+
+/** Consumers can share a queue, so each one counts once. This also runs in the browser. */
+export function messagesIn(queues: readonly QueueDepth[]): number {
+  const distinct = new Map(queues.map(({ queueUrl, visible, inFlight }) => [queueUrl, visible + inFlight]))
+  return [...distinct.values()].reduce((sum, messages) => sum + messages, 0)
+}

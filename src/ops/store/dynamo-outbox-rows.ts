@@ -9,9 +9,10 @@ import { batchRead } from '../../aws/batch-read.ts'
 import { plainItem } from '../../aws/marshal.ts'
 import { given } from '../../base/options.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
+import type { ExpectedRow } from '../../table/guard.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../../table/heartbeat.ts'
 import { type GroupRange, groupQuery } from '../../table/queries.ts'
-import { bodyOf, identify, keyOf, numberOf } from '../../table/read-row.ts'
+import { bodyOf, identify, keyOf, numberOf, storedIdOf } from '../../table/read-row.ts'
 import { groupKey, itemKey, type RowKey, rowKey, rowNames, rowState } from '../../table/row.ts'
 import { readSent, type Sent } from '../../table/sent.ts'
 import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from '../row-summary.ts'
@@ -29,6 +30,8 @@ export type FoundRow = {
   readonly summary: RowSummary
   readonly body: string | undefined
   readonly sent?: Sent | undefined
+  /** Its attribute `id`. That of the summary may be derived. */
+  readonly storedId?: ExpectedRow['storedId']
 }
 
 type Item = Record<string, AttributeValue>
@@ -105,7 +108,12 @@ export async function readRow(system: CheckedSystem, key: RowKey): Promise<Found
 
 /** The event in an item, if it is one. */
 export function foundRow(item: Item): FoundRow[] {
-  return summaryOf(item).map((summary) => ({ summary, body: bodyOf(item['body']), sent: readSent(item) }))
+  return summaryOf(item).map((summary) => ({
+    summary,
+    body: bodyOf(item['body']),
+    sent: readSent(item),
+    storedId: storedIdOf(item),
+  }))
 }
 
 /** Reads the rows of a group without their data, in order, and only as far as the caller goes. */

@@ -8,6 +8,7 @@ import { rowKey } from '../../table/row.ts'
 import { type Act, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../../table/transitions.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
+import type { FoundRow } from './dynamo-outbox-rows.ts'
 import { historyValue, sendUpdate } from './dynamo-update.ts'
 
 /** `changed`: the row has changed since it was read, so nothing was written. */
@@ -32,9 +33,13 @@ export function discardDeadRow(system: CheckedSystem, row: RowSummary, entry: Hi
 }
 
 /** The same change, for a transaction. */
-export function discardUpdate(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Update {
+export function discardUpdate(
+  system: CheckedSystem,
+  { summary: row, storedId }: FoundRow,
+  entry: HistoryEntry,
+): Update {
   const change = toDiscard(actOn(system, row, entry))
-  return guardedUpdate(system.outboxTable ?? '', { ...row, storedId: row.id }, change)
+  return guardedUpdate(system.outboxTable ?? '', { ...row, storedId }, change)
 }
 
 export function forgetRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {

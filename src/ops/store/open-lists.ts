@@ -35,7 +35,7 @@ function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: Unchecked)
   if (!isIndexMissing(error) && !isDenied(error)) throw error
   const why = isDenied(error)
     ? 'that needs dynamodb:Query on its index `open`, and dynamodb:BatchGetItem'
-    : 'it has no index `open` yet. `dynamodb-outbox doctor` says how to add it'
+    : 'it has no index `open` yet. `doctor` says how to add it'
   unchecked.add(`retries and stored dead letters in table ${ledger.tableName}: ${why}`)
 }
 

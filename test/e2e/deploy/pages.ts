@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readBlocks, readCommands, readPages } from '../../support/pages.ts'
+import { readBlocks, readCommands, readPages, withYes } from '../../support/pages.ts'
 import { ROOT, type, typeUntil } from './shell.ts'
 
 /** Each command that was typed, after its folder. */
@@ -34,7 +34,7 @@ async function typeBlock(lines: readonly string[], folder: string, names: Names)
     if (typed.has(`${folder} ${line}`)) continue
     typed.add(`${folder} ${line}`)
     const named = Object.entries(names).reduce((text, [printed, name]) => text.replaceAll(printed, name), line)
-    await typeLine([...variables, named].join('\n'), folder)
+    for (const one of [named, ...withYes(named)]) await typeLine([...variables, one].join('\n'), folder)
   }
 }
 

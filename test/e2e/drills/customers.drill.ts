@@ -80,7 +80,7 @@ it('forget this customer', async () => {
   expect((await next('forget')).words).toMatch(
     /Add --related .* parcel\.packed pack \(dead letter\) .* order\.paid .* mail\.requested/,
   )
-  expect((await next('forget')).words).toContain('The data of 8 events would be deleted')
+  expect((await next('forget', 0, 'dry')).words).toContain('The data of 8 events would be deleted')
   expect((await next('forget')).words).toContain('Deleted the data of 8 events')
   expect(await drill.json('status', 1)).toMatchObject({
     handlers: [{ dead: 1 }],

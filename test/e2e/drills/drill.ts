@@ -6,7 +6,7 @@ import { shellWord } from '../../../src/ops/words.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { openOnCall, type Service } from '../../support/on-call.ts'
-import { readBlocks } from '../../support/pages.ts'
+import { readBlocks, withYes } from '../../support/pages.ts'
 import { comparePermissions, REQUEST } from './operator-role.ts'
 
 const COMMAND = [
@@ -70,15 +70,16 @@ export async function openDrill(services: Record<string, Service>, options?: { f
     env,
     type,
     json: async (line: string, code = 0) => JSON.parse((await type(`${line} --json`, code)).out),
-    /** Opens a section of a page. The result types its next command that begins with `name`, with the drill's `names`. */
+    /** Opens a section of a page. The result types its next command that begins with `name`, with the drill's `names`. It adds --yes to a dry run that can do harm, unless `stays` is set. */
     read: async (section: string, names: Record<string, string> = {}) => {
       const lines = (await readBlocks(`docs/${section}`))
         .flatMap((block) => (block.kind === 'commands' ? block.lines : []))
         .map((line) => line.replace(/^npx dynamodb-outbox | +#.*/g, ''))
-      return (name: string, code = 0): Promise<Typed> => {
+      return (name: string, code = 0, stays?: 'dry'): Promise<Typed> => {
         const at = lines.findIndex((line) => line.startsWith(name))
         expect(at, `${section} goes on with ${name}`).not.toBe(-1)
-        const line = lines.splice(0, at + 1).at(-1) ?? ''
+        const printed = (stays ? lines[at] : lines.splice(0, at + 1).at(-1)) ?? ''
+        const [line = printed] = stays ? [] : withYes(printed)
         return type(
           Object.entries(names).reduce((text, [printed, own]) => text.replaceAll(printed, own), line),
           code,

@@ -69,7 +69,7 @@ const SCENES: Record<string, Scene> = {
     shop.refused.delete('order/19')
     await next('redrive')
     await shop.run(MINUTE)
-    await next('discard')
+    await shop.type(`discard ${ID} --reason test --yes`)
     await shop.type('dead-letters')
   },
   'docs/operate/lost-events.md': async (shop, next) => {
@@ -89,14 +89,13 @@ const SCENES: Record<string, Scene> = {
     for (const n of [16, 17, 18]) await shop.pay(n)
     await shop.run(MINUTE)
     await next('replay .* --scan')
-    await next('replay .* --yes')
+    await shop.type('replay --source shop --handler shipping/prepare-parcel --yes')
     await shop.run(MINUTE)
     expect(shop.runs).toHaveLength(6)
   },
   'docs/operate/forget.md': async (shop, next) => {
     for (const n of [17, 18]) await shop.order(n)
     await shop.run(10 * MINUTE)
-    await next('forget shop order/17')
     await next('forget shop --group')
   },
 }

@@ -63,7 +63,9 @@ it('a price dies, and later ones have passed it', async () => {
   await next('redrive')
   await drill.run()
   expect(prices).toEqual([1, 3, 2])
-  await drill.type(/dynamodb-outbox (replay .*)/.exec(out)?.[1] ?? '')
+  const [, replay = ''] = /dynamodb-outbox (replay .*) --outbox-table/.exec(out) ?? []
+  expect((await drill.type(replay)).words).toContain('3 finished events will commit again')
+  await drill.type(`${replay} --yes`)
   await drill.run()
   expect(prices.at(-1)).toBe(3)
 })

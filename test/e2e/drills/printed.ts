@@ -9,8 +9,11 @@ export const PRINTED = /^(```sh\nnpx dynamodb-outbox (.*)\n```\n\n```text\n)([^`
 
 const UUID = '[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}'
 
-/** The drill's table has a random name. */
-const asDeployed = (out: string): string => out.replace(new RegExp(`outbox-${UUID}`, 'g'), 'shop-outbox')
+/** The drill's table has a random name. A reader needs no flags to name the only outbox. */
+const asDeployed = (out: string): string =>
+  out
+    .replace(/(?<=dynamodb-outbox .*) --outbox-table .*/g, '')
+    .replace(new RegExp(`outbox-${UUID}`, 'g'), 'shop-outbox')
 
 /** Leaves out what differs in each run: ids, times, sequences, and the widths that follow from them. */
 function steady(text: string): string {

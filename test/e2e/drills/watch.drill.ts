@@ -51,7 +51,7 @@ it('the verifier finds a purged queue, and the loss stays in `status` until it i
     await runVerifier(drill.system, { until: drill.clock.now() + MINUTE, queueUrls: [drill.queue.url] })
     expect((await drill.type('status', 1)).words).toContain(`1 unaccounted event, such as ${id} in shop`)
   }
-  await (await drill.read('operate/runbook.md#unverified'))('verify --accept', 1)
+  await (await drill.read('operate/runbook.md#unverified'))('verify --accept', 1, 'dry')
   const { dynamo, outboxTable: TableName } = drill.system
   await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk: { S: 'K#shop/lost' }, sk: { S: '-' } } }))
   expect((await drill.type(`show ${id}`)).words).toMatch(/state lost .*type order.placed sent /)

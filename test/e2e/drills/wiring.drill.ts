@@ -55,8 +55,8 @@ it('a replay stops in the middle of a group', async () => {
 
   const { words } = await drill.type('status')
   const [, command = ''] =
-    /replay that bob began .* is not finished.* dynamodb-outbox (replay .* --yes)/.exec(words) ?? []
-  await drill.type(command)
+    /replay that bob began .* is not finished.* dynamodb-outbox (replay .*?) --outbox-table/.exec(words) ?? []
+  await drill.type(`${command} --yes`)
   await drill.run(MINUTE)
   expect(drill.runs.slice(3)).toEqual(['pay 1', 'pay 2', 'pay 3'])
   expect((await drill.json('status')).notes).toEqual([])

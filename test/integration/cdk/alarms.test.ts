@@ -74,6 +74,12 @@ describe('alarms', () => {
     }
   })
 
+  it('name their outbox and their Region in each command', () => {
+    for (const { Properties } of Object.values(alarms))
+      for (const command of textOf(Properties['AlarmDescription']).split(' Next: ')[1]?.split('; ') ?? [''])
+        expect(command).toMatch(/^(dynamodb-outbox .* --system \S*Parameter\S*|aws .*) --region \S+$/)
+  })
+
   it('notify the topic of the outbox, unless a consumer has its own topic or no alarms', () => {
     const other = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { topic: new Topic(stack, 'Pager') } })

@@ -121,6 +121,18 @@ it('exits with 0 for advice, and with 1 for it if you add --strict', async () =>
   expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
 })
 
+it('prints each fix on one line, for the same system and Region', async () => {
+  await deploy(1)
+  await setQueue({ VisibilityTimeout: '20' })
+  const region = `--region ${await world.system.dynamo.config.region()}`
+  const lines = (await doctor(...region.split(' '))).out.split('\n').map((line) => line.trim())
+  expect(lines.filter((line) => /\baws |dynamodb-outbox [a-z]/.test(line))).toEqual([
+    `aws sqs set-queue-attributes --queue-url ${world.queue.url} --attributes '{"VisibilityTimeout":"1800"}' ${region}`,
+    `aws cloudwatch enable-alarm-actions --alarm-names Dead ${region}`,
+    `dynamodb-outbox doctor --fix --yes ${region}`,
+  ])
+})
+
 it('finds a function of another tool through the mappings of its queue, and says if it may not read it', async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   const timeLimit = { handler: 'own/ship', seconds: 3 }

@@ -168,7 +168,7 @@ describe('variables that are left in the shell', () => {
   })
 
   it('lose in the console too, whose commands name the same system', async () => {
-    const { system } = await openAccount()
+    const { system, region } = await openAccount()
     const flagsShown = async (flags: readonly string[]): Promise<string> => {
       const stop = new AbortController()
       const printed = Promise.withResolvers<string>()
@@ -182,8 +182,8 @@ describe('variables that are left in the shell', () => {
       await ended
       return options.trim()
     }
-    expect(await flagsShown(`${BLUE} ${WITH_BLUE}`.split(' '))).toBe(`${BLUE} ${WITH_BLUE}`)
-    expect(await flagsShown([])).toBe('')
+    expect(await flagsShown(`${BLUE} ${WITH_BLUE}`.split(' '))).toBe(`${BLUE} --region ${region} ${WITH_BLUE}`)
+    expect(await flagsShown([])).toBe(`--region ${region} --outbox-table ${system.outboxTable}`)
   })
 
   it('still name the system without that flag, and the command says so', async () => {

@@ -28,10 +28,10 @@ it('says why nothing happens, and prints next steps for the same system', async 
   expect(await type('redrive --handler pay')).toContain('Nothing matches')
   expect(await type('status')).toContain(`dead-letters ${where}`)
   expect(await type('pause c --yes')).toContain(`resume c --yes ${where}`)
-  const repair = 'replay --source shop --group g --handler c/pay --into Payments --again --yes'
+  const repair = 'replay --source shop --group g --handler c/pay --into Payments --again'
   expect(await type('redrive --all')).toMatch(new RegExp(`${repair} ${where}.*c is paused`, 's'))
   await type('resume c --yes')
-  await type(repair)
+  await type(`${repair} --yes`)
   await world.run()
   expect(await type('dead-letters')).toContain(`Next: dynamodb-outbox redrive --all --yes ${where}`)
   await type('redrive --all --yes')

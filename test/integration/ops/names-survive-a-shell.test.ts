@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
+import { commandLine, inSystem } from '../../../src/ops/command-line.ts'
 import { shellWord } from '../../../src/ops/words.ts'
 
 it('a printed name is text in a terminal, and the same name after a shell has read it', () => {
@@ -22,3 +23,19 @@ it('a printed name is text in a terminal, and the same name after a shell has re
     '',
   ])
 })
+
+it.each(['shop', '-shop', "-it's -- $(here)", '-a\n\\ -- b'])(
+  'the flags of a system are still flags beside %j',
+  (name) => {
+    const line = inSystem(commandLine('show', [name], { group: `a -- ${name}`, key: name }), ' --region r')
+    const words = execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' }).split('\0')
+    const flags = [
+      '--group',
+      `a -- ${name}`,
+      ...(name === 'shop' ? ['--key', name] : [`--key=${name}`]),
+      '--region',
+      'r',
+    ]
+    expect(words).toEqual(name === 'shop' ? ['show', name, ...flags, ''] : ['show', ...flags, '--', name, ''])
+  },
+)

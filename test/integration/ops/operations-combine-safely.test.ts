@@ -152,6 +152,41 @@ describe('the dead row of a worker', () => {
     )
   })
 
+  it.each<[string, number, (shop: WiredShop) => unknown]>([
+    [
+      'another program has written the row',
+      2,
+      ({ outboxRows }) => outboxRows.items().map(({ id: _, v: __, ...row }) => outboxRows.put(row)),
+    ],
+    [
+      'it has more handlers than a transaction takes',
+      101,
+      ({ rows }) => {
+        const dead = rows.items().find(({ status }) => status?.S === 'dead')
+        for (let n = 0; n < 99; n++) rows.put({ ...dead, sk: { S: `w/more-${n}` } })
+      },
+    ],
+    [
+      'a ledger row changes meanwhile',
+      2,
+      ({ rows, operator }) => {
+        const change = async () =>
+          rows.items().map((row) => row['status'] && rows.put({ ...row, changed: { N: '1' }, token: { S: 'other' } }))
+        operator.once(asks('TransactWriteItems'), precededBy(change))
+      },
+    ],
+  ])('never ends before its handlers, even if %s', async (_, handlers, prepare) => {
+    const shop = await openWithDeadRow('pay', 'mail')
+    prepare(shop)
+    shop.operator.always(({ action, text }) => /Update|Write/.test(action) && text.includes('K#shop/1'), unanswered)
+    await discard(shop.system, ALL).catch(() => {})
+    await discard(shop.system, ALL)
+    expect(shop.rows.items().flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])).toEqual(
+      Array(handlers).fill('discarded'),
+    )
+    expect((await listDeadLetters(shop.system)).items).toEqual([])
+  })
+
   it('keeps its handlers dead if a redrive is faster than the discard', async () => {
     const shop = await openWithDeadRow('pay')
     const { operator, system } = shop

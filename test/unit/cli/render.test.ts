@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { describeRows } from '../../../src/cli/commands/list.ts'
-import { renderEntries, renderTable } from '../../../src/cli/render.ts'
+import { renderEntries, renderTable, widthOf as tableWidth } from '../../../src/cli/render.ts'
 import { render } from '../../../src/cli/report.ts'
 
 const widthOf = (text: string) => Math.max(...text.split('\n').map(({ length }) => length))
@@ -67,4 +67,15 @@ it('lists each row in one line, or with its names below if they do not fit', () 
   expect(widthOf(long)).toBeLessThanOrEqual(80)
   expect(long).toContain('type order.placed, source shop, key k1')
   expect(long).toContain('2 rows, and there are more.')
+})
+
+it('measures more rows than a call takes arguments', () => {
+  expect(tableWidth(['n'], Array(200_000).fill(['abc']))).toBe(7)
+})
+
+it('prints each row of a long table', () => {
+  const rows = Array.from({ length: 1050 }, (_, n) => [`event-${n}`, 'shop'])
+  expect(renderTable([{ head: 'event' }, { head: 'source' }], rows, 80).match(/event-\d+/g)).toEqual(
+    rows.map(([id]) => id),
+  )
 })

@@ -1,4 +1,5 @@
 import { useRef } from 'preact/hooks'
+import { messagesIn } from '../../../ops/status/status-facts.ts'
 import { duration } from '../../../ops/words.ts'
 import type { Answers } from '../../views/api.ts'
 import { Time } from '../parts.tsx'
@@ -8,7 +9,7 @@ import { totalsOf } from '../status.ts'
 export function Figures({ status }: { readonly status: Answers['status'] }) {
   const { pending, waiting, workers, consumers, sweepers, dead } = status
   const totals = totalsOf(status)
-  const queued = consumers.reduce((sum, { queue }) => sum + queue.visible + queue.inFlight, 0)
+  const queued = messagesIn(consumers.map(({ queue }) => queue))
   return (
     <>
       <div class="figures">

@@ -1,3 +1,4 @@
+import { sentenceOf } from '../../../ops/doctor/deployment.ts'
 import { Failure, State } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
@@ -11,7 +12,7 @@ export function Findings() {
       <h2>Deployment</h2>
       <Failure text={error.value} />
       {findings?.length === 0 && <p>No problems found.</p>}
-      {findings?.map(({ severity, resource, wrong, effect, property, command }) => (
+      {findings?.map(({ severity, resource, wrong, effect, property, ...fix }) => (
         <details key={`${resource} ${wrong}`}>
           <summary>
             <State name={severity} /> {resource} {wrong}
@@ -21,7 +22,7 @@ export function Findings() {
             In CDK: <code>{property}</code>
           </p>
           <p>
-            Fix: <code>{command}</code>
+            Fix: {sentenceOf(fix)} {fix.shell !== undefined && <code>{fix.shell}</code>}
           </p>
         </details>
       ))}

@@ -1,5 +1,6 @@
 import { useSignal } from '@preact/signals'
 import { useLocation, useRoute } from 'preact-iso/router'
+import { commandLine } from '../../../ops/command-line.ts'
 import { nameInOutbox } from '../../../ops/state-names.ts'
 import { LOST_TEXT } from '../../../ops/verify/words.ts'
 import { count } from '../../../ops/words.ts'
@@ -67,7 +68,7 @@ function EventOf() {
                 Show the data
               </button>
             )}
-            {!isDev && event.row === undefined && <Command args={['show', event.id, '--scan']} />}
+            {!isDev && event.row === undefined && <Command args={commandLine('show', [event.id], { scan: true })} />}
           </section>
         </div>
       )}

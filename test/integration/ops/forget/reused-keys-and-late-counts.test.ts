@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { forget, redrive } from '../../../../src/ops/index.ts'
+import { formatSequence } from '../../../../src/event/event.ts'
+import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../../../src/relay/relay.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
@@ -44,6 +45,28 @@ describe.each([false, true])(
       await forget(shop.system, { id: second }, ANN)
       expect(await shop.listed()).toHaveLength(2)
     })
+  },
+)
+
+it.each([
+  [false, 'group'],
+  [true, 'group'],
+  [false, 'short form'],
+])(
+  '`forget` by a sequence erases an older dead letter that had it too (only a copy: %s, by %s)',
+  async (withoutLetters, form) => {
+    const shop = openWiredShop({ withoutLetters })
+    const [first] = await shop.order(['old'], 'g')
+    const { sequence = 0 } = (await listDeadLetters(shop.system)).items[0] ?? {}
+    shop.outboxRows.delete('G#shop/g', formatSequence(sequence))
+    for (const { event: _, ...row } of withoutLetters ? shop.rows.items() : []) shop.rows.put(row)
+    shop.fix()
+    const [second] = await shop.order(['new'], 'g')
+    shop.skip(HOUR)
+    const ref = form === 'group' ? { source: 'shop', group: 'g', sequence } : { source: 'shop', key: `g ${sequence}` }
+    const report = await forget(shop.system, ref, ANN)
+    expect([report.events?.map(({ id }) => id), report.remains]).toEqual([[first, second], undefined])
+    expect([shop.search('secret-old!'), shop.search('secret-new!')]).toEqual([[], []])
   },
 )
 

@@ -91,8 +91,14 @@ async function withDiscardedSecond() {
 describe('a discarded event', () => {
   it('is left out for its handler, and counted', async () => {
     const { start, run } = await withDiscardedSecond()
-    const counts = { replayed: 2, left: 1, leftBecause: { discarded: 1 }, discarded: { 'shop/view': 1 }, whole: true }
-    expect(await start({ dryRun: true })).toEqual(counts)
+    const counts = {
+      replayed: 2,
+      left: 1,
+      leftBecause: { discarded: 1 },
+      discarded: { 'shop/view': 1 },
+      whole: true,
+    }
+    expect(await start({ dryRun: true })).toEqual({ ...counts, repeated: 2 })
     expect(await start()).toMatchObject(counts)
     expect(await run()).toEqual({ view: ['1', '3'], mail: [] })
     expect(await start({ missing: true })).toMatchObject({ ...counts, replayed: 0 })

@@ -256,7 +256,7 @@ it('status notes a forgotten route, and a replay until it is finished', async ()
       whole: false,
     })
     const flag = options === MISSING ? ' --missing' : ''
-    const command = `replay --source shop --group g --handler shop/pay --per-second 1000${flag} --yes`
+    const command = `replay --source shop --group g --handler shop/pay --per-second 1000${flag}`
     expect(await readStatus(system)).toMatchObject({
       concerns: [],
       notes: [forgotten, expect.stringContaining(command)],

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { checkDeployment } from '../../../../src/ops/doctor/check-deployment.ts'
+import { checkDeployment as check } from '../../../../src/ops/doctor/check-deployment.ts'
 import type {
   ConsumerFacts,
   Deployment,
@@ -9,6 +9,16 @@ import type {
 } from '../../../../src/ops/doctor/deployment.ts'
 import { LEDGER_TABLE } from '../../../../src/table/definition.ts'
 import { streamFilters } from '../../../../src/table/stream-filters.ts'
+
+/** In every finding of these tests, a command is whole, and comes last. */
+function checkDeployment(deployment: Deployment) {
+  const findings = check(deployment)
+  for (const { command, shell } of findings) {
+    expect(/\b(aws|dynamodb-outbox) .*/.exec(command)?.[0]).toBe(shell)
+    expect(shell ?? '').not.toMatch(/[<…;]|, /)
+  }
+  return findings
+}
 
 const NOW = Date.UTC(2026, 11, 1)
 const STREAM = 'arn:aws:dynamodb:eu-west-1:1:table/orders/stream/2026-11-01T00:00:00.000'

@@ -1,0 +1,153 @@
+import { execFileSync } from 'node:child_process'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { permanentError } from '../../../src/base/errors.ts'
+import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
+import { on } from '../../../src/handler/handler.ts'
+import { pause, readStatus, replay } from '../../../src/ops/index.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { openCommanded, serveParameters } from '../../support/commanded.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+import { MINUTE, type OnCall, openOnCall } from '../../support/on-call.ts'
+import { HARMFUL } from '../../support/pages.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+/** A shell would run this name, and the command would take it for a flag. */
+const GROUP = "-a $(b) 'c' -- d"
+const COMMAND = /dynamodb-outbox ((?:[^`\n])*)/g
+
+const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
+  if (key === 'dead' && !redriven) throw permanentError('refused')
+})
+const SERVICES = { shop: { handlers: [pay] } }
+
+/** A dead letter that a later event has passed, a lost event, half a replay, and a pause. */
+async function getIntoTrouble(world: OnCall): Promise<void> {
+  for (const key of ['dead', 'fine']) await world.write({ key, group: GROUP })
+  await world.run()
+  await world.write({ key: 'lost', group: GROUP })
+  await world.relayPending()
+  world.queue.purge()
+  await world.write({ key: 'later', group: GROUP })
+  await world.run()
+  const stop = new AbortController()
+  const stopped = { signal: stop.signal, onProgress: () => stop.abort() }
+  await replay(
+    { ...world.system, clock: world.clock },
+    { source: 'shop', group: GROUP, handlers: ['shop/pay'], by: 'ann', ...stopped },
+  )
+  await pause(world.system, { name: 'shop', by: 'ann' })
+}
+
+function parametersOf(stack: string, { system: { outboxTable, consumers } }: OnCall) {
+  const queues = consumers.map(({ queueUrl }) => queueUrl)
+  return {
+    [`${stack}/Outbox`]: { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues },
+    [`${stack}/Consumer`]: { kind: 'consumer', ...consumers[0], handler: 'function' },
+  }
+}
+
+/** Two outboxes with the same names and the same trouble. */
+async function openAccount(isListed: boolean) {
+  const other = await openOnCall(engine.client, SERVICES)
+  onTestFinished(other.stop)
+  const mine = await openCommanded(engine.client, SERVICES)
+  await Promise.all([mine, other].map(getIntoTrouble))
+  await serveParameters({ ...parametersOf('Other', other), ...(isListed && parametersOf('Mine', mine)) })
+  const stateOfOther = async () => [
+    await other.scan(other.system.outboxTable),
+    await other.scan(other.ledger.tableName),
+    (await readStatus(other.system)).consumers,
+  ]
+  return { mine, stateOfOther }
+}
+
+function wordsOf(line: string): string[] {
+  return execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' })
+    .split('\0')
+    .slice(0, -1)
+}
+
+type Naming = { flags?: readonly string[]; env?: Record<string, string> }
+type Mine = Awaited<ReturnType<typeof openAccount>>['mine']
+
+it.each<[string, boolean, (mine: Mine) => Naming]>([
+  ['flags', false, ({ where }) => ({ flags: where })],
+  [
+    'variables of one command',
+    false,
+    ({ where }) => ({ env: { OUTBOX_TABLE: where[1] ?? '', DYNAMODB_OUTBOX_CONSUMERS: where[3] ?? '' } }),
+  ],
+  ['its name in a variable', true, () => ({ env: { DYNAMODB_OUTBOX_SYSTEM: 'Mine' } })],
+  ['the alarm of its consumer', true, () => ({ flags: ['--system', `${SYSTEMS_PATH}Mine/Consumer`] })],
+])('each command that is printed for an outbox named by %s leaves the other one alone', async (_, isListed, name) => {
+  const { mine, stateOfOther } = await openAccount(isListed)
+  const before = await stateOfOther()
+  const { flags = [], env } = name(mine)
+  const printed = new Set<string>()
+  const collect = ({ out, err }: { out: string; err: string }): void => {
+    expect(out + err).not.toMatch(
+      /`(status|dead-letters|show|list|verify|redrive|discard|resume|replay|forget|doctor)\s/,
+    )
+    for (const [, line = ''] of (out + err).matchAll(COMMAND)) if (!line.startsWith('doctor')) printed.add(line)
+  }
+  for (const argv of [
+    ['status'],
+    ['dead-letters'],
+    ['list', '--state', 'dead'],
+    ['show', 'shop', `--group=${GROUP}`, '--limit', '3'],
+    ['redrive'],
+    ['redrive', '--all'],
+    ['verify', '--after-seconds', '0'],
+    ['pause', 'shop', '--yes'],
+  ])
+    collect(await runCommand([...argv, ...flags], env))
+
+  const names = new Set(Array.from(printed, (line) => line.split(' ')[0]))
+  expect([...names]).toEqual(expect.arrayContaining(['dead-letters', 'show', 'replay', 'resume', 'verify']))
+  for (const line of printed) {
+    const argv = wordsOf(line)
+    if (HARMFUL.test(line)) expect(argv, line).not.toContain('--yes')
+    const ran = await runCommand(argv)
+    expect(ran.code, `${line}: ${ran.err}`).not.toBe(EXIT.refused)
+    collect(ran)
+    if (ran.out.replace(/\s+/g, ' ').includes('Add --yes')) await runCommand([...argv, '--yes'])
+  }
+  expect(await stateOfOther()).toEqual(before)
+  await mine.run(10 * MINUTE)
+  expect(await readStatus(mine.system)).toMatchObject({ pauses: [] })
+})
+
+it('says before a replay how many events commit again, and counts only those that the handler takes', async () => {
+  const runs: unknown[] = []
+  const handlers = [on('order.placed', 'pay', ({ key }) => void runs.push(key)), on('order.paid', 'ship', () => {})]
+  const shop = await openCommanded(engine.client, { shop: { handlers } })
+  for (const [key, type] of Object.entries({ 1: 'order.placed', 2: 'order.paid', 3: 'order.paid' }))
+    await shop.write({ key, type })
+  await shop.run()
+  await shop.write({ key: 'lost' })
+  await shop.relayPending()
+  shop.queue.purge()
+  const type = async (...flags: string[]) => {
+    const { out, err } = await runCommand(['replay', '--source=shop', '--handler=shop/pay', ...flags, ...shop.where])
+    return { out: out.replace(/\s+/g, ' '), err: err.replace(/\s+/g, ' ') }
+  }
+  const warning = /1 finished event will commit again\. A handler that adds.* counts twice/
+  expect((await type()).out).toContain('counts twice')
+  const { out } = await type('--scan')
+  expect(out).toMatch(warning)
+  expect(out).toContain('2 events would be replayed. Add --yes to do it. Not counted: 2 events of types')
+  expect(JSON.parse((await type('--scan', '--json')).out)).toMatchObject({ replayed: 4, notTaken: 2, repeated: 1 })
+  expect((await type('--missing', '--scan')).out).not.toContain('twice')
+  expect(await type('--yes')).toEqual({
+    err: expect.stringMatching(warning),
+    out: expect.stringContaining('2 events replayed'),
+  })
+  await shop.run()
+  expect(runs.sort()).toEqual(['1', '1', 'lost'])
+  expect((await type('--yes')).err).not.toMatch(warning)
+})

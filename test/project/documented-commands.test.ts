@@ -1,0 +1,11 @@
+import { expect, it } from 'vitest'
+import { HARMFUL, readPages } from '../support/pages.ts'
+
+it('no page prints --yes for a command that can run an event twice or drop one', async () => {
+  const commands = [...(await readPages())].flatMap(([page, text]) =>
+    Array.from(text.matchAll(/(?:dynamodb-outbox |`)([a-z-]+ [^`\n]*)/g), ([, line = '']) => ({ page, line })),
+  )
+  const harmful = commands.filter(({ line }) => HARMFUL.test(line))
+  expect(harmful.length).toBeGreaterThan(5)
+  expect(harmful.filter(({ line }) => line.includes('--yes'))).toEqual([])
+})
