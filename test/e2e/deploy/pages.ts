@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { readBlocks, readCommands, readPages, withYes } from '../../support/pages.ts'
 import { ROOT, type, typeUntil } from './shell.ts'
 
@@ -18,7 +18,7 @@ type Names = Readonly<Record<string, string>>
 export async function follow(page: string, folder: string, names: Names = {}): Promise<void> {
   await mkdir(folder, { recursive: true })
   for (const block of await readBlocks(page)) {
-    if (block.kind === 'file') await writeFile(join(folder, block.name), block.text)
+    if (block.kind === 'file') await write(join(folder, block.name), block.text)
     else
       await typeBlock(
         block.lines.filter((line) => !IN_CLONE.test(line)),
@@ -26,6 +26,17 @@ export async function follow(page: string, folder: string, names: Names = {}): P
         names,
       )
   }
+}
+
+/** Only writes the files of a page or of one of its sections. */
+export async function writeFiles(page: string, folder: string): Promise<void> {
+  for (const block of await readBlocks(page))
+    if (block.kind === 'file') await write(join(folder, block.name), block.text)
+}
+
+async function write(path: string, text: string): Promise<void> {
+  await mkdir(dirname(path), { recursive: true })
+  await writeFile(path, text)
 }
 
 async function typeBlock(lines: readonly string[], folder: string, names: Names): Promise<void> {
@@ -66,10 +77,14 @@ async function typeLine(line: string, folder: string): Promise<void> {
 /** What else CI runs. `npm run test:recipes` types the commands of CONTRIBUTING.md, and `test:install` those of its page. */
 const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/start/install.md']
 
+/** Only the part `tools` types these. */
+const OF_TOOLS = ['docs/guides/without-cdk.md#sam', 'docs/guides/without-cdk.md#terraform']
+
 /** Every command of README and docs must have been typed. `npm run test:examples` types those of the examples. */
 export async function findNoOthers(): Promise<string> {
   const commands = Array.from(typed, (command) => command.replace(/^\S+ /, ''))
-  assert.deepEqual(await commandsBeside(commands), [])
+  const ofTools = await Promise.all(OF_TOOLS.map(readCommands))
+  assert.deepEqual(await commandsBeside([...commands, ...ofTools.flat()]), [])
   return `${new Set(commands).size} commands`
 }
 

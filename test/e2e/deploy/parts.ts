@@ -22,6 +22,11 @@ export const PARTS = {
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],
   },
   deployments: { about: 'docs/guides/deploy.md and docs/guides/without-cdk.md. Only on the emulator', creates: [] },
+  tools: {
+    about:
+      'the recipes for SAM, OpenTofu and Pulumi. Only on the emulator, with --only, and with `sam` and `tofu` on the PATH',
+    creates: [],
+  },
   alarms: { about: 'an alarm of the sample reaches its topic', creates: [SAMPLE, queue(PAGER)] },
   doctor: { about: 'doctor on the sample, after `alarms`', creates: [SAMPLE, queue(PAGER)] },
   sweeper: { about: 'the sample without its stream', creates: [SAMPLE] },

@@ -24,6 +24,7 @@ import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
 import { createSteps } from './steps.ts'
 import { deployTemplate } from './template.ts'
 import { removeAll } from './things.ts'
+import { deployWithOpenTofu, deployWithSam, mockPulumi } from './tools.ts'
 import { deployTwoStacksTwice } from './two-stacks.ts'
 import { upgradeStack } from './upgrade.ts'
 
@@ -69,10 +70,11 @@ if (onAws) Object.assign(pace, AWS_PACE)
 const ALL = Object.keys(PARTS) as readonly Part[]
 const SAMPLE: readonly Part[] = ['alarms', 'doctor', 'sweeper', 'operators']
 /** They need an emulator that this run has started. The protected tables of `deployments` end only with it. */
-const LOCAL: readonly Part[] = ['deployments', 'rehearsal']
-const wanted = ALL.filter((part) => (only?.includes(part) ?? true) && (target === 'emulator' || !LOCAL.includes(part)))
+const LOCAL: readonly Part[] = ['deployments', 'tools', 'rehearsal']
+const USUAL = ALL.filter((part) => part !== 'tools')
+const wanted = ALL.filter((part) => (only ?? USUAL).includes(part) && (target === 'emulator' || !LOCAL.includes(part)))
 if (wanted.length === 0) {
-  print(`${LOCAL.join(' and ')} run only without --target.`)
+  print(`${LOCAL.join(', ')} run only without --target.`)
   process.exit(2)
 }
 const things = createdBy(wanted)
@@ -169,7 +171,12 @@ async function runSteps(): Promise<void> {
     await step(['rehearsal'], 'this test reports a refused statement, and cleans up', () => rehearse(folder, emulator))
   await step(['assumptions'], 'DynamoDB does what the code assumes', checkAssumptions)
   await step(['first-pages'], 'README and docs/start/get-started.md, word by word', () => followFirstPages(shop))
-  await step(['deployments', 'doctor', 'operators'], 'the package is installed', () => installShop(shop))
+  await step(['deployments', 'tools', 'doctor', 'operators'], 'the package is installed', () => installShop(shop))
+  await step(['tools'], 'a released template moves to SAM', () => deployWithSam(join(shop, 'sam')), [])
+  await step(['tools'], 'OpenTofu deploys its recipe', () => deployWithOpenTofu(join(shop, 'terraform')), [])
+  await step(['tools'], 'the recipe for Pulumi compiles, and runs under its mocks', () =>
+    mockPulumi(join(shop, 'pulumi')),
+  )
   await step(
     [...SAMPLE, 'stacks'],
     'cdk bootstrap, as in docs/guides/deploy.md',
@@ -206,7 +213,7 @@ async function runSteps(): Promise<void> {
     await step(withRoles, 'no role lacks a permission', () => checkPermissions(emulator.log), [])
   await step(['doctor'], 'doctor finds what only a deployment can fix', findWhatNeedsDeployment)
   await step(SAMPLE, 'cdk destroy, as in docs/guides/deploy.md', destroy)
-  const isWhole = wanted.length === ALL.length && results.every(({ status }) => status === 'passed')
+  const isWhole = USUAL.every((part) => wanted.includes(part)) && results.every(({ status }) => status === 'passed')
   if (isWhole) await step(ALL, 'no command of the documentation is left', findNoOthers)
 }
 

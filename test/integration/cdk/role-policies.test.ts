@@ -72,6 +72,7 @@ it.each<Plan>([
   { apart: 25, keys: 'own' },
   { apart: 13, near: 12, keys: 'shared' },
   { near: 25, role: 'created' },
+  { apart: 25, role: 'created' },
   { near: 25, role: 'imported', keys: 'shared' },
 ])('the role of the verifier fits the limits of IAM with %j', { timeout: 120_000 }, (plan) => {
   const { names, inline, managed, warnings } = synthesize(plan)

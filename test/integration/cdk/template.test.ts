@@ -42,9 +42,6 @@ it('`template` writes a template and the code of its functions, and replaces the
 })
 
 it('the manual describes all variables of the functions, and its routes are valid', async () => {
-  const page = await readFile('docs/guides/without-cdk.md', 'utf8')
-  const outputs = page.match(/(?<=!ImportValue shop-outbox-|\$\{cf:shop-outbox\.|outputs\[")\w+/g)
-  expect(new Set(outputs)).toEqual(new Set(OUTPUTS.slice(0, 2)))
   const rules = await readFile('docs/reference/deployment.md', 'utf8')
   for (const variable of Object.values(VARIABLES)) expect(rules).toContain(`\`${variable}\``)
   const OUTBOX_ROUTES = JSON.stringify((await readJson('docs/guides/without-cdk.md'))[0])

@@ -70,6 +70,8 @@ function compilerConfig(): object {
       paths: Object.fromEntries(Object.entries(ENTRIES).map(([name, file]) => [name, [file]])),
     },
     include: ['**/*.md/**/*'],
+    // They need the types of Pulumi and SST. The part `tools` of the deployment test installs Pulumi.
+    exclude: ['docs/guides/without-cdk.md/index.ts', 'docs/guides/without-cdk.md/sst.config.ts'],
   }
 }
 

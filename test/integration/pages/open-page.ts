@@ -1,5 +1,5 @@
-import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
 import { afterAll, beforeAll, describe, inject, onTestFinished, vi } from 'vitest'
@@ -16,6 +16,7 @@ export async function writePage(page: string): Promise<string> {
     const code = block.text
       .replace(/'(dynamodb-outbox[\w/-]*)'/g, (_, name) => `'${ENTRIES[name]}'`)
       .replace(/(?<=from |import\()'(\.\/[\w-]+)(?:\.js)?'/g, "'$1.ts'")
+    await mkdir(dirname(join(folder, block.name)), { recursive: true })
     await writeFile(join(folder, block.name), code)
   }
   return folder

@@ -1,11 +1,50 @@
-import { expect, it, vi } from 'vitest'
+import { execFileSync } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
+import { transformSync } from 'esbuild'
+import { beforeAll, expect, it, vi } from 'vitest'
+import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
+import { ensureBundles } from '../../support/cdk.ts'
+import { readBlocks } from '../../support/pages.ts'
 import { openPage } from './open-page.ts'
 
+const PAGE = 'docs/guides/without-cdk.md'
+
 it('an order that is placed is shipped', async () => {
-  const { aws, open } = await openPage('docs/guides/without-cdk.md')
-  const log = vi.spyOn(console, 'log').mockReturnValue()
-  await aws.deliverTo((await open('ship-order.ts')).handler)
-  await (await open('place-order.ts')).handler({ orderId: 'o-1' })
+  const { aws, open, read } = await openPage(PAGE, { shipments: ['id'] })
+  vi.stubEnv('SHIPMENTS_TABLE', 'shipments')
+  await aws.deliverTo((await open('src/ship-order.ts')).handler)
+  await (await open('src/place-order.ts')).handler({ orderId: 'o-1' })
   await aws.idle()
-  expect(log.mock.calls).toEqual([['Ship', { orderId: 'o-1' }]])
+  expect(await read('shipments')).toEqual([{ id: 'o-1' }])
+})
+
+let outputs: readonly string[]
+beforeAll(async () => {
+  ensureBundles()
+  const read = () => readFile('dist/functions/template.json', 'utf8')
+  const built = await read().catch(() => {
+    execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
+    return read()
+  })
+  outputs = Object.keys(withoutFunction(JSON.parse(built)).Outputs).map((key) => key.replace('Consumer', 'Shipping'))
+}, 120_000)
+
+it.each([
+  ['template.yaml', 'FunctionResponseTypes: [ReportBatchItemFailures]'],
+  ['serverless.yml', 'functionResponseType: ReportBatchItemFailures'],
+  ['outbox.tf', 'function_response_types = ["ReportBatchItemFailures"]'],
+  ['index.ts', "functionResponseTypes: ['ReportBatchItemFailures']"],
+  ['sst.config.ts', 'batch: { partialResponses: true }'],
+])('the recipe %s uses the outputs of the template, and sets what the guarantees need', async (file, setting) => {
+  const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
+    one.kind === 'file' && one.name === file ? one.text : [],
+  )
+  const used = new Set(text.match(/(?<=shop-outbox[-.]|outbox\["|output\(')\w+/g))
+  expect(used).toEqual(
+    new Set(['OutboxTable', 'WriterPolicy', 'ShippingSettings', 'ShippingPolicy', 'ShippingQueueArn']),
+  )
+  expect(outputs).toEqual(expect.arrayContaining([...used]))
+  expect(text).toMatch(/OUTBOX_CONSUMER\b.*ShippingSettings.*\n +OUTBOX_BATCH_ITEM_FAILURES\W+true\W/)
+  expect(text).toContain(setting)
+  if (file.endsWith('.ts')) expect(transformSync(text, { loader: 'ts' }).warnings).toEqual([])
 })
