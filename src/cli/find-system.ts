@@ -27,7 +27,7 @@ export type SystemOptions = {
 }
 
 /** Every flag that says which system is meant. */
-function systemFlagsOf(options: SystemOptions): string {
+export function systemFlagsOf(options: SystemOptions): string {
   const { system, region, outboxTable, consumer, relay, sweeper } = options
   return asFlags({
     system,
