@@ -36,7 +36,7 @@ export function doctorCommand(io: Io): Command {
       const advice = upgradeAdvice(deployment.outboxTable)
       tell(io, advice)
       const findings = checkDeployment(deployment)
-      const shown = findings.map((finding) => inRegion(finding, options.region))
+      const shown = findings.map((finding) => inRegion(finding, options.region, options.profile))
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])

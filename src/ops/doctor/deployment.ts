@@ -153,10 +153,10 @@ export function inShell(shell: string, before?: string): Pick<Finding, 'command'
   return { command: before === undefined ? shell : `${before}: ${shell}`, shell }
 }
 
-/** Tables and functions of another Region can have the same names. */
-export function inRegion(finding: Finding, region: string | undefined): Finding {
+/** Tables and functions of another Region or account can have the same names. */
+export function inRegion(finding: Finding, region: string | undefined, profile?: string): Finding {
   const { command, shell } = finding
-  const flag = asFlags({ region })
+  const flag = asFlags({ region, profile })
   return shell === undefined ? finding : { ...finding, command: command + flag, shell: shell + flag }
 }
 
