@@ -1,0 +1,49 @@
+import { expect, it } from 'vitest'
+import { checkSystem } from '../../../src/ops/system.ts'
+import { readWholeState, writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
+import { bothWaysSince, load, type Release } from '../../support/released.ts'
+import { through } from '../../support/through.ts'
+import { createWorld, MINUTE, order } from './world.ts'
+
+/** Three events of one group are lost. */
+async function open() {
+  const world = await createWorld('4fcef0a')
+  const old = await world.deploy('4fcef0a')
+  await old.write(order('first'))
+  await old.deliver()
+  await old.write(...['a', 'b', 'c'].map((name) => order(name, { group: 'g' })))
+  await old.sweep()
+  world.sqs.queue.purge()
+  world.clock.skip(7 * 60 * MINUTE)
+  // Each row takes a minute.
+  const dynamo = through(world.system.dynamo, ({ name }, send) => {
+    if (name === 'Scan') world.clock.skip(MINUTE + 1)
+    return send(name === 'Scan' ? { Limit: 1 } : {})
+  })
+  const invoke = async (version: Release | 'main', ms = 60 * MINUTE) => {
+    const { runVerifier } = await load(version, 'src/ops/verify/verifier.ts')
+    return runVerifier({ ...world.system, dynamo }, { until: world.clock.now() + ms, queueUrls: [] })
+  }
+  return { ...world, invoke }
+}
+
+it.for(bothWaysSince('4fcef0a'))('the verifiers of %s and %s take turns in one pass', async (versions) => {
+  const { invoke } = await open()
+  let [report, turns] = [await invoke(versions[0], MINUTE), 1]
+  while (report.seen !== undefined) report = await invoke(versions[turns++ % 2] ?? 'main', MINUTE)
+  expect([report, turns > 3]).toMatchObject([{ unaccounted: 3, unchecked: [] }, true])
+})
+
+it('the verifier of 4fcef0a counts the losses in further pages, also after its own pass', async () => {
+  const { invoke, system, clock } = await open()
+  await invoke('main')
+  const checked = checkSystem('test', system)
+  const stored = (await readWholeState(checked)) ?? expect.fail()
+  const [loss = expect.fail()] = stored.state.losses.listed
+  const expired = Array.from({ length: 1040 }, (_, n) => ({ ...loss, id: `event-${n}`, expires: 0 }))
+  const losses = { listed: [...stored.state.losses.listed, ...expired], counted: [] }
+  await writeVerifierState(checked, stored, { ...stored.state, losses })
+  expect(await invoke('4fcef0a')).toMatchObject({ unaccounted: 1043 })
+  clock.skip(24 * 60 * MINUTE)
+  for (const version of ['4fcef0a', 'main'] as const) expect(await invoke(version)).toMatchObject({ unaccounted: 1043 })
+})
