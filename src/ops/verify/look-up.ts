@@ -160,7 +160,7 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
       const { name, row, event: { sequence } = {} } = entry
       if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
       // The index does not say whether a claimed row is that of a suspect which waits for its turn.
-      const mayWait = isClaimed(row) && (row?.due ?? 0) > timesNow().now - timesNow().afterMs
+      const mayWait = isClaimed(row) && !judgeOpen([{ name, row }], recipient, timesNow()).blocks
       const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
       const traces = [{ name, row: whole }]
       if (judgeOpen(traces, recipient, timesNow()).blocks)

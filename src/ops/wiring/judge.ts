@@ -145,8 +145,9 @@ export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince 
       return Math.max(headSince, row.changed, sentAgainAt)
     default: {
       // The lease of a suspect can end long before its turn.
-      const isPlanned = turnOf(row) !== undefined || isBetweenPages(row)
-      return Math.max(isPlanned ? row.due + POLLING_MS : (nextTry(row) ?? 0), headSince, sentAgainAt)
+      const turn = turnOf(row)
+      const due = Math.max(nextTry(row) ?? 0, turn?.at ?? 0)
+      return Math.max(turn || isBetweenPages(row) ? due + POLLING_MS : due, headSince, sentAgainAt)
     }
   }
 }
