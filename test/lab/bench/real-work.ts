@@ -18,7 +18,7 @@ async function openRig(timeoutMs: number) {
   const NOTES = join(folder, 'notes')
   writeFileSync(NOTES, '')
   const aws = await startLocalAws({ tables: { recipients: ['n:N'] }, onFunctionError: () => {} })
-  const queue = await aws.createQueue('mail.fifo', { deadLetter: true })
+  const queue = await aws.createQueue('mail.fifo', { deadLetter: true, visibilityTimeoutSeconds: 60 })
   const module = new URL('./real-work-consumer.ts', import.meta.url)
   const code = processFunction({
     module,
@@ -28,7 +28,7 @@ async function openRig(timeoutMs: number) {
   return {
     aws,
     code,
-    start: () => aws.startConsumer({ queue, consumer: code, mapping: { timeoutMs, concurrency: 4 } }),
+    start: () => aws.startConsumer({ queue, consumer: code, mapping: { timeoutMs, maxConcurrency: 4 } }),
     notes: () => readFileSync(NOTES, 'utf8').split('\n').slice(0, -1),
     isEmpty: () => Object.values(aws.queue(queue.url).depth()).every((messages) => messages === 0),
     send: (type: string, id: string, data: number) => {
@@ -51,6 +51,7 @@ async function measureCalls(say: Say): Promise<readonly Figure[]> {
   rig.start()
   await waitFor(rig.isEmpty, { timeoutMs: 180_000 })
   const starts = rig.notes().map(Number)
+  say(`${starts.length} calls, at most ${peakOf(starts, 1000)} in a second`)
   return [
     {
       key: 'realLimitWrongCalls',
