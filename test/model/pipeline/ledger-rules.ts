@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import { FOREVER, type LedgerRow, NEVER } from '../../../src/ledger/ledger-row.ts'
 import { isDead, isGivenUp } from '../../../src/ledger/state.ts'
@@ -103,6 +104,9 @@ function faultOfEnd(before: LedgerRow | undefined, after: LedgerRow): string | u
   }
   if (from !== 'running' && from !== 'alone') return 'written after its end'
   if (after.status === 'done') return more === 0 ? undefined : 'done, and attempts changed'
+  // The owner may note that its function's time has run out, and nothing else.
+  if (from === 'alone' && isDeepStrictEqual({ ...before, outOfTime: after.token, changed: after.changed }, after))
+    return undefined
   if (after.status !== 'failed') return 'changed in mid-run'
   if (after.due !== NEVER && after.attempts >= MAX_ATTEMPTS) return 'to run again after its last attempt'
   return more === 0 || more === 1 ? undefined : 'attempts miscounted'
