@@ -1,8 +1,9 @@
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
-import { isDone, nextTry, redrivenAt, stateOf } from '../ledger/state.ts'
+import { isDone, redrivenAt } from '../ledger/state.ts'
 import type { Chain, ChainEvent } from '../ops/find/chain.ts'
 import type { DeadItem, Names } from '../ops/letters/dead-item.ts'
+import { headwayText, nameOfRow, nextRunOf, plannedWait } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
 import type { EventView } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
@@ -92,11 +93,7 @@ function rowFields({
 function blockerText(blocker: Blocker): string {
   const { id, handler, reason } = blocker
   const state = blocker.redriven ? nameInHandler('redriven') : nameInCounts(handler, blocker.state)
-  return `${shellWord(id)} (${namesText(blocker)}), ${state} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
-}
-
-function handlerState(row: HandlerState): string {
-  return nameInHandler(stateOf(row))
+  return `${shellWord(id)} (${namesText(blocker)}), ${headwayText(state, blocker)} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
 }
 
 function missingFields(handler: HandlerProgress): readonly Field[] {
@@ -107,15 +104,17 @@ function missingFields(handler: HandlerProgress): readonly Field[] {
 }
 
 function handlerFields(row: HandlerState): readonly Field[] {
-  const { name, attempts, runs, changed, since, failure, history, errors = [] } = row
-  const state = handlerState(row)
-  const next = time(nextTry(row) ?? changed)
+  const { name, attempts, runs, changed, since, failure, history, errors = [], turn, pages, cursor } = row
+  const state = nameOfRow(row)
+  const next = time(nextRunOf(row) ?? changed)
   const isRetried = state === 'retrying' || state === 'waiting'
   return [
     ['handler', name],
     ['  status', `${state} since ${time(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
     ['  runs', `${runs}, and ${attempts} of them used up an attempt`],
-    ['  next try', isRetried ? next : undefined],
+    ['  pages', pages === undefined ? undefined : `${pages.toLocaleString('en')} written`],
+    ['  cursor', cursor, 'exact'],
+    turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', time(turn.at)],
     ['  lease ends', state === 'running' ? next : undefined],
     ['  moved to', state === 'moved' ? row.movedTo : undefined],
     ['  reason', failure],
@@ -168,7 +167,7 @@ function describeChain({ events, page, more, earlier }: Chain, own: string): Blo
     const states = handlers.map(
       (row): Field => [
         `${indent}  ${row.name}`,
-        isDone(row) || row.failure === undefined ? handlerState(row) : `${handlerState(row)}: ${row.failure}`,
+        headwayText(nameOfRow(row), row) + (isDone(row) || row.failure === undefined ? '' : `: ${row.failure}`),
       ],
     )
     const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''
@@ -176,7 +175,8 @@ function describeChain({ events, page, more, earlier }: Chain, own: string): Blo
   }
   const troubled = events.filter(
     ({ state, handlers }) =>
-      state === 'dead' || handlers.some(({ status }) => status === 'failed' || status === 'dead'),
+      state === 'dead' ||
+      handlers.some((row) => (row.status === 'failed' || row.status === 'dead') && !plannedWait(row)),
   )
   return [
     `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,

@@ -10,10 +10,11 @@ import type { EventNames, LedgerKey, LedgerRow } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
 import { changeRow, storeLetter } from './letter-parts.ts'
 import { placeOf } from './open-index.ts'
-import { isActive, isClaimed, isClosed, isDead, isDone, isGivenUp, stateOf } from './state.ts'
+import { cursorOf, isActive, isClaimed, isClosed, isDead, isDone, isGivenUp, stateOf } from './state.ts'
 import {
   finishLetter,
   toClosed,
+  toCursorMoved,
   toDiscarded,
   toForgotten,
   toRedriven,
@@ -126,6 +127,27 @@ export async function moveHandling(
     const closing = toClosed(found, { as: 'moved', now: ledger.clock.now(), set: given({ movedTo }) })
     return [...closing, ...(await renaming(found))]
   })
+}
+
+/**
+ * Copies the cursor of a row to the handler `movedTo`, unless that one has ended the event, or is as far. Call it before
+ * the message is sent, or that would start at the first page. False if the row has ended, or the event is forgotten.
+ */
+export async function moveCursor(handling: Handling, movedTo: string): Promise<boolean> {
+  const { ledger, id } = handling
+  let isForgotten = false
+  const last = await changeHandling(handling, async (found) => {
+    const { row } = found
+    if (row === undefined || isDone(row) || cursorOf(row) === undefined) return []
+    const { handlings, forgotten } = await readEvent(ledger, id)
+    const to = handlings.find(({ name }) => name === movedTo) ?? noHandling(ledger, { id, name: movedTo })
+    const pages = cursorOf(to.row) === undefined ? 0 : (to.row?.paged?.count ?? 0)
+    const hasEnded = isDone(to.row) && stateOf(to.row) !== 'moved'
+    isForgotten = forgotten
+    if (forgotten || hasEnded || pages >= (row.paged?.count ?? 0)) return []
+    return [changeRow(found, { changed: row.changed }), ...toCursorMoved(found, to, found.letter())]
+  })
+  return last !== undefined && !isDone(last.row) && !isForgotten
 }
 
 /** Deletes the letter of a row that is done. A consumer leaves it if it crashes, or if it is of an older version. */

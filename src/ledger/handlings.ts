@@ -13,6 +13,8 @@ import { redrivenAt } from './state.ts'
  */
 export type HandlerState = LedgerRow & {
   readonly history: readonly HistoryEntry[]
+  /** How many pages the handler has written. Only in results, which have the `cursor` only with the event's data. */
+  readonly pages?: number
   /** @deprecated Use `round`. */
   readonly life?: number
 }

@@ -5,7 +5,7 @@ import { formatSequence } from '../event/event.ts'
 import { OPEN_INDEX } from '../table/definition.ts'
 import { queryPages, readRows } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, parsePartKey } from './items.ts'
-import { isExpired, type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
+import { FOREVER, isExpired, type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
 import { groupAt, groupHash, letterPlace, OPEN_SHARDS, type OpenList, shardName, shardOf } from './open-index.ts'
 import { isDone, type OpenState, openState, redrivenAt } from './state.ts'
 
@@ -70,6 +70,12 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
     }
   }
 }
+
+/** The `after` that skips the other entries of this handler in this shard. */
+export const behindHandler = ({ cursor, name }: OpenEntry): string => `${cursor[0]} ${name} ${END}`
+
+/** The index has neither turns nor pages, but a row with a cursor does not expire. */
+export const mayHaveTurnOrPages = ({ row }: OpenEntry): boolean => row?.waits === true || row?.expires === FOREVER
 
 type GroupRange = {
   readonly list: OpenList

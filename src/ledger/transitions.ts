@@ -3,9 +3,9 @@ import { sha256 } from '../event/event.ts'
 import { hashedId } from '../event/life.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
 import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './decide-claim.ts'
-import { type ItemChange, seconds } from './dynamo-transactions.ts'
+import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts'
 import type { HandlerState, Handling } from './handlings.ts'
-import { type Item, partKey, rowKey } from './items.ts'
+import { type Item, partKey, rowKey, tombstoneKey } from './items.ts'
 import {
   type Change,
   type FailedAttempt,
@@ -356,7 +356,6 @@ export function toUnsent(unmarked: Handling, markedAt: number): readonly ItemCha
 export function toRenamed(from: Handling, to: Handling, letter: Letter, act: HistoryEntry): readonly ItemChange[] {
   const { row, id, name } = to
   const now = from.ledger.clock.now()
-  const [, ...order] = (from.openKey ?? placeOf({ ...from, ...letter })).split(' ', 4)
   const set = {
     ...removed('closed', 'movedTo'),
     ...{ status: 'dead', token: nextToken(row, now), round: row?.round ?? -1, changed: now, due: now + 1 },
@@ -366,7 +365,36 @@ export function toRenamed(from: Handling, to: Handling, letter: Letter, act: His
     ...given({ event: from.event, keep: from.row?.keep }),
     since: now,
   }
-  return storeLetter({ id, name, row }, letter, { place: [name, ...order].join(' '), set, now })
+  return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
+}
+
+/**
+ * Gives the cursor of `from` to the handler's new name, before its message is sent. A row that is `none` or `moved` there
+ * becomes `dead`, with the letter. So the cursor does not expire, and a listing shows it if the message never follows.
+ */
+export function toCursorMoved(from: Handling, to: Handling, letter: Letter | undefined): readonly ItemChange[] {
+  const { row, id, name } = to
+  const now = from.ledger.clock.now()
+  const { cursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
+  const runs = row?.runs ?? 0
+  // The new token stops a run that has begun at an earlier page.
+  const token = nextToken(row, now)
+  const place = { cursor, paged: { ...paged, runs, inRound: 0, receives: 0 }, token, ...given({ finished }) }
+  const unforgotten = { key: tombstoneKey(id), set: { expires: seconds(now) }, expect: { forgotten: undefined } }
+  if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
+  const set = {
+    ...removed('closed', 'movedTo', 'waits'),
+    // In a round before the `life` of its message, the row would belong to an earlier event, and lose the cursor.
+    ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
+    ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...given({ event: from.event }) },
+  }
+  if (letter === undefined) return [changeRow(to, { ...set, expires: seconds(now) + keep }), unforgotten]
+  return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
+}
+
+function placeUnder(name: string, from: Handling, letter: Letter): string {
+  const [, ...order] = (from.openKey ?? placeOf({ ...from, ...letter })).split(' ', 4)
+  return [name, ...order].join(' ')
 }
 
 /** What `forget` does to a row. It notes when the row's message comes next: see `messageDue` in `state.ts`. */

@@ -65,6 +65,7 @@ export {
   type ResumeReport,
   resume,
 } from './pause/pause.ts'
+export type { Headway } from './planned-waits.ts'
 export type { ProgressOptions } from './progress.ts'
 export { type ReplayedEvent, type ReplaySummary, replay } from './replay/replay.ts'
 export type { HistoryEntry, OperatorAction, RowSummary } from './row-summary.ts'
@@ -73,6 +74,7 @@ export { type ListOptions, listRows, type RowList } from './show/list-rows.ts'
 export { type EventView, type ShowOptions, showEvent } from './show/show-event.ts'
 export { type GroupEvent, type GroupView, type ShowGroupOptions, showGroup } from './show/show-group.ts'
 export type { HandlerStatus } from './status/failures.ts'
+export type { PlannedWaits } from './status/planned.ts'
 export { type OutboxStatus, type Pulse, type RowCount, readStatus } from './status/status.ts'
 export type { Verified } from './status/verified.ts'
 export type { ScanConsent, ScanEstimate } from './store/scan.ts'

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
+import { headwayText } from '../../ops/planned-waits.ts'
 import { listRetries, type RetryList } from '../../ops/show/list-retries.ts'
 import { LISTED_STATES, listRows, type RowList } from '../../ops/show/list-rows.ts'
 import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
@@ -91,7 +92,7 @@ export function listCommand(io: Io): Command {
   )
     .requiredOption(
       '--state <state>',
-      `${STATES}; can be repeated. retrying includes events that are waiting after retryLater. waiting is the older name of scheduled`,
+      `${STATES}; can be repeated. retrying includes events that are waiting after retryLater, for a rate limit or between pages. waiting is the older name of scheduled`,
       collect,
     )
     .option('--limit <rows>', 'show at most this many of each state', '100')
@@ -176,7 +177,7 @@ function describeRetries(list: RetryList): Block {
     .toSorted((a, b) => a.since - b.since)
     .map((retry) => ({
       cells: [shellWord(retry.id), time(retry.since), String(retry.attempts)],
-      text: `${retry.handler}, ${nameInListing(retry)}${retry.state === 'running' ? '' : `, next try ${time(retry.nextAt)}`}: ${retry.reason}`,
+      text: `${retry.handler}, ${headwayText(nameInListing(retry), retry)}${retry.state === 'running' || retry.turn ? '' : `, next try ${time(retry.nextAt)}`}: ${retry.reason}`,
       exact: namesText(retry),
     }))
   const counts = [...Map.groupBy(items, nameInListing)]

@@ -89,7 +89,8 @@ async function countOpen(
   const tally = createTally()
   const unchecked: Unchecked = new Set()
   try {
-    const { handlers } = await readFailures(checkSystem('pause', system), unchecked)
+    const { handlers, planned = [] } = await readFailures(checkSystem('pause', system), unchecked)
+    for (const waits of planned.filter((one) => covers(name, one.name))) tally.add(waits.name, 'waiting', waits.count)
     for (const handler of handlers.filter((one) => covers(name, one.name)))
       for (const state of ['retrying', 'waiting', 'dead', 'parked'] as const)
         tally.add(handler.name, state, handler[state])

@@ -176,9 +176,9 @@ function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string
 }
 
 function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Block {
-  const lines = outcomes.map(({ id, handler, reason, outcome, note }) => ({
+  const lines = outcomes.map(({ id, handler, reason, outcome, note, pages }) => ({
     cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
-    text: note ?? reason,
+    text: note ?? (pages === undefined ? reason : `goes on with page ${pages + 1}, after: ${reason}`),
   }))
   return entries(['event', 'handler', 'outcome'], lines)
 }

@@ -177,6 +177,8 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
   return [
     !asked.yes && repeated && repeatWarning(repeated),
     `${parts.join('; ')}.${asked.yes ? '' : ' Add --yes to do it.'}`,
+    summary.resumed &&
+      `${count(summary.resumed, 'event has', 'events have')} unfinished pages. The handler goes on from its cursor, and does not write the earlier pages again.`,
     notTaken > 0 &&
       `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
     ...Object.entries(discarded).map(([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`),

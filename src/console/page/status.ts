@@ -14,12 +14,13 @@ export function totalsOf({
   handlers,
   dead,
   consumers,
+  planned = [],
 }: Status): Record<'retrying' | 'waiting' | 'dead' | 'parked', number> {
   const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
   const copies = messagesIn(consumers.map(({ deadLetters }) => deadLetters))
   return {
     retrying: sum(handlers.map(({ retrying }) => retrying)),
-    waiting: sum(handlers.map(({ waiting }) => waiting)),
+    waiting: sum([...handlers.map(({ waiting }) => waiting), ...planned.map(({ count }) => count)]),
     dead: dead.count + (sum(handlers.map((handler) => handler.dead)) || copies),
     parked: sum(handlers.map(({ parked }) => parked)),
   }

@@ -44,15 +44,20 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
 
 function Handling({ id, handler }: { readonly id: string; readonly handler: HandlerStory }) {
   const { isDev } = useAbout()
-  const { name, state, stateName, text, nextAt, steps } = handler
+  const { name, state, stateName, text, nextAt, turn, cursor, steps } = handler
   return (
     <div class="handling">
       <div class="line">
         <span>
           {name} <State name={stateName} text={text} /> <Time at={nextAt} />
         </span>
-        {isDev && nextAt !== undefined && <Act run={() => act('retry', { id })}>Try now</Act>}
+        {isDev && nextAt !== undefined && !turn && <Act run={() => act('retry', { id })}>Try now</Act>}
       </div>
+      {cursor !== undefined && (
+        <p>
+          Its next page begins at <code>{cursor}</code>
+        </p>
+      )}
       <Steps steps={steps} />
       {state === 'dead' && <Resolve select={{ ids: [id], handler: name }} />}
     </div>

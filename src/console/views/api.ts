@@ -1,5 +1,6 @@
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import type { NewEvent } from '../../event/event.ts'
+import type { Rate } from '../../ledger/ledger-row.ts'
 import type { DeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
@@ -87,6 +88,10 @@ export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
 
 export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 'text'> & {
   readonly nextAt?: number
+  /** The rate limit that it waits for. */
+  readonly turn?: Rate
+  /** Where its next page begins. Only with the event's data. */
+  readonly cursor?: string
   /** The oldest first. */
   readonly steps: readonly Step[]
 }

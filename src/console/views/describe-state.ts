@@ -2,9 +2,10 @@ import { pathToFileURL } from 'node:url'
 import { given } from '../../base/options.ts'
 import type { Thrown } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/local-report.ts'
+import type { HandlerState } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { stateOf } from '../../ledger/state.ts'
-import { type NameInHandler, nameInHandler } from '../../ops/state-names.ts'
+import { headwayOf, nameOfRow, plannedWait, rateText } from '../../ops/planned-waits.ts'
+import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
 
 /** What happened to an event in a handler, and what follows. The terminal and the page use the same words. */
@@ -45,11 +46,18 @@ export function statesOf(stateName: NameInHandler): States {
   return { state: STATES[stateName], stateName }
 }
 
-export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
+export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, ending?: Ending): HandlerResult {
   const { name, token, attempts, failure, errors } = row
-  const state = nameInHandler(stateOf(row))
+  const state = nameOfRow(row)
+  const { turn, pages = row.pages } = headwayOf(row)
+  const written = pages === undefined ? '' : `, ${count(pages, 'page')} written`
   const thrown = errors?.findLast(({ attempt }) => attempt === attempts)
-  const result = (detail: string, as = state): HandlerResult => ({ name, token, ...statesOf(as), text: as + detail })
+  const result = (detail: string, as = state): HandlerResult => ({
+    name,
+    token,
+    ...statesOf(as),
+    text: as + detail + written,
+  })
   const why = given({ failure, thrown })
   switch (state) {
     case 'handled':
@@ -65,6 +73,8 @@ export function describeState(row: LedgerRow, ending?: Ending): HandlerResult {
     case 'parked':
       return result(' behind a dead letter of its group')
     case 'waiting':
+      if (turn !== undefined) return result(` for its turn under the rate limit ${turn.name} (${rateText(turn)})`)
+      if (plannedWait(row) === 'page') return result(' for its next page')
       return { ...result(', no attempt used up'), ...given({ failure: failure?.replace(/^waits because of /, '') }) }
     case 'retrying':
       return { ...result(', the last attempt failed'), ...why }

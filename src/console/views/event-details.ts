@@ -1,11 +1,11 @@
 import { given } from '../../base/options.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
-import { nextTry } from '../../ledger/state.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
 import type { EventRef } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
 import { namesOf } from '../../ops/letters/dead-item.ts'
+import { nextRunOf } from '../../ops/planned-waits.ts'
 import type { HistoryEntry } from '../../ops/row-summary.ts'
 import { type EventView, showEvent } from '../../ops/show/show-event.ts'
 import { nameInOutbox } from '../../ops/state-names.ts'
@@ -42,7 +42,9 @@ export async function readEventDetails(
     ...namesOf(event ?? row),
     ...given({ state: row?.state, created: row?.created }),
   }
-  const timeline = (chain?.events ?? [alone]).map((one) => storyOf(one, one.id === id ? ownSteps(view) : [], dev))
+  const timeline = (chain?.events ?? [alone]).map((one) =>
+    one.id === id ? storyOf({ ...one, handlers }, ownSteps(view), dev) : storyOf(one, [], dev),
+  )
   return {
     ...view,
     runs: dev?.runs(id) ?? [],
@@ -144,13 +146,13 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
     (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
-  const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextTry(row) : undefined
+  const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
   return {
     name,
     state,
     stateName,
     text,
-    ...given({ nextAt }),
+    ...given({ nextAt, turn: row.turn, cursor: row.cursor }),
     steps: inOrder([...attempts, ...row.history.map(actStep)]),
   }
 }

@@ -1,5 +1,4 @@
-import type { Concern } from '../../ops/notice.ts'
-import { noticeText } from '../../ops/notice.ts'
+import { type Concern, noticeText } from '../../ops/notice.ts'
 import { asResult, readNotedStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { deliveries } from '../../ops/verify/words.ts'
@@ -33,6 +32,7 @@ export async function readHealth(
     Map.groupBy(dev.unhandled(), ({ type }) => type),
     ([type, { length }]) => `No handler takes the type ${type} (${count(length, 'event')}). Add one, and it gets them.`,
   )
+  const planned = status.notes.filter(({ kind }) => kind === 'planned').map((note) => noticeText(note, systemFlags))
   // The local sweeper first runs after a minute, and there is no CloudWatch to ask.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   const causes = [
@@ -44,5 +44,5 @@ export async function readHealth(
     ),
   ]
   const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
-  return { ...asResult({ ...status, concerns: all }), causes, notes, unchecked: [] }
+  return { ...asResult({ ...status, concerns: all }), causes, notes: [...planned, ...notes], unchecked: [] }
 }

@@ -9,7 +9,8 @@ import { eachCopy, type RemoveCopies } from '../letters/each-copy.ts'
 import { stalledHolds, wakeHolds } from '../letters/holds.ts'
 import { type Copy, storeCopy } from '../letters/judge-copy.ts'
 import { createOrderCheck, type Overtaken } from '../letters/overtaken.ts'
-import { createRedrive, type Resolution, type Target } from '../letters/resolve-letters.ts'
+import { readPagesAhead } from '../letters/paged-letters.ts'
+import { createRedrive, REFUSED, type Resolution, type Target } from '../letters/resolve-letters.ts'
 import { type DeadLetter, readStored, type Stored, storedLetter } from '../letters/stored-letters.ts'
 import type { createWaitCheck, WaitingEvent } from '../letters/waiting-ahead.ts'
 import type { Pace } from '../pace.ts'
@@ -32,7 +33,11 @@ export type Pass = Choice & {
   readonly report: (items: readonly DeadItem[], result: Result) => void
 }
 
-export type Result = Resolution & { readonly overtaken?: NonNullable<Overtaken>; readonly queuedBehind?: WaitingEvent }
+export type Result = Resolution & {
+  readonly overtaken?: NonNullable<Overtaken>
+  readonly queuedBehind?: WaitingEvent
+  readonly pages?: number
+}
 
 const AT_ONCE = 10
 const LEFT: Result = { outcome: 'left' }
@@ -74,6 +79,14 @@ export async function actOnLetters(
       overtaken: await checkOrder(letter.item, letter),
       queuedBehind: await pass.checkWaits(letter.item, letter),
     })
+  const stuck = new Set<string>()
+  /** What a redrive would do: an event that stays also keeps the later ones of its group. */
+  const foresee = ({ name, groupHash }: DeadLetter, note: string | undefined): Resolution => {
+    const group = `${name} ${groupHash}`
+    if (note === undefined) return stuck.has(group) ? REFUSED : { outcome: 'planned' }
+    stuck.add(group)
+    return { outcome: 'kept', note }
+  }
   const chosenOf = ({ items, letter }: Copy): readonly DeadItem[] =>
     items.filter((item) => judge({ ...letter, item }) === 'chosen')
 
@@ -84,12 +97,14 @@ export async function actOnLetters(
       await pass.pace(page.length)
       if (signal?.aborted) break
       const warnings = pass.action === 'redrive' ? await Promise.all(page.map(warningsOf)) : []
+      const ahead = await readPagesAhead(pass.action === 'redrive' ? page : [], pass.as)
       const free = page.filter(({ letter }) => refusal(pass, letter) === undefined)
       const resolutions = dryRun ? [] : await resolve(free)
       for (const [n, target] of page.entries()) {
         const { letter, copy } = target
-        const resolution = refusal(pass, letter) ?? resolutions[free.indexOf(target)] ?? { outcome: 'planned' }
-        const result: Result = { ...resolution, ...warnings[n] }
+        const { pages, note } = ahead.get(target) ?? {}
+        const resolution = refusal(pass, letter) ?? resolutions[free.indexOf(target)] ?? foresee(letter, note)
+        const result: Result = { ...resolution, ...warnings[n], ...given({ pages }) }
         if (result.outcome === 'done') resolved.set(letter.tag, letter)
         if (copy === undefined) report([letter.item], result)
         else ofCopies.set(copy, result)

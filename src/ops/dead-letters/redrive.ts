@@ -73,6 +73,8 @@ export type RedriveOutcome = DeadItem & {
   readonly overtaken?: 'yes' | 'unknown'
   /** In a redrive: this event of its group waits in the queue, so the redriven one cannot run before that has ended. */
   readonly queuedBehind?: { readonly id: string; readonly handler: string }
+  /** In a redrive: its handler has written so many pages, and goes on with the next one. */
+  readonly pages?: number
 }
 
 /** The numbers of messages and rows. A message that names several handlers counts once. */
@@ -106,7 +108,7 @@ export type RedriveSummary = MaybeUnchecked &
 /**
  * Sends the selected dead letters and parked events again, each group in order. Only handlers that have not finished
  * run again. A stored dead letter stays listed, with `redriven`, until it is handled. With `as`, a held group moves
- * as a whole.
+ * as a whole. A handler that has written pages goes on from its cursor, also under its new name.
  *
  * You can stop it at any time, run it again for the rest, and run it twice at the same time. A message is deleted from
  * the dead-letter queue only after its queue has accepted it. Events that fail again during the redrive stay dead

@@ -1,8 +1,10 @@
 import { given } from '../../base/options.ts'
-import type { HandlerState, LedgerEvent } from '../../ledger/handlings.ts'
-import type { EventNames, WrittenEvent } from '../../ledger/ledger-row.ts'
+import { readEffects } from '../../ledger/dynamo-pages.ts'
+import type { HandlerState, Handling, LedgerEvent } from '../../ledger/handlings.ts'
+import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { RowState } from '../../table/row.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
+import { shownRow } from '../planned-waits.ts'
 import { readEverywhere } from '../store/read-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { FindProgress, Owed } from '../wiring/owed.ts'
@@ -38,29 +40,55 @@ export type Chain = {
 
 type Step = Pick<ChainEvent, 'id' | 'depth' | 'cause' | 'writtenBy'> & { readonly names: EventNames | undefined }
 
-/** Walks from an event through all its effects, depth first, with one query per event and ledger. Skips `seen` ids. */
+/**
+ * Walks from an event through all its effects, depth first, with one query per event and ledger. The pages of a handler are
+ * read as the walk reaches them. Skips `seen` ids. `ahead`: by the id of a cause, an effect that comes before its others.
+ */
 export async function* walkEffects(
   system: CheckedSystem,
   first: Pick<FoundEvent, 'id' | 'names'>,
   seen = new Set<string>(),
+  ahead: ReadonlyMap<string, Link> = new Map(),
 ): AsyncGenerator<Step> {
-  const stack: Step[] = [{ id: first.id, names: first.names, depth: 0 }]
-  for (let step = stack.pop(); step !== undefined; step = stack.pop()) {
-    if (seen.has(step.id)) continue
-    seen.add(step.id)
-    yield step
-    for (const { names, writtenBy } of effectsOf(await readEverywhere(system, step.id)).toReversed())
-      stack.push({ id: names.id, names, writtenBy, cause: step.id, depth: step.depth + 1 })
+  async function* below({ id: cause, depth }: Step): AsyncGenerator<Step> {
+    const link = ahead.get(cause)
+    if (link !== undefined) yield { ...link, cause, depth: depth + 1 }
+    for await (const { names, writtenBy } of readEffects((await readEverywhere(system, cause)).handlings))
+      yield { id: names.id, names, writtenBy, cause, depth: depth + 1 }
+  }
+  const stack: (Iterator<Step> | AsyncIterator<Step>)[] = [[{ id: first.id, names: first.names, depth: 0 }].values()]
+  for (let steps = stack.at(-1); steps !== undefined; steps = stack.at(-1)) {
+    const { done, value: step } = await steps.next()
+    if (done) stack.pop()
+    else if (!seen.has(step.id)) {
+      seen.add(step.id)
+      yield step
+      stack.push(below(step))
+    }
   }
 }
 
-function effectsOf({
-  handlings,
-}: LedgerEvent): readonly { readonly names: WrittenEvent; readonly writtenBy: string }[] {
-  return handlings.flatMap(({ row, name }) => (row?.wrote ?? []).map((names) => ({ names, writtenBy: name })))
+type Link = Pick<Step, 'id' | 'names' | 'writtenBy'>
+
+const pagersOf = ({ handlings }: LedgerEvent): readonly Handling[] => handlings.filter(({ row }) => row?.paged)
+
+/** Whether the effect is among the first `most` of a cause. Undefined if it is not, and the cause has more. */
+async function hasEffect({ handlings }: LedgerEvent, id: string, most: number): Promise<boolean | undefined> {
+  let passed = 0
+  for await (const { names } of readEffects(handlings)) {
+    if (names.id === id) return true
+    if (++passed > most) return undefined
+  }
+  return false
 }
 
-/** Up to `most` causes of an event, the nearest first. A cause counts only if its ledger row names the effect. */
+/** To search all pages for each effect would cost more than the answer is worth. */
+const MOST_SEARCHED = 1000
+
+/**
+ * Up to `most` causes of an event, the nearest first. A cause counts only if its ledger rows name the effect, or if its pages
+ * have too many effects to search.
+ */
 export async function readCauses(
   system: CheckedSystem,
   event: FoundEvent,
@@ -69,11 +97,29 @@ export async function readCauses(
   const causes: FoundEvent[] = []
   for (let effect = event; effect.names?.cause !== undefined && causes.length < most; ) {
     const cause = await readKnown(system, effect.names.cause)
-    if (!effectsOf(cause).some(({ names }) => names.id === effect.id)) break
+    const searched = pagersOf(cause).length > 0 ? MOST_SEARCHED : Number.POSITIVE_INFINITY
+    if ((await hasEffect(cause, effect.id, searched)) === false) break
     causes.push(cause)
     effect = cause
   }
   return causes
+}
+
+/** Pages can have any number of effects. The one that leads to the event must not be far behind the others. */
+async function linksAhead(path: readonly FoundEvent[], near: number): Promise<ReadonlyMap<string, Link>> {
+  const links = new Map<string, Link>()
+  for (const [n, { id, names }] of path.entries()) {
+    const cause = path[n + 1]
+    const [pager, ...others] = cause === undefined ? [] : pagersOf(cause)
+    if (cause === undefined || pager === undefined || (await hasEffect(cause, id, near))) continue
+    const last = cause.handlings.find(({ row }) => row?.wrote?.some((one) => one.id === id))
+    links.set(cause.id, {
+      id,
+      names,
+      ...given({ writtenBy: (last ?? (others.length === 0 ? pager : undefined))?.name }),
+    })
+  }
+  return links
 }
 
 /** Reads one page of the tree around an event. It starts at most half a page above. Undefined for a lone event. */
@@ -83,12 +129,14 @@ export async function readChain(
   { page, pageSize, signal }: { readonly page: number; readonly pageSize: number; readonly signal?: AbortSignal },
   findProgress: FindProgress,
 ): Promise<Chain | undefined> {
-  if (event.names?.cause === undefined && effectsOf(event).length === 0) return undefined
-  const top = (await readCauses(system, event, Math.floor(pageSize / 2))).at(-1) ?? event
+  if (event.names?.cause === undefined && (await readEffects(event.handlings).next()).done) return undefined
+  const causes = await readCauses(system, event, Math.floor(pageSize / 2))
+  const top = causes.at(-1) ?? event
+  const ahead = await linksAhead([event, ...causes], Math.floor(pageSize / 2))
   const steps: Step[] = []
   let skip = (page - 1) * pageSize
   let more = false
-  for await (const step of walkEffects(system, top)) {
+  for await (const step of walkEffects(system, top, new Set(), ahead)) {
     more = steps.length === pageSize || signal?.aborted === true
     if (more) break
     if (skip > 0) skip -= 1
@@ -103,7 +151,7 @@ export async function readChain(
       ...namesOf(names),
       ...facts,
       ...findProgress(found),
-      handlers: handlings.flatMap((one) => one.row ?? []),
+      handlers: handlings.flatMap(({ row }) => (row === undefined ? [] : shownRow(row))),
     }
   }
   return { events: await Promise.all(steps.map(describe)), page, more, ...given({ earlier: top.names?.cause }) }

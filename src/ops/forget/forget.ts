@@ -68,7 +68,7 @@ const AT_ONCE = 8
 
 /**
  * Deletes the data of one event or of a whole group, for a privacy request: from the outbox, from the ledgers with their
- * stored dead letters, and from the dead-letter queues. It is complete if the report has no `remains` and no `unchecked`.
+ * stored dead letters and cursors, and from the dead-letter queues. It is complete if the report has no `remains` and no `unchecked`.
  *
  * A key, or a group with a sequence, names every event that was written with it, also an earlier one that is still a dead letter.
  *
@@ -123,7 +123,7 @@ export async function forget(
   const remains = [
     ...[...after, ...unfound].flatMap((event) => inTables(checked, event)),
     ...after.flatMap((event) => inRelay(checked, event)),
-    ...(options.related ? inEffects(checked, after) : []),
+    ...(options.related ? await inEffects(checked, after) : []),
     ...(copies?.remains ?? []),
     ...queued,
   ]

@@ -22,7 +22,7 @@ import { count, shellWord } from '../words.ts'
 /** An event that a handler has written. `at`: at this time or before it, in ms since 1970. */
 type Effect = { readonly id: string; readonly cause: string; readonly at: number; readonly isInOutbox?: boolean }
 /** An event that a ledger has, with its own cause. */
-type Cause = { readonly cause: string | undefined; readonly at: number }
+type Cause = { readonly cause: string | undefined; readonly at: number; readonly hasPages: boolean }
 
 const AT_ONCE = 8
 const USUAL_KEEP_MS = 30 * 86_400_000
@@ -42,8 +42,8 @@ export async function reportOrphans(system: CheckedSystem, { named, found }: Sco
   const expiredBefore = system.clock.now() - (await shortestKeep(system))
   const since = named === undefined || named.length === 0 ? 0 : Math.min(...named.map(begin))
   if (since > expiredBefore && named?.every(({ handlings }) => handlings.length > 0)) return
-  const isOrphan = createTracer(system, since, expiredBefore)
   const own = new Set(found.map(({ id }) => id))
+  const isOrphan = createTracer(system, since, expiredBefore, own)
   const orphans = new Set<string>()
   let seen = 0
   for await (const page of lastingEffects(system, since, search)) {
@@ -83,12 +83,14 @@ function createTracer(
   system: CheckedSystem,
   since: number,
   expiredBefore: number,
+  own: ReadonlySet<string>,
 ): (effect: Effect) => Promise<boolean> {
   const reads = new Map<string, Promise<Cause | undefined>>()
   const read = async (id: string): Promise<Cause | undefined> => {
     const { handlings } = await readEverywhere(system, id)
     if (handlings.length === 0) return undefined
-    return { cause: handlings.find(({ event }) => event)?.event?.cause, at: firstSeen(handlings) }
+    const hasPages = handlings.some(({ row }) => row?.paged)
+    return { hasPages, cause: handlings.find(({ event }) => event)?.event?.cause, at: firstSeen(handlings) }
   }
   const causeAt = (id: string): Promise<Cause | undefined> => {
     const reading = reads.get(id) ?? read(id)
@@ -101,6 +103,8 @@ function createTracer(
       const cause = await causeAt(effect.cause)
       // A young event from another outbox has its cause in the ledger of another service.
       if (cause === undefined) return effect.isInOutbox === true || effect.at < expiredBefore
+      // A row with a cursor outlives the names of the events of its first pages.
+      if (cause.hasPages && own.has(effect.cause)) return true
       if (cause.cause === undefined) return false
       effect = { id: effect.cause, cause: cause.cause, at: cause.at }
     }

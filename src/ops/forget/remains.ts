@@ -1,6 +1,7 @@
 import { given } from '../../base/options.ts'
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import { READ_AGE_MS } from '../../engine/relay-rows.ts'
+import { readEffects } from '../../ledger/dynamo-pages.ts'
 import { REFRESH_MS, readPauseEnds } from '../../ledger/dynamo-pauses.ts'
 import { messageDue, stateOf } from '../../ledger/state.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, type RowNames } from '../../table/row.ts'
@@ -271,26 +272,29 @@ function unhandledText(
 }
 
 /** Finds effects that were out of reach: those written during the call, and those in the outbox of another service. */
-export function inEffects(
+export async function inEffects(
   { clock, outboxTable = '' }: CheckedSystem,
   events: readonly FoundEvent[],
-): readonly Remnant[] {
+): Promise<readonly Remnant[]> {
   const byId = new Map(events.map((event) => [event.id, event]))
-  const rows = events.flatMap(({ handlings }) => handlings.flatMap(({ row }) => row ?? []))
-  return rows.flatMap(({ name, changed, wrote = [] }) =>
-    wrote.flatMap(({ id }): Remnant[] => {
-      if (!byId.has(id))
-        return [{ where: 'outbox', name: outboxTable, id, text: `${name} has just written it. Run \`forget\` again` }]
-      const mayHaveExpired = changed + KEEP_RELAYED_SECONDS * 1000 < clock.now()
-      if (byId.get(id)?.row !== undefined || mayHaveExpired) return []
-      return [
-        {
-          where: 'outbox',
-          name: `of ${name}`,
-          id,
-          text: 'its row is not in this outbox. Forget it there, with --system',
-        },
-      ]
-    }),
-  )
+  const remains: Remnant[] = []
+  for await (const { names, writtenBy, at } of readEffects(events.flatMap(({ handlings }) => handlings))) {
+    const { id } = names
+    const mayHaveExpired = at + KEEP_RELAYED_SECONDS * 1000 < clock.now()
+    if (!byId.has(id))
+      remains.push({
+        where: 'outbox',
+        name: outboxTable,
+        id,
+        text: `${writtenBy} has just written it. Run \`forget\` again`,
+      })
+    else if (byId.get(id)?.row === undefined && !mayHaveExpired)
+      remains.push({
+        where: 'outbox',
+        name: `of ${writtenBy}`,
+        id,
+        text: 'its row is not in this outbox. Forget it there, with --system',
+      })
+  }
+  return remains
 }

@@ -1,13 +1,22 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isOutboxError } from '../../base/errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
-import { type Mark, markRedriven, moveHandling, recordAct, reopen, tidy } from '../../ledger/change-handling.ts'
+import {
+  type Mark,
+  markRedriven,
+  moveCursor,
+  moveHandling,
+  recordAct,
+  reopen,
+  tidy,
+} from '../../ledger/change-handling.ts'
 import { type Handling, readEvent, readHandling } from '../../ledger/handlings.ts'
 import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/state.ts'
 import type { HistoryEntry } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 import { rememberBody } from './each-copy.ts'
 import type { Copy } from './judge-copy.ts'
+import { hasCursor, whyPagesStay } from './paged-letters.ts'
 import { copyAgain, createOrderedSend, letterAgain } from './send-again.ts'
 import { copyId, type DeadLetter } from './stored-letters.ts'
 
@@ -36,7 +45,10 @@ type Renamed = Pick<Rerun, 'round'> & { readonly mark?: Mark }
 
 type Plan = { readonly letter: DeadLetter; readonly plan: Prepared | Resolution }
 
-const REFUSED: Resolution = { outcome: 'kept', note: 'the queue did not accept it, or an earlier event of its group' }
+export const REFUSED: Resolution = {
+  outcome: 'kept',
+  note: 'the queue did not accept it, or an earlier event of its group',
+}
 
 /** `as`: the new name of the handler. */
 export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: string | undefined): Resolve {
@@ -59,9 +71,21 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     return { message, sent: () => moveHandling(found, act, { movedTo: as, keepsLetter }) }
   }
 
-  const prepareCopy = async (letter: DeadLetter, { message, handlings, items }: Copy): Promise<Prepared> => {
+  /** Undefined if the message may be sent, and then goes on from its cursor. */
+  const keepCursor = async (found: Handling, copy?: Copy): Promise<Resolution | undefined> => {
+    const note = whyPagesStay(found, copy, as)
+    if (note !== undefined) return { outcome: 'kept', note }
+    return as === undefined || !hasCursor(found) || (await moveCursor(found, as)) ? undefined : { outcome: 'left' }
+  }
+
+  const prepareCopy = async (letter: DeadLetter, copy: Copy): Promise<Prepared | Resolution> => {
+    const { message, handlings, items } = copy
     const named = handlings.filter(({ name }) => items.some(({ handler }) => handler === name))
     const moved = as === undefined ? undefined : named.find(({ name }) => name === letter.name)
+    const [note] = handlings.flatMap((one) => whyPagesStay(one, copy, undefined) ?? [])
+    const refusal: Resolution | undefined =
+      note === undefined ? moved && (await keepCursor(moved, copy)) : { outcome: 'kept', note }
+    if (refusal !== undefined) return refusal
     const marks = await Promise.all(named.filter((one) => one !== moved).map((one) => markRedriven(one, act)))
     const unsent = (): Promise<unknown> => Promise.all(marks.map(({ undo }) => undo()))
     if (as === undefined) return { message: copyAgain(message), unsent }
@@ -88,6 +112,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const hasEnded = row !== undefined && isGivenUp(row)
     const diedSince = hasEnded && (listed.item.state !== 'dead' || row.round !== listed.round)
     if (found === undefined || letter === undefined || diedSince) return { outcome: 'left' }
+    const refusal = await keepCursor(found)
+    if (refusal !== undefined) return refusal
 
     // Without a row, the round must be later than that of any copy, and the same for each redrive.
     const round = row === undefined ? (found.since ?? 0) : nextRound(row)

@@ -1,7 +1,9 @@
 import { isFifo } from '../../base/options.ts'
+import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { OpenEntry } from '../../ledger/list-open.ts'
 import { groupHash } from '../../ledger/open-index.ts'
+import { plannedWait } from '../planned-waits.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
@@ -41,7 +43,9 @@ export function createWaitCheck(
         return isInQueue && isFifo(queueUrl) && !(id === item.id && name === item.handler)
       }
       const found = (await lists.get(key))?.get(hash)?.find(blocks)
-      if (found !== undefined) return { id: found.id, handler: found.name }
+      // A turn or a next page comes without the redriven event.
+      const [row] = found === undefined ? [] : await readRows(ledger, [found])
+      if (found !== undefined && !(row && plannedWait(row))) return { id: found.id, handler: found.name }
     }
     return undefined
   }

@@ -1,4 +1,4 @@
-import { type State, stateOf, wasHandled } from '../../ledger/state.ts'
+import { cursorOf, type State, stateOf, wasHandled } from '../../ledger/state.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
@@ -12,6 +12,8 @@ export type HandlerChoice = {
     readonly name: string
     readonly state: State | 'unknown'
     readonly hasFinished?: boolean
+    /** It goes on from its cursor, so it writes no page again. */
+    readonly hasCursor?: boolean
   }[]
   /** The handlers for which it stays discarded. */
   readonly discarded: readonly string[]
@@ -25,6 +27,7 @@ export const takerOf = ({ name, row }: HandlerRow): HandlerChoice['takers'][numb
   name,
   state: stateOf(row),
   hasFinished: wasHandled(row),
+  hasCursor: cursorOf(row) !== undefined,
 })
 
 /** Chooses all handlers but those for which an event was discarded. Errors of the AWS SDK stop the replay. */

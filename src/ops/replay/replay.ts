@@ -38,6 +38,8 @@ export type ReplaySummary = MaybeUnchecked &
      * that adds counts them twice. Absent if there are none.
      */
     readonly repeated?: number
+    /** Those of `replayed` for which a handler goes on from its cursor, and not from the first page. Absent if there are none. */
+    readonly resumed?: number
     /** @deprecated Use `round`. */
     readonly life?: number | undefined
     /** @deprecated Always 0: an event that an earlier run has sent too counts in `replayed`. */
@@ -189,7 +191,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const pace = createPace(system.clock, record && perSecond, signal)
   const send = record && (consumer ? openQueue(system, consumer.queueUrl, record, options) : callHandle(options, stop))
   const isForgotten = consumer && !missing ? await readMemoryOrLeast(consumer) : undefined
-  const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0, notTaken: 0, repeated: 0 }
+  const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0, notTaken: 0, repeated: 0, resumed: 0 }
   const leftBecause: Partial<Record<LeftReason, number>> = {}
   const otherTypes = new Set<string>()
   const discarded: Record<string, number> = {}
@@ -221,6 +223,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
         hasFinished || state === 'unknown' || (state === 'none' && isOld)
       if (running.length === 0 && takers.length > 0) counts.notTaken += 1
       if (!missing && running.some(repeats)) counts.repeated += 1
+      if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
       if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
       for (const { name, state } of running) onSent?.({ id, handler: name, state })
     }
@@ -245,8 +248,9 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     start,
     ...(record && { save: (position) => noteProgress(system, record, position) }),
   })
-  const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated } = counts
+  const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
   const details = given({
+    resumed: resumed || undefined,
     leftBecause: left > 0 ? leftBecause : undefined,
     discarded: Object.keys(discarded).length > 0 ? discarded : undefined,
     unmatched: whole && record?.position === undefined ? matches.unmatched() : undefined,

@@ -1,27 +1,30 @@
 import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
+import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
-import type { OpenEntry } from '../../ledger/list-open.ts'
-import { nextTry } from '../../ledger/state.ts'
+import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/list-open.ts'
+import { isActive, openState, turnOf } from '../../ledger/state.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
+import { type Headway, headwayOf, nextRunOf, reasonOf } from '../planned-waits.ts'
 import { checkSeveral, handlerRanges } from '../several.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 
 /** An event that a handler will try again. Times are in ms since 1970. */
-export type Retry = Names & {
-  readonly id: string
-  readonly handler: string
-  /** `retrying`: its last attempt failed. `waiting`: its last run used up no attempt. `running`: it is being tried. */
-  readonly state: OpenEntry['state']
-  /** When it first failed or had to wait. */
-  readonly since: number
-  readonly attempts: number
-  /** When it is tried next. While it runs: when its lease ends. */
-  readonly nextAt: number
-  readonly reason: string
-}
+export type Retry = Names &
+  Headway & {
+    readonly id: string
+    readonly handler: string
+    /** `retrying`: its last attempt failed. `waiting`: its last run used up no attempt. `running`: it is being tried. */
+    readonly state: OpenEntry['state']
+    /** When it first failed or had to wait. */
+    readonly since: number
+    readonly attempts: number
+    /** When it is tried next. While it runs: when its lease ends. */
+    readonly nextAt: number
+    readonly reason: string
+  }
 
 export type RetryOptions = PageOptions & {
   /** `consumer/handler`, or `consumer` for all its handlers, or a list of these. Default: all. */
@@ -38,7 +41,7 @@ export type RetryList = MaybeUnchecked & {
 
 /**
  * Lists the events that handlers are retrying or waiting with, 100 at a time by default. Events behind them in their
- * groups have not started, and are not listed. It reads about one page. Throws `INVALID_SETTING`, and errors of the AWS
+ * groups have not started, and are not listed. It reads about one page, and the rows of events that have waited. Throws `INVALID_SETTING`, and errors of the AWS
  * SDK unchanged.
  */
 export async function listRetries(system: OutboxSystem, options: RetryOptions = {}): Promise<RetryList> {
@@ -49,31 +52,53 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
     if (!isText(name)) throw invalidSetting('handler', 'must be "consumer/handler" or "consumer"')
   })
   const unchecked: Unchecked = new Set(tables.length === 0 ? [NO_LEDGER] : [])
-  const retriesOf = (ledger: LedgerTable, name: string | undefined): ListPart<Retry> =>
+  const retriesOf = (ledger: LedgerTable, name: string | undefined): ListPart<Listed> =>
     async function* (start) {
       for await (const entry of openEntries(
         ledger,
         { list: 'retrying', handler: name, after: start, pageSize: limit + 1 },
         unchecked,
       ))
-        yield [retryOf(entry), entry.cursor]
+        yield [{ ledger, entry }, entry.cursor]
     }
   const parts = tables.flatMap((ledger) => handlerRanges(handler).map((name) => retriesOf(ledger, name)))
-  return { ...(await readPage(parts, limit, after)), ...given({ unchecked: ifAny(unchecked) }) }
+  const page = await readPage(parts, limit, after)
+  return { ...page, items: await withRows(page.items, unchecked), ...given({ unchecked: ifAny(unchecked) }) }
+}
+
+type Listed = { readonly ledger: LedgerTable; readonly entry: OpenEntry }
+
+export const NEEDS_ROWS =
+  'which events wait for a rate limit, or write pages: that needs dynamodb:BatchGetItem on the ledger'
+
+/** Only its row has the turn and the pages of an event. */
+async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promise<readonly Retry[]> {
+  const retries = new Map(listed.map(({ entry }) => [entry, retryOf(entry)]))
+  const wanted = listed.filter(({ entry }) => mayHaveTurnOrPages(entry))
+  for (const [ledger, some] of Map.groupBy(wanted, (one) => one.ledger)) {
+    const entries = some.map(({ entry }) => entry)
+    const rows = (await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)) ?? []
+    for (const [n, entry] of entries.entries()) if (isActive(rows[n])) retries.set(entry, retryOf(entry, rows[n]))
+  }
+  return [...retries.values()]
 }
 
 export const NO_LEDGER = 'what handlers did: no consumer or ledger table is known (--consumer, --ledger-table)'
 
-export function retryOf({ id, name, state, since, event, row }: OpenEntry): Retry {
-  const { attempts = 0, failure: reason = 'its process ended while it ran' } = row ?? {}
+/** `row`: the whole row, if it was read. */
+export function retryOf(entry: OpenEntry, row = entry.row): Retry {
+  const { id, name, since, event } = entry
+  const { attempts = 0, failure = 'its process ended while it ran' } = row ?? {}
+  const state = row === undefined ? entry.state : turnOf(row) === undefined ? openState(row) : 'waiting'
   return {
     id,
     handler: name,
     state,
     since,
     attempts,
-    nextAt: nextTry(row) ?? 0,
-    reason,
+    nextAt: nextRunOf(row) ?? 0,
+    reason: (row && reasonOf(row)) ?? failure,
+    ...headwayOf(row),
     ...namesOf(event),
   }
 }

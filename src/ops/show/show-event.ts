@@ -10,6 +10,7 @@ import type { DeadItem } from '../letters/dead-item.ts'
 import type { Copy } from '../letters/judge-copy.ts'
 import { storedLetter } from '../letters/stored-letters.ts'
 import { type PauseState, readPauses } from '../pause/pause.ts'
+import { shownRow } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { findStoredLosses } from '../store/dynamo-verifier-items.ts'
 import { countMessages, type DeadLetterQueue, deadLetterQueues, peek } from '../store/sqs-queues.ts'
@@ -21,7 +22,7 @@ import { NO_LEDGER } from './list-retries.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
 
 export type ShowOptions = SearchOptions & {
-  /** Also returns the body, which contains the event's data. Default: false. */
+  /** Also returns the body, which contains the event's data, and the `cursor` of a handler with pages. Default: false. */
   readonly data?: boolean
   /** The page of `chain`, from 1. Default: 1. */
   readonly page?: number
@@ -110,7 +111,7 @@ export async function showEvent(
     ...given({ body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined }),
     ...findProgress(event),
     handlers: handlings.flatMap((one) =>
-      one.row === undefined ? [] : [{ ...one.row, ledgerTable: one.ledger.tableName }],
+      one.row === undefined ? [] : [{ ...shownRow(one.row, options.data), ledgerTable: one.ledger.tableName }],
     ),
     deadLetters: [
       ...letters.map((one) => storedLetter(checked, one).item).filter(({ state }) => state !== 'done'),

@@ -1,26 +1,29 @@
 import { given, isFifo } from '../../base/options.ts'
-import { firstInHold } from '../../ledger/dynamo-reads.ts'
-import { isDone, openState, stateOf } from '../../ledger/state.ts'
+import { firstInHold, readRows } from '../../ledger/dynamo-reads.ts'
+import { isActive, isDone, openState, stateOf } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
+import { type Headway, headwayOf } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, covers, ledgers } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
+import { NEEDS_ROWS, retryOf } from './list-retries.ts'
 
 /** An earlier event of the same group that has to finish first. */
-export type Blocker = Names & {
-  readonly id: string
-  /** `consumer/handler`. If the earlier event is still in the outbox: `relay` or `worker`. */
-  readonly handler: string
-  readonly state: string
-  /** It is a dead letter that was sent again, and has not run yet. */
-  readonly redriven?: true
-  readonly reason?: string
-}
+export type Blocker = Names &
+  Headway & {
+    readonly id: string
+    /** `consumer/handler`. If the earlier event is still in the outbox: `relay` or `worker`. */
+    readonly handler: string
+    readonly state: string
+    /** It is a dead letter that was sent again, and has not run yet. */
+    readonly redriven?: true
+    readonly reason?: string
+  }
 
 /** Finds what an event waits for: in a hold, in a queue, or in the outbox. */
 export async function findBlockers(
@@ -50,6 +53,7 @@ async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Pro
       ...(stateOf(row) === 'redriven' && { redriven: true }),
       ...namesOf(row?.event),
       ...given({ reason: row?.failure }),
+      ...headwayOf(row),
     })
   }
   return found
@@ -65,16 +69,16 @@ async function inQueues(
   if (source === undefined || group === undefined || sequence === undefined) return []
   const found: Blocker[] = []
   for (const ledger of ledgers(system)) {
-    for await (const { id, name, state, event, row } of openEntries(
-      ledger,
-      { list: 'retrying', group: { source, group } },
-      unchecked,
-    )) {
+    for await (const entry of openEntries(ledger, { list: 'retrying', group: { source, group } }, unchecked)) {
+      const { id, name, event, row } = entry
       const isReached = handlings.some((one) => covers(name.split('/', 1)[0] ?? '', one.name))
       const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
       if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
         continue
-      found.push({ id, handler: name, state, ...namesOf(event), ...given({ reason: row?.failure }) })
+      const [whole] = row?.waits ? ((await ifAllowed(readRows(ledger, [row]), NEEDS_ROWS, unchecked)) ?? []) : []
+      const { state, reason, turn, pages } = retryOf(entry, isActive(whole) ? whole : row)
+      const facts = given({ reason: row?.failure && reason, turn, pages })
+      found.push({ id, handler: name, state, ...namesOf(event), ...facts })
     }
   }
   return found

@@ -5,11 +5,19 @@ import type { HeldGroup } from '../letters/stored-letters.ts'
 import type { Concern, NotedConcern, Notice } from '../notice.ts'
 import { aboutFillingQueues } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
-import { type QueueDepth, type QueueTimes, queueName, readQueueTimes } from '../store/sqs-queues.ts'
+import {
+  LONGEST_RETENTION_MS,
+  type QueueDepth,
+  type QueueTimes,
+  queueName,
+  readQueueTimes,
+} from '../store/sqs-queues.ts'
 import { type CheckedSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
+import type { PlannedWaits } from './planned.ts'
+import { judgePlanned } from './planned-notes.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
 import { aboutVerified } from './verified.ts'
@@ -28,20 +36,22 @@ type Backlog = QueueDepth &
   Partial<QueueTimes> & {
     readonly name: string
     readonly ageMs: number | undefined
-    /** Whether a retry or a pause is a reason for messages to be in flight. */
+    /** Whether a retry, a pause, a turn or a page is a reason for messages to be in flight. */
     readonly isExplained: boolean
+    readonly planned?: readonly PlannedWaits[]
   }
 
 export async function readBacklogs(
   system: CheckedSystem,
-  { consumers, handlers, pauses }: StatusFacts,
+  { consumers, handlers, pauses, planned = [] }: StatusFacts,
   unchecked: Unchecked,
 ): Promise<readonly Backlog[]> {
-  const waiting = [...pauses, ...handlers.filter(({ nextAt }) => nextAt !== undefined)]
-  const explained = waiting.flatMap(({ name }) => {
+  const waiting = [...pauses, ...planned, ...handlers.filter(({ nextAt }) => nextAt !== undefined)]
+  const consumersOf = ({ name }: { readonly name: string }) => {
     const named = matchConsumer(system.consumers, { name }).consumers
     return named.length > 0 ? named : ledgers(system).flatMap((ledger) => consumerOf(system, { ledger, name }) ?? [])
-  })
+  }
+  const explained = waiting.flatMap(consumersOf)
   const read = async ({ name, queue }: StatusFacts['consumers'][number]): Promise<Backlog> => {
     let why = 'only CloudWatch knows that'
     const ageMs = await system.readOldestMessage?.(queue.queueUrl).catch((error: unknown) => {
@@ -53,7 +63,8 @@ export async function readBacklogs(
     if (ageMs === undefined) unchecked.add(`${what}: ${why}`)
     else if (!isFifo(queue.queueUrl) && queue.inFlight > 0 && !isExplained && ageMs <= OLD_MESSAGE_MS)
       unchecked.add(`${what}: the age of a standard queue leaves out those that were received three times`)
-    return { name, ageMs, isExplained, ...queue, ...(await readQueueTimes(system.sqs, queue.queueUrl)) }
+    const own = planned.filter((one) => consumersOf(one).some(({ queueUrl }) => queueUrl === queue.queueUrl))
+    return { name, ageMs, isExplained, planned: own, ...queue, ...(await readQueueTimes(system.sqs, queue.queueUrl)) }
   }
   return Promise.all(consumers.filter(({ queue }) => queue.visible + queue.inFlight > 0).map(read))
 }
@@ -73,15 +84,18 @@ export function judgeStatus(
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
+  const planned = judgePlanned(facts, backlogs)
   return {
     concerns: [
       ...aboutOutbox(facts, system),
       ...aboutHandlers(facts, leftover),
+      ...planned.concerns,
       ...aboutQueues(facts, backlogs),
       ...aboutFillingQueues(facts),
       ...aboutVerified(facts.verified),
     ],
     notes: [
+      ...planned.notes,
       ...aboutLeftovers(leftover),
       ...unexplained.map(({ name, inFlight, visibilityMs }) => ({
         kind: 'in-flight',
@@ -193,8 +207,13 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
     yield { kind: 'held', text: count(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }
 }
 
+/** Old messages are expected behind turns and pages, until their retention is nearly over. */
+function drainsInTime({ planned = [], ageMs = 0, retentionMs = LONGEST_RETENTION_MS }: Backlog): boolean {
+  return planned.length > 0 && planned.every(({ late }) => late === 0) && ageMs < 0.9 * retentionMs
+}
+
 function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<Concern> {
-  for (const { name, queueUrl, ageMs = 0, retentionMs } of backlogs) {
+  for (const { name, queueUrl, ageMs = 0, retentionMs } of backlogs.filter((one) => !drainsInTime(one))) {
     const orEarlier = isFifo(queueUrl) ? '' : ', or earlier'
     const end = retentionMs === undefined ? '' : `. SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
     if (ageMs > OLD_MESSAGE_MS)

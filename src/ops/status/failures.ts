@@ -2,16 +2,16 @@ import { given } from '../../base/options.ts'
 import { failureKind } from '../failure-kind.ts'
 import type { DeadItem } from '../letters/dead-item.ts'
 import { type HeldGroup, heldGroups, readStored } from '../letters/stored-letters.ts'
-import { NO_LEDGER, type Retry, retryOf } from '../show/list-retries.ts'
-import { openEntries } from '../store/open-lists.ts'
+import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import { ifAny, type Unchecked } from '../unchecked.ts'
+import { type Explains, type JudgedRetry, LATE_MS, type PlannedWaits, readOpenEvents } from './planned.ts'
 
 /** The events that a handler has not finished because something failed. Times are in ms since 1970. */
 export type HandlerStatus = {
   readonly name: string
   readonly retrying: number
-  /** Events that wait without using up attempts. */
+  /** Events that wait without using up attempts, as after `retryLater`. Turns and pages are in `planned`. */
   readonly waiting: number
   readonly dead: number
   /** Those of `dead` that were sent again, and that no consumer has claimed since. Absent if there are none. */
@@ -36,34 +36,39 @@ export type Failures = {
   /** Only handlers with open failures, by name. */
   readonly handlers: readonly HandlerStatus[]
   readonly holds: readonly HeldGroup[]
+  /** Events that wait for a rate limit or write pages, by handler. Absent if there are none. */
+  readonly planned?: readonly PlannedWaits[]
 }
 
-const OVERDUE_MS = 60_000
-const OVERDUE_ATTEMPTS = 3
-const LATE_MS = 120_000
-
 /** Reads both lists of the index `open` in all ledgers. */
-export async function readFailures(system: CheckedSystem, unchecked: Unchecked): Promise<Failures> {
-  const readRetries = async (ledger: Parameters<typeof openEntries>[0]): Promise<readonly Retry[]> => {
-    const found: Retry[] = []
-    for await (const entry of openEntries(ledger, { list: 'retrying' }, unchecked)) found.push(retryOf(entry))
-    return found
-  }
+export async function readFailures(
+  system: CheckedSystem,
+  unchecked: Unchecked,
+): Promise<Failures & { readonly explains: Explains }> {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
-  const [{ letters }, ...lists] = await Promise.all([
+  const [{ letters }, ...open] = await Promise.all([
     readStored(system, { unchecked }),
-    ...ledgers(system).map(readRetries),
+    ...ledgers(system).map((ledger) => readOpenEvents(ledger, unchecked)),
   ])
+  const lists = open.map((one) => one.retries)
+  const planned = open.flatMap((one) => one.planned).sort((a, b) => a.name.localeCompare(b.name))
+  const isPlanned = ({ handler, state }: DeadItem): boolean =>
+    (state === 'waiting' || state === 'running') && planned.some(({ name }) => name === handler)
   const retries = Map.groupBy(lists.flat(), ({ handler }) => handler)
   // A dead letter that was redriven and is being retried is in both lists.
   const retried = new Set(lists.flat().map(({ handler, id }) => `${handler} ${id}`))
   const resting = letters.filter(({ name, id }) => !retried.has(`${name} ${id}`)).map(({ item }) => item)
-  const dead = Map.groupBy(resting, ({ handler }) => handler)
+  const dead = Map.groupBy(
+    resting.filter((item) => !isPlanned(item)),
+    ({ handler }) => handler,
+  )
   const names = [...new Set([...retries.keys(), ...dead.keys()])].sort()
   const now = system.clock.now()
   return {
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
     holds: heldGroups(letters),
+    explains: (source, row) => open.some(({ explains }) => explains(source, row)),
+    ...given({ planned: ifAny(planned) }),
   }
 }
 
@@ -74,7 +79,12 @@ function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNull
   return { since: oldestFirst[0]?.since ?? now, failure: reason, example: id }
 }
 
-function summarize(name: string, retries: readonly Retry[], letters: readonly DeadItem[], now: number): HandlerStatus {
+function summarize(
+  name: string,
+  retries: readonly JudgedRetry[],
+  letters: readonly DeadItem[],
+  now: number,
+): HandlerStatus {
   const dead = letters.filter(({ state }) => state !== 'parked')
   const waiting = retries.filter(({ state }) => state === 'waiting').length
   const telling: readonly (Retry | DeadItem)[] = [retries, dead].find(({ length }) => length > 0) ?? letters
@@ -85,7 +95,7 @@ function summarize(name: string, retries: readonly Retry[], letters: readonly De
     dead: dead.length,
     ...given({ redriven: dead.filter(({ redriven }) => redriven).length || undefined }),
     parked: letters.length - dead.length,
-    overdue: retries.filter(({ since, attempts }) => now - since > OVERDUE_MS || attempts >= OVERDUE_ATTEMPTS).length,
+    overdue: retries.filter(({ isOverdue }) => isOverdue).length,
     late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,
     ...mainFailure(telling, now),
     ...(retries.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),

@@ -11,6 +11,7 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts
 import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { judgeStatus, type NotedVerdict, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
+import type { Explains } from './planned.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
 import { findStuck } from './stuck.ts'
@@ -36,7 +37,7 @@ const SHARDS_AT_ONCE = 16
  * counts as empty, because that count can be a minute old.
  *
  * It costs one query for each of 80 shards, 8 more for each source of workers, 18 for each ledger, and about three requests
- * per consumer. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
+ * per consumer. For a handler whose events wait, it reads up to 500 of their rows. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
  * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
@@ -59,16 +60,18 @@ export function asResult(status: NotedStatus, systemFlags = ''): OutboxStatus & 
 export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus> {
   const checked = checkSystem('readStatus', system)
   const unchecked: Unchecked = new Set()
-  const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, failures, pauses, verified] = await Promise.all([
-    readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
-    countShards(checked, ALL_PENDING_SHARDS),
-    countWaiting(checked),
-    countWorkers(checked, unchecked),
-    countShards(checked, ALL_DEAD_SHARDS),
-    readFailures(checked, unchecked),
-    readPauses(checked, unchecked),
-    readVerified(checked, unchecked),
-  ])
+  const readingFailures = readFailures(checked, unchecked)
+  const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, { explains, ...failures }, pauses, verified] =
+    await Promise.all([
+      readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
+      countShards(checked, ALL_PENDING_SHARDS),
+      countWaiting(checked),
+      readingFailures.then(({ explains }) => countWorkers(checked, explains, unchecked)),
+      countShards(checked, ALL_DEAD_SHARDS),
+      readingFailures,
+      readPauses(checked, unchecked),
+      readVerified(checked, unchecked),
+    ])
   const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...given({ verified }) }
   const [backlogs, leftover, wiringNotes] = await Promise.all([
     readBacklogs(checked, facts, unchecked),
@@ -107,13 +110,22 @@ async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, uncheck
   return { ...pulse, consumers }
 }
 
-async function countWorkers(system: CheckedSystem, unchecked: Unchecked): Promise<OutboxStatus['workers']> {
+async function countWorkers(
+  system: CheckedSystem,
+  explains: Explains,
+  unchecked: Unchecked,
+): Promise<OutboxStatus['workers']> {
   const unknown = 'events for workers: if you have workers, name their sources with --worker-source'
   const found =
     system.workerSources === undefined ? await ifAllowed(findWorkerSources(system), unknown, unchecked) : undefined
   if (found?.whole === false) unchecked.add(unknown)
   const sources = system.workerSources ?? found?.sources ?? []
-  return Promise.all(sources.map(async (source) => ({ source, ...(await countShards(system, workerShards(source))) })))
+  return Promise.all(
+    sources.map(async (source) => ({
+      source,
+      ...(await countShards(system, workerShards(source), (row) => explains(source, row))),
+    })),
+  )
 }
 
 /** Reads only the sweepers and the queues: one query, and two requests per consumer. Throws like {@link readStatus}. */
@@ -134,8 +146,10 @@ export async function readPulse(system: OutboxSystem): Promise<Pulse> {
   return { at, sweepers: beats.map((beat) => ({ ...beat, agoMs: at - beat.at })), consumers: depths }
 }
 
-async function countShards(system: CheckedSystem, shards: readonly string[]): Promise<RowCount> {
-  const { first, ...counted } = await readShards(system, shards, createdAt)
+type MayWait = (row: IndexedRow) => boolean
+
+async function countShards(system: CheckedSystem, shards: readonly string[], mayWait?: MayWait): Promise<RowCount> {
+  const { first, ...counted } = await readShards(system, shards, createdAt, mayWait)
   return { ...counted, ...(first === undefined ? {} : { oldestMs: Math.max(0, system.clock.now() - first) }) }
 }
 
@@ -144,8 +158,13 @@ async function countWaiting(system: CheckedSystem): Promise<OutboxStatus['waitin
   return { ...counted, ...given({ nextAt: first }) }
 }
 
-/** `first`: the earliest time that `timeOf` returns. */
-async function readShards(system: CheckedSystem, shards: readonly string[], timeOf: (row: IndexedRow) => number) {
+/** `first`: the earliest time that `timeOf` returns. A row that `mayWait` is not overdue. */
+async function readShards(
+  system: CheckedSystem,
+  shards: readonly string[],
+  timeOf: (row: IndexedRow) => number,
+  mayWait?: MayWait,
+) {
   let count = 0
   let capped = false
   let first: number | undefined
@@ -159,7 +178,7 @@ async function readShards(system: CheckedSystem, shards: readonly string[], time
       }
       pages += 1
       count += rows.length
-      due = Math.min(due, rows[0]?.due ?? due)
+      due = Math.min(due, rows.find((row) => !mayWait?.(row))?.due ?? due)
       if (rows.length > 0) first = Math.min(first ?? Number.POSITIVE_INFINITY, ...rows.map(timeOf))
     }
   }

@@ -1,10 +1,11 @@
 import { given } from '../../base/options.ts'
 import type { Handling } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { isDone, stateOf } from '../../ledger/state.ts'
+import { isDone } from '../../ledger/state.ts'
 import { destinationHash } from '../../table/sent.ts'
+import { type Headway, headwayOf, headwayText, nameOfRow, reasonOf } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
-import { type NameInHandler, nameInHandler } from '../state-names.ts'
+import type { NameInHandler } from '../state-names.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { eventIn, firstDelivery } from '../store/row-event.ts'
 import { type CheckedSystem, covers } from '../system.ts'
@@ -18,7 +19,7 @@ import { type Recipient, type Recipients, readRecipients, whyUnknown } from './r
  */
 
 /** How far one handler is with one event. */
-export type HandlerProgress = {
+export type HandlerProgress = Headway & {
   /** `consumer/handler`. */
   readonly name: string
   readonly ledgerTable: string
@@ -103,8 +104,8 @@ export function withoutRow({ owedBy, skippedBy = [] }: Owed): readonly HandlerPr
 }
 
 /** For example `retrying: Error: down`. */
-export function progressText({ state, reason }: HandlerProgress): string {
-  return reason === undefined ? state : `${state}: ${reason}`
+export function progressText({ state, reason, ...headway }: HandlerProgress): string {
+  return headwayText(state, headway) + (reason === undefined ? '' : `: ${reason}`)
 }
 
 /** Consumers that share a queue and a ledger name the same handlers. */
@@ -119,9 +120,9 @@ function traceOf({ name, row, parts, redrivenAt }: Handling): Trace {
 
 function progressOf({ name, ledger, row, redrivenAt }: Handling): HandlerProgress {
   const withoutRow = redrivenAt === undefined ? 'unknown' : 'redriven'
-  const state = row === undefined ? withoutRow : nameInHandler(stateOf(row))
-  const reason = isDone(row) || state === 'parked' ? undefined : row?.failure
-  return { name, ledgerTable: ledger.tableName, state, ...given({ reason }) }
+  const state = row === undefined ? withoutRow : nameOfRow(row)
+  const reason = row === undefined || isDone(row) || state === 'parked' ? undefined : reasonOf(row)
+  return { name, ledgerTable: ledger.tableName, state, ...given({ reason }), ...headwayOf(row) }
 }
 
 function ownHandlings({ ledgerTable, owns }: Taker, { handlings }: Case): readonly Handling[] {

@@ -19,7 +19,7 @@ export function Figures({ status }: { readonly status: Answers['status'] }) {
         ))}
         <Figure name="in queues" count={consumers.some(({ queue }) => queue.unread) ? undefined : queued} />
         <Figure name="retrying" count={totals.retrying} bad />
-        <Figure name="waiting" count={totals.waiting} />
+        <Figure name="waiting" count={totals.waiting} more={status.planned?.some(({ capped }) => capped)} />
         <Figure name="dead" count={totals.dead} more={dead.capped} bad />
         <Figure name="parked" count={totals.parked} bad />
         <Figure name="scheduled" count={waiting.count} more={waiting.capped} />

@@ -117,7 +117,8 @@ function judge(status: Answers['status']): readonly [mood: string, headline: str
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${duration(at - first)}` : ''
   if (concerns.length > 0) return ['bad', `Something is wrong${lasting}`]
-  const { retrying, waiting } = totalsOf(status)
+  // Turns and pages are no trouble.
+  const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   const open = [
     retrying > 0 && `${count(retrying, 'event is', 'events are')} retrying`,
     waiting > 0 && `${count(waiting, 'event is', 'events are')} waiting`,

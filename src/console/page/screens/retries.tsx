@@ -1,6 +1,7 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
 import { nameInListing } from '../../../ops/state-names.ts'
+import { count } from '../../../ops/words.ts'
 import {
   Act,
   Command,
@@ -46,13 +47,18 @@ export function RetriesScreen() {
             ),
             Handler: ({ handler }) => handler,
             State: (retry) => <State name={nameInListing(retry)} />,
-            Why: ({ reason }) => <span class="failure">{reason}</span>,
+            Why: ({ reason, pages, turn, state }) => (
+              <>
+                <span class={turn || (pages && state !== 'retrying') ? undefined : 'failure'}>{reason}</span>{' '}
+                {pages !== undefined && <small>{count(pages, 'page')} written</small>}
+              </>
+            ),
             Attempts: ({ attempts }) => attempts,
             Since: ({ since }) => <Time at={since} />,
-            Next: ({ id, state, nextAt }) =>
+            Next: ({ id, state, nextAt, turn }) =>
               state !== 'running' && (
                 <>
-                  <Time at={nextAt} /> {isDev && <Act run={() => act('retry', { id })}>Try now</Act>}
+                  <Time at={nextAt} /> {isDev && !turn && <Act run={() => act('retry', { id })}>Try now</Act>}
                 </>
               ),
           }}

@@ -1,0 +1,73 @@
+import { given } from '../../base/options.ts'
+import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
+import { readRows } from '../../ledger/dynamo-reads.ts'
+import { type Handling, readHandling } from '../../ledger/handlings.ts'
+import { cursorOf, isActive, isClaimed, isDone, stateOf } from '../../ledger/state.ts'
+import { headwayOf } from '../planned-waits.ts'
+import { isDenied } from '../unchecked.ts'
+import type { Copy } from './judge-copy.ts'
+import { readDeadLetter } from './read-copy.ts'
+import type { DeadLetter } from './stored-letters.ts'
+
+/* A redrive must not write a page twice. So a dead letter with a cursor is only sent if its message will find that. */
+
+const NO_OWN_ID =
+  'it has written pages, and its message has no id of its own, so a redrive would start at the first page again. Read its cursor with `show` and --data, send a new message that starts there, and discard this one'
+const STILL_PAGING = 'it is writing pages under its old name. Deploy the new name first, then run this again'
+/** A handler that has written nothing for so long is not between two pages. */
+const BETWEEN_PAGES_MS = 60_000
+
+export const hasCursor = ({ row }: Handling): boolean => !isDone(row) && cursorOf(row) !== undefined
+
+/** Why a dead letter with pages must not be sent. `as`: the new name of its handler. */
+export function whyPagesStay(found: Handling, copy: Copy | undefined, as: string | undefined): string | undefined {
+  const { row, ledger } = found
+  if (row === undefined || !hasCursor(found)) return undefined
+  if (hasIdOfSqs(found, copy)) return NO_OWN_ID
+  const busyUntil = isClaimed(row) ? row.lease : row.changed + BETWEEN_PAGES_MS
+  const isBusy = isActive(row) && stateOf(row) !== 'parked' && ledger.clock.now() < busyUntil
+  return as !== undefined && isBusy ? STILL_PAGING : undefined
+}
+
+/** SQS gives a message a new id whenever it is sent. */
+function hasIdOfSqs({ id, letter }: Handling, copy: Copy | undefined): boolean {
+  const messageId = copy === undefined ? letter()?.messageId : undefined
+  if (copy === undefined) return messageId !== undefined && id.includes(messageId)
+  // A copy does not say which id its message had. But an id of its own stands in the message.
+  const { Body, MessageAttributes: { [RERUN_ATTRIBUTE]: _, ...attributes } = {} } = copy.message
+  const [uuid] = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(id) ?? []
+  const isStated = uuid === undefined || JSON.stringify([Body, attributes]).includes(uuid)
+  return !isStated && readDeadLetter(copy.message).event === undefined
+}
+
+/** `note`: why a redrive would keep it. */
+export type PagesAhead = { readonly pages?: number; readonly note?: string }
+
+type Looked = { readonly letter: DeadLetter; readonly copy?: Copy }
+
+/** Says for each dead letter how many pages it has written. One read for each ledger, and one for each that has pages. */
+export async function readPagesAhead(
+  targets: readonly Looked[],
+  as: string | undefined,
+): Promise<ReadonlyMap<Looked, PagesAhead>> {
+  const ahead = new Map<Looked, PagesAhead>()
+  const note = (target: Looked, found: Handling | undefined): void => {
+    if (found === undefined || !hasCursor(found)) return
+    ahead.set(target, given({ pages: headwayOf(found.row).pages, note: whyPagesStay(found, target.copy, as) }))
+  }
+  for (const target of targets) note(target, target.copy?.handlings.find(hasCursor))
+  const stored = targets.filter(({ copy }) => copy === undefined)
+  for (const some of Map.groupBy(stored, ({ letter }) => letter.ledger.tableName).values()) {
+    const letters = some.map(({ letter }) => letter)
+    const rows = letters[0] && (await readRows(letters[0].ledger, letters).catch(ignoreDenied))
+    for (const [n, target] of some.entries())
+      if (rows === undefined || cursorOf(rows[n]) !== undefined)
+        note(target, await readHandling(target.letter.ledger, target.letter))
+  }
+  return ahead
+}
+
+/** A role that may only query the ledger reads each row by itself. */
+function ignoreDenied(error: unknown): undefined {
+  if (!isDenied(error)) throw error
+}

@@ -1,0 +1,77 @@
+import { given } from '../base/options.ts'
+import type { HandlerState } from '../ledger/handlings.ts'
+import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
+import { cursorOf, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../ledger/state.ts'
+import { type NameInHandler, nameInHandler } from './state-names.ts'
+import { count, duration, time } from './words.ts'
+
+/*
+ * An event that waits for its turn under a rate limit, or for its next page, has not failed. This file says how operators
+ * see such a row. It needs the whole row: the index `open` has neither turns nor pages.
+ */
+
+/** How far a handler with a rate limit or pages is. Other handlers have none of this. */
+export type Headway = {
+  /** The rate limit that the event waits for. `at`: its turn, in ms since 1970. */
+  readonly turn?: Rate & { readonly at: number }
+  /** How many pages the handler has written. */
+  readonly pages?: number
+}
+
+export function headwayOf(row: LedgerRow | undefined): Headway {
+  const turn = turnOf(row)
+  return given({ turn: turn && { ...rateOf(turn), at: turn.at }, pages: row && pagesOf(row) })
+}
+
+export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs, perSeconds })
+
+/** `paged` stays in a row when a replay starts anew, and does not count the last page. */
+function pagesOf(row: LedgerRow): number | undefined {
+  const { paged } = row
+  if (paged === undefined) return undefined
+  if (stateOf(row) === 'handled') return paged.round === row.round || !row.finished ? paged.count + 1 : undefined
+  return isDone(row) || cursorOf(row) !== undefined ? paged.count : undefined
+}
+
+/** What a row waits for without a failure, or has waited for before the run that is going on. */
+export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
+  if (turnOf(row) !== undefined) return 'turn'
+  if (isBetweenPages(row)) return 'page'
+  if (stateOf(row) !== 'running' || !row.waits) return undefined
+  if (cursorOf(row) !== undefined && row.paged?.runs === row.runs - 1) return 'page'
+  return row.turn && 'turn'
+}
+
+/** What the state of a row is called. A suspect that waits for its turn is stored as running. */
+export function nameOfRow(row: LedgerRow): NameInHandler {
+  return nameInHandler(turnOf(row) === undefined ? stateOf(row) : 'waiting')
+}
+
+/** When a row is tried next, in ms since 1970. While it runs: when its lease ends. */
+export function nextRunOf(row: LedgerRow | undefined): number | undefined {
+  return turnOf(row) === undefined ? nextTry(row) : row?.due
+}
+
+/** Why a row last failed or had to wait. A turn or a page that is over is no reason. */
+export function reasonOf(row: LedgerRow): string | undefined {
+  if (isBetweenPages(row)) return 'more pages follow'
+  const wasPlanned = isDone(row) ? row.waits && (row.turn ?? row.paged) : turnOf(row) === undefined && plannedWait(row)
+  return wasPlanned ? undefined : row.failure
+}
+
+/** A row as results have it. Its cursor is often the key of a person, so it comes only with the event's data. */
+export function shownRow(row: HandlerState, data = false): HandlerState {
+  const { cursor, turn, failure, ...rest } = row
+  const current = { failure: reasonOf(row), turn: turnOf(row), pages: pagesOf(row) }
+  return { ...rest, ...given({ ...current, cursor: data ? cursorOf(row) : undefined }) }
+}
+
+/** For example `5 runs in 1 s`. */
+export function rateText({ runs, perSeconds }: Rate): string {
+  return `${count(runs, 'run')} in ${duration(perSeconds * 1000)}`
+}
+
+/** For example `waiting after 3 pages until 2026-11-30 20:15:00Z`. */
+export function headwayText(state: string, { turn, pages }: Headway): string {
+  return [state, pages && `after ${count(pages, 'page')}`, turn && `until ${time(turn.at)}`].filter(Boolean).join(' ')
+}

@@ -1,0 +1,349 @@
+import { describe, expect, test } from 'vitest'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { readHealth } from '../../../src/console/views/health.ts'
+import {
+  discard,
+  forget,
+  listDeadLetters,
+  listRetries,
+  type RedriveOutcome,
+  redrive,
+  replay,
+  showEvent,
+  showGroup,
+  verify,
+} from '../../../src/ops/index.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
+import { createTableInput, OUTBOX_TABLE } from '../../../src/table/definition.ts'
+import { openCampaign, openDeadCampaign } from '../../support/campaign.ts'
+import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../support/wire.ts'
+import { ANN, DAY, entriesRefused, HOUR, MINUTE, WHY, type WiredShop } from '../../support/wired-shop.ts'
+
+const pagesOf = (handler: string, ...pages: number[]) => pages.map((page) => `${handler} ${page}`)
+const ALL = pagesOf('fan', 1, 2, 3, 4, 5)
+const RENAMED = [...pagesOf('fan', 1, 2), ...pagesOf('send', 3, 4, 5)]
+const AS = { ...ANN, select: { handler: 'c/fan' }, as: 'c/send' }
+const REPLAY = { ...ANN, source: 'shop', group: 'g', handlers: ['c/fan'] }
+
+async function outcomesOf(shop: WiredShop, options: Parameters<typeof redrive>[1]) {
+  const outcomes: RedriveOutcome[] = []
+  await redrive(shop.system, { ...options, onOutcome: (one) => outcomes.push(one) })
+  return outcomes
+}
+
+describe('an event with a cursor goes on from it', () => {
+  test('after a redrive on day 40, as the dry run has said', async () => {
+    const { shop, written } = await openDeadCampaign()
+    shop.skip(40 * DAY)
+    const select = { all: true } as const
+    expect(await outcomesOf(shop, { ...ANN, select, dryRun: true })).toMatchObject([{ outcome: 'planned', pages: 2 }])
+    expect(await outcomesOf(shop, { ...ANN, select })).toMatchObject([{ outcome: 'done', pages: 2 }])
+    await shop.run(MINUTE)
+    expect(written).toEqual(ALL)
+  })
+
+  test.each(['dead', 'discarded'])('after the replay of a %s event, as the dry run has said', async (state) => {
+    const { shop, written, id } = await openDeadCampaign()
+    if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
+    shop.skip(MINUTE)
+    const options = { ...REPLAY, withDiscarded: true }
+    const dry = await replay(shop.system, { ...options, dryRun: true })
+    expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
+    await replay(shop.system, options)
+    await shop.run(MINUTE)
+    expect(written).toEqual(ALL)
+  })
+
+  test('but the replay of a handled event starts anew, and says so', async () => {
+    const { shop, written } = openCampaign()
+    await shop.order(['a'], 'g')
+    shop.skip(MINUTE)
+    const summary = await replay(shop.system, REPLAY)
+    expect([summary.resumed, summary.repeated]).toEqual([undefined, 1])
+    await shop.run(MINUTE)
+    expect(written).toEqual([...ALL, ...ALL])
+  })
+
+  test('after the repair of a purged queue', async () => {
+    const campaign = openCampaign({ handler: { maxAttempts: 5 } })
+    const { shop, written } = campaign
+    campaign.failAt = 3
+    await shop.order(['a'], 'g')
+    campaign.failAt = undefined
+    shop.queue.purge()
+    shop.skip(7 * HOUR)
+    expect(await verify(shop.system, { repair: ANN, onEstimate: () => true })).toMatchObject({ repaired: 1 })
+    await shop.run(MINUTE)
+    expect(written).toEqual(ALL)
+  })
+})
+
+describe('redrive under a new name', () => {
+  const openRenamed = async (options = {}) => {
+    const campaign = await openDeadCampaign(options)
+    campaign.shop.deploy({ names: ['send'] })
+    return campaign
+  }
+
+  test.each([
+    ['a stored letter', {}],
+    ['a held group', { handler: { onDeadLetter: 'hold' } }],
+    ['only a copy', { withoutLetters: true }],
+  ])('moves the cursor before the consumer can get the message: %s', async (_, options) => {
+    const { shop, written, id } = await openRenamed(options)
+    shop.operator.once(asks('SendMessage'), followedBy(shop.run))
+    expect(await redrive(shop.system, AS)).toMatchObject({ done: 1 })
+    await shop.run(MINUTE)
+    expect(written).toEqual(RENAMED)
+    expect(await shop.listed()).toEqual([])
+    expect(shop.inTables('recipient-')).toEqual([])
+    const view = await showEvent(shop.system, { id })
+    expect(view?.handlers.find(({ name }) => name === 'c/send')).toMatchObject({ status: 'done', pages: 5 })
+    expect(view?.chain?.events).toHaveLength(11)
+  })
+
+  test.each([
+    ['refused', refused()],
+    ['unanswered', unanswered],
+  ])('writes each page once if any request is %s, and the command is repeated', async (_, trouble) => {
+    await atEachRequest(
+      openRenamed,
+      ({ shop }) => shop.operator,
+      ({ shop }) => redrive(shop.system, AS),
+      async ({ shop, written }, match, where) => {
+        shop.operator.once(match, trouble)
+        await redrive(shop.system, AS).catch(() => {})
+        await shop.run(HOUR)
+        await redrive(shop.system, AS)
+        await shop.run(HOUR)
+        expect(written, where).toEqual(RENAMED)
+        expect(await shop.listed(), where).toEqual([])
+      },
+      readsIndex,
+    )
+  })
+
+  test('does not set back a cursor that has gone on under the new name', async () => {
+    const campaign = await openRenamed()
+    const { shop, written } = campaign
+    shop.operator.once(asks('SendMessage'), unanswered)
+    await redrive(shop.system, AS).catch(() => {})
+    campaign.failAt = 5
+    await shop.run(HOUR)
+    campaign.failAt = undefined
+    await redrive(shop.system, AS)
+    await shop.run(HOUR)
+    expect(written).toEqual(RENAMED)
+  })
+
+  test('moves the cursor again if the old name has gone on since a refused message', async () => {
+    const campaign = await openDeadCampaign()
+    const { shop, written } = campaign
+    shop.operator.once(asks('SendMessage'), entriesRefused)
+    expect(await redrive(shop.system, AS)).toMatchObject({ kept: 1 })
+    campaign.failAt = 5
+    shop.skip(HOUR)
+    await redrive(shop.system, { ...ANN, select: AS.select })
+    await shop.run(HOUR)
+    campaign.failAt = undefined
+    shop.deploy({ names: ['send'] })
+    await redrive(shop.system, AS)
+    await shop.run(HOUR)
+    expect(written).toEqual([...pagesOf('fan', 1, 2, 3, 4), 'send 5'])
+  })
+
+  test('leaves no cursor of an event that is forgotten meanwhile', async () => {
+    const { shop, id } = await openRenamed()
+    const forgets = () => forget(shop.direct, { id }, ANN)
+    shop.operator.once(asks('TransactWriteItems', 'recipient-2@'), precededBy(forgets))
+    expect(await redrive(shop.system, AS)).toMatchObject({ done: 0 })
+    expect(shop.inTables('recipient-')).toEqual([])
+  })
+
+  test('keeps an event that still writes pages under its old name', async () => {
+    const campaign = await openDeadCampaign()
+    const { shop, written } = campaign
+    await redrive(shop.system, { ...ANN, select: AS.select })
+    let outcomes: RedriveOutcome[] = []
+    campaign.before = async (page) => {
+      if (page === 4) outcomes = await outcomesOf(shop, AS)
+    }
+    await shop.run(MINUTE)
+    expect(outcomes).toMatchObject([{ outcome: 'kept', note: expect.stringContaining('under its old name') }])
+    expect(written).toEqual(ALL)
+  })
+})
+
+describe('a message without an id of its own', () => {
+  test.each([
+    ['a stored letter', false],
+    ['only a copy', true],
+  ])('is not redriven once it has a cursor, and the dry run says so too: %s', async (_, withoutLetters) => {
+    const decode = (_: unknown, { messageId }: { messageId: string }) => ({
+      id: messageId,
+      source: 'old',
+      type: 'order.placed',
+      data: {},
+    })
+    const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
+    const { shop, written } = campaign
+    campaign.failAt = 3
+    shop.send('a plain message')
+    await shop.run()
+    campaign.failAt = undefined
+    for (const dryRun of [true, false])
+      expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
+        { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
+      ])
+    await shop.run(HOUR)
+    expect(written).toEqual(pagesOf('fan', 1, 2))
+    expect(await shop.listed()).toHaveLength(1)
+  })
+})
+
+describe.each([
+  [
+    'discard',
+    'discarded',
+    (shop: WiredShop, id: string) => discard(shop.system, { ...WHY, select: { ids: [id] }, retrying: true }),
+  ],
+  ['forget', 'forgotten', (shop: WiredShop, id: string) => forget(shop.system, { id }, { ...ANN, undelivered: true })],
+])('%s of an event that pages', (name, closed, close) => {
+  /** The handler writes one more page before each write of the operator to its row. */
+  async function race(options: Parameters<typeof openCampaign>[0], failAt?: number) {
+    const campaign = openCampaign({ perPage: 0, ...options })
+    const { shop } = campaign
+    campaign.failAt = failAt
+    let [reached, allowed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    campaign.before = (page) => {
+      if (page < 3) return
+      reached.resolve()
+      return allowed.promise
+    }
+    const id = await shop.write({ key: 'a' })
+    const running = shop.run()
+    await reached.promise
+    const onePage = () => {
+      const last = allowed
+      ;[reached, allowed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      last.resolve()
+      return Promise.race([reached.promise, running])
+    }
+    shop.operator.always(asks('TransactWriteItems', '"c/fan"'), precededBy(onePage))
+    await close(shop, id)
+    campaign.before = () => {}
+    allowed.resolve()
+    await running
+    await shop.run(HOUR)
+    const [row] = (await showEvent(shop.direct, { id }))?.handlers ?? []
+    return { ...campaign, row }
+  }
+
+  test('closes the row although each write finds a later page', async () => {
+    const { shop, written, row } = await race({ pages: 50 })
+    expect(written).toEqual(pagesOf('fan', 1, 2, 3))
+    expect(row).toMatchObject({ closed, pages: 3 })
+    expect(row?.expires).toBeLessThan((shop.clock.now() + 31 * DAY) / 1000)
+    expect(shop.inTables('recipient-')).toEqual(name === 'forget' ? [] : [shop.ledgerTable])
+  })
+
+  test('leaves it handled if the last page comes first', async () => {
+    const { written, row } = await race({ pages: 3 })
+    expect(written).toHaveLength(3)
+    expect([row?.status, row?.closed]).toEqual(['done', undefined])
+  })
+
+  test('deletes the letter if it becomes a dead letter first', async () => {
+    const { shop, row } = await race({ pages: 50 }, 3)
+    expect(row).toMatchObject({ closed })
+    expect(row?.letter).toBeUndefined()
+    expect(await shop.listed()).toEqual([])
+  })
+})
+
+describe('the cursor', () => {
+  test.each([1, 5])('is in no result without the data, with %i attempts', async (maxAttempts) => {
+    const { shop, id } = await openDeadCampaign({ handler: { maxAttempts } })
+    const system = checkSystem('test', shop.system)
+    const effect = { source: 'mail', key: 'a/1/0' }
+    const results = [
+      await showEvent(system, { id }),
+      await showEvent(system, effect, { data: true }),
+      await showGroup(system, { source: 'shop', group: 'g' }),
+      await listRetries(system),
+      await listDeadLetters(system),
+      await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun: true }),
+      await forget(system, { id }, { ...ANN, dryRun: true, related: true }),
+      await verify(system, { onEstimate: () => true, afterSeconds: 0 }),
+      await readHealth(system, undefined),
+      await readEventDetails(system, { id }, undefined),
+      shop.logs,
+    ]
+    expect(JSON.stringify(results)).not.toContain('recipient-')
+    const cursor = '{"after":"recipient-2@"}'
+    expect((await showEvent(system, { id }, { data: true }))?.handlers).toMatchObject([{ cursor, pages: 2 }])
+    expect((await readEventDetails(system, { id, data: 'yes' }, undefined))?.timeline[0]?.handlers).toMatchObject([
+      { cursor },
+    ])
+  })
+
+  test.each(['dead', 'discarded'])('of a %s event is deleted by forget', async (state) => {
+    const { shop, id } = await openDeadCampaign()
+    if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
+    expect(shop.inTables('recipient-2@')).toEqual([shop.ledgerTable])
+    await forget(shop.system, { id }, ANN)
+    expect(shop.search('recipient-')).toEqual([])
+  })
+})
+
+describe('the events of all pages', () => {
+  const readsPages = asks('Query', '"pages ')
+
+  test('are forgotten with --related', async () => {
+    const { shop } = openCampaign({ pages: 30 })
+    const [id] = await shop.order(['a'])
+    const report = await forget(shop.system, { id }, { ...ANN, related: true })
+    expect(report.events).toHaveLength(61)
+    expect(shop.search('address-')).toEqual([])
+  })
+
+  test('are reported if they are in another outbox', async () => {
+    const { shop } = openCampaign()
+    const [id] = await shop.order(['a'])
+    shop.fake.createTable(createTableInput('other-outbox', OUTBOX_TABLE))
+    const elsewhere = { ...shop.system, outboxTable: 'other-outbox' }
+    const { remains = [] } = await forget(elsewhere, { id }, { ...ANN, related: true })
+    expect(remains.filter(({ text }) => text.includes('not in this outbox'))).toHaveLength(10)
+  })
+
+  test('are reported if one is scheduled, and its page is no longer known', async () => {
+    const { shop, id } = await openDeadCampaign({ perPage: 0 })
+    const headers = { causationid: id, causationdepth: '1' }
+    const timer = await shop.write({ key: 'late', headers, deliverAt: new Date(shop.clock.now() + 90 * DAY) } as never)
+    shop.skip(40 * DAY)
+    const { unchecked } = await forget(shop.system, { id }, { ...ANN, related: true })
+    expect(unchecked?.join()).toContain(timer)
+  })
+
+  test('are in the chain, and an effect of a late page finds its cause and itself', async () => {
+    const { shop } = openCampaign({ pages: 60 })
+    const [id] = await shop.order(['a'])
+    const { chain } = (await showEvent(shop.system, { id }, { pageSize: 1000 })) ?? {}
+    expect(chain?.events.map(({ key }) => key).slice(0, 4)).toEqual(['a', 'a/1/0', 'a/1/1', 'a/2/0'])
+    expect(chain?.events).toHaveLength(121)
+    const late = await showEvent(shop.system, { source: 'mail', key: 'a/55/1' }, { pageSize: 4 })
+    expect(late?.chain?.events).toMatchObject([{ id }, { key: 'a/55/1', writtenBy: 'c/fan' }, { key: 'a/1/0' }, {}])
+  })
+
+  test('are read only as far as they are needed', async () => {
+    const { shop } = openCampaign({ pages: 60 })
+    const [id] = await shop.order(['a'])
+    await showGroup(shop.system, { source: 'shop', group: 'g' })
+    await showEvent(shop.system, { id }, { pageSize: 5 })
+    expect(shop.operator.requests.filter(readsPages)).toHaveLength(2)
+
+    const single = openCampaign({ pages: 1 }).shop
+    await forget(single.system, { id: (await single.order(['a']))[0] }, { ...ANN, related: true })
+    expect(single.operator.requests.filter(readsPages)).toEqual([])
+  })
+})
