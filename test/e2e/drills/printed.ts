@@ -15,9 +15,10 @@ const asDeployed = (out: string): string =>
     .replace(/(?<=dynamodb-outbox .*) --outbox-table .*/g, '')
     .replace(new RegExp(`outbox-${UUID}`, 'g'), 'shop-outbox')
 
-/** Leaves out what differs in each run: ids, times, sequences, and the widths that follow from them. */
+/** Leaves out what differs in each run: ids, times, sequences, and the widths that follow from them. A long command gets its own line. */
 function steady(text: string): string {
   return text
+    .replace(/see `(dynamodb-outbox [^`]*)`/g, '$1')
     .replace(new RegExp(`${UUID}|\\b[0-9a-f]{8}\\b`, 'g'), '<id>')
     .replace(/\d{4}-\d\d-\d\d(?:[T\s]\d\d:\d\d[\d:.]*Z?)?|\b\d+\smin(?:\s\d+\ss)?\b|\b\d+\ss\b/g, '<time>')
     .replace(/\b\d{14}\b/g, '<sequence>')
