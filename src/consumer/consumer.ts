@@ -11,7 +11,7 @@ import { beginInvocation } from '../handler/invocation.ts'
 import { beginReports, MAPPED } from '../handler/local-report.ts'
 import { awaitManifest, createManifestWriter } from '../handler/manifest.ts'
 import { checkRegistry } from '../handler/registry.ts'
-import { createLedger } from '../ledger/dynamo-ledger.ts'
+import { defaultLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { createEventCommitter } from '../outbox/transact/create-outbox.ts'
@@ -20,7 +20,7 @@ import { exitOnLambda } from './exit.ts'
 import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
-import { createSqsQueue } from './sqs-queue.ts'
+import { defaultQueue } from './sqs-queue.ts'
 import { createMappingGuard } from './untrusted-mapping.ts'
 
 export type ConsumerOptions = ReadingOptions & {
@@ -149,7 +149,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 
 /** Checks the options. Takes what they leave out from the environment, as it is now. */
 function connect(options: ConsumerOptions) {
-  const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }) } = options
+  const { clock = systemClock, queue = defaultQueue(), ledger = defaultLedger(clock) } = options
   // A ledger that the caller passes may use another kind of client.
   const outboxTable = options.ledger === undefined && readVariable(VARIABLES.outboxTable)
   const { outbox = outboxTable ? createEventCommitter(outboxTable, clock, options.logger) : undefined } = options

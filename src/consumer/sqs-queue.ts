@@ -26,6 +26,11 @@ export type SqsQueueOptions = {
 }
 
 const OPTIONS = { client: true, deadLetterQueueUrl: true, queueUrl: true } satisfies Record<keyof SqsQueueOptions, true>
+const DEAD_LETTERS = {
+  option: 'deadLetterQueueUrl',
+  variable: VARIABLES.deadLetterQueueUrl,
+  example: 'https://sqs.invalid/0/dead-letters',
+}
 
 type BatchInput<Entry> = { readonly QueueUrl: string; readonly Entries: (Entry & { readonly Id: string })[] }
 
@@ -34,14 +39,22 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   checkOptions('createSqsQueue', options, OPTIONS)
   const { deadLetterQueueUrl, queueUrl } = options
   if (deadLetterQueueUrl == null) {
-    const example = `https://sqs.invalid/0/dead-letters${isFifo(String(queueUrl)) ? '.fifo' : ''}`
-    const missing = { option: 'deadLetterQueueUrl', variable: VARIABLES.deadLetterQueueUrl, example }
+    const missing = { ...DEAD_LETTERS, example: DEAD_LETTERS.example + (isFifo(String(queueUrl)) ? '.fifo' : '') }
     return withVariable(missing, (url) => createSqsQueue({ ...options, deadLetterQueueUrl: url }))
   }
   const { client = createSqsClient() } = options
   checkClient('client', client, 'SQS')
-  checkQueueUrl('deadLetterQueueUrl', deadLetterQueueUrl)
   if (queueUrl !== undefined) checkQueuePair({ queueUrl, deadLetterQueueUrl })
+  return openQueue(client, deadLetterQueueUrl, queueUrl)
+}
+
+/** Like `createSqsQueue()`. A consumer that uses it has no code for the options in its bundle. */
+export function defaultQueue(): ConsumerQueue {
+  return withVariable(DEAD_LETTERS, (url) => openQueue(createSqsClient(), url))
+}
+
+function openQueue(client: SQSClient, deadLetterQueueUrl: string, queueUrl?: string): ConsumerQueue {
+  checkQueueUrl('deadLetterQueueUrl', deadLetterQueueUrl)
   const fifo = isFifo(deadLetterQueueUrl)
 
   const urlOf = (queueArn: string): string => queueUrl ?? urlBeside(deadLetterQueueUrl, queueArn)

@@ -1,7 +1,7 @@
 import { isOutboxError, memberOf } from '../base/errors.ts'
 import { isError } from '../base/thrown.ts'
 import type { HandlerLogger } from './handler-logger.ts'
-import { isRetryLater, retryLater } from './retry-later.ts'
+import { isRetryLater } from './retry-later.ts'
 
 /**
  * Throws a `retryLater` or `permanentError` that was returned. Otherwise its event would count as handled. Any other
@@ -20,7 +20,9 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
 /** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */
 function isUnfinished(value: unknown): boolean {
   try {
-    return value === retryLater || isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
+    // Its name is in its code, even if that is minified. An import would add it to every bundle.
+    if (typeof value === 'function') return /["'`]retryLater["'`]/.test(String(value))
+    return isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
   } catch {
     return false
   }

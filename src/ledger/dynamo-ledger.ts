@@ -9,7 +9,7 @@ import { errorName } from '../base/errors.ts'
 import { checkOptions, given, inRange, invalidSetting, type Range } from '../base/options.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
-import { chooseClient, createSession } from '../outbox/dynamo-session.ts'
+import { type ChosenClient, chooseClient, createSession, defaultClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
 import { committerOf } from '../outbox/transact/create-outbox.ts'
 import { coalesce } from './coalesce.ts'
@@ -72,16 +72,24 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
   checkOptions('createLedger', options, OPTIONS)
   const { tableName, clock = systemClock } = options
   if (tableName === undefined) return withVariable(TABLE, (name) => createLedger({ ...options, tableName: name }))
+  return withFormerMembers(openLedger(chooseClient(options), tableName, clock, options.keepDays))
+}
+
+/** Like `createLedger({ clock })`. A consumer that uses it has no code for other options and clients in its bundle. */
+export function defaultLedger(clock: Clock): Ledger {
+  return withVariable(TABLE, (tableName) => openLedger(defaultClient(), tableName, clock))
+}
+
+function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?: number): Ledger {
   if (typeof tableName !== 'string' || !TABLE_NAME.test(tableName))
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
-  const keepDays = options.keepDays ?? optionalNumber(process.env, VARIABLES.ledgerKeepDays)
+  const keepDays = days ?? optionalNumber(process.env, VARIABLES.ledgerKeepDays)
   const keepSeconds = inRange('keepDays', keepDays, KEEP_DAYS) * 86_400
-  const chosen = chooseClient(options)
   const { client } = chosen
   const committer = committerOf(createSession(chosen), clock)
   const table = { client, tableName, clock }
   const { awaitTurn, ...claims } = createClaims({ store: createDynamoStore(table), clock, keepSeconds })
-  return withFormerMembers({
+  return {
     tableName,
     ...claims,
     completion: (claim, events = [], lastDeliverAt) =>
@@ -92,7 +100,7 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
     noteManifest: createManifests(table, keepSeconds),
-  })
+  }
 }
 
 /** The most statements in one `BatchExecuteStatement`. Each must be for another item. */

@@ -1,5 +1,5 @@
 import { given } from '../base/options.ts'
-import { decodeBody } from '../event/codec.ts'
+import { readBody } from '../event/codec.ts'
 import type { Event, NewEvent } from '../event/event.ts'
 import { canonicalJson } from '../event/json.ts'
 
@@ -14,7 +14,7 @@ export function repeatedEvent(
     dataText,
   }: { readonly event: Pick<NewEvent, 'type' | 'key' | 'group' | 'sequence'>; readonly dataText: string },
 ): Pick<Event, 'id' | 'sequence'> | undefined {
-  const decoded = typeof body === 'string' ? decodeBody(body) : undefined
+  const decoded = typeof body === 'string' ? readBody(body) : undefined
   if (!decoded?.ok || decoded.event.life === undefined) return undefined
   const { id, type, key, group, sequence, data } = decoded.event
   const isSame =

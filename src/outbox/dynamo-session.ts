@@ -25,20 +25,24 @@ import {
   marshalNative,
 } from './item-forms.ts'
 
-type ChosenClient =
+export type ChosenClient =
   | { readonly kind: 'client'; readonly client: DynamoDBClient }
   | { readonly kind: 'documentClient'; readonly client: DocumentClient }
 
 /** Returns the given client with a time limit, or a new one. Throws `INVALID_SETTING` if it is not a DynamoDB client. */
 export function chooseClient({ client, documentClient }: ClientChoice): ChosenClient {
   if (client === undefined) {
-    if (documentClient === undefined) return { kind: 'documentClient', client: nativeClient(createDynamoClient()) }
+    if (documentClient === undefined) return defaultClient()
     checkClient('documentClient', documentClient, 'DynamoDB')
     return { kind: 'documentClient', client: withTimeLimit(documentClient) }
   }
   if (documentClient !== undefined) throw invalidSetting('client, documentClient', 'must not both be given')
   checkClient('client', client, 'DynamoDB')
   return { kind: 'client', client: withTimeLimit(client) }
+}
+
+export function defaultClient(): ChosenClient {
+  return { kind: 'documentClient', client: nativeClient(createDynamoClient()) }
 }
 
 /**

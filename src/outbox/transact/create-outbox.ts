@@ -9,7 +9,7 @@ import type { Cancel, NewEvent } from '../../event/event.ts'
 import { createPuller, type Puller, type PullOptions } from '../../old-formats/pull/puller.ts'
 import type { DeliveryKind } from '../call.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting, Session } from '../commit.ts'
-import { chooseClient, createSession } from '../dynamo-session.ts'
+import { chooseClient, createSession, defaultClient } from '../dynamo-session.ts'
 import { withAdvice } from '../failures/explain-refusal.ts'
 import type { AttributeWrite, ClientChoice, ClientWrite, DocumentWrite, SendTransaction } from '../item-forms.ts'
 import { turnsOf } from '../turns.ts'
@@ -127,7 +127,7 @@ const TRANSACTION = {
   token: true,
 } satisfies Record<keyof Parameters<Outbox['transact']>[0], true>
 
-const TABLE = { option: 'tableName', variable: VARIABLES.outboxTable, example: 'outbox-table', synchronous: ['pull'] }
+const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pull'] }
 
 /**
  * Creates an outbox, which writes your data and events in one transaction. On Lambda, it needs no options. If `OUTBOX_TABLE`
@@ -139,7 +139,9 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   checkOptions('createOutbox', options, OPTIONS)
   const { tableName, region, clock = systemClock, traceparent, logger } = options
   if (tableName === undefined)
-    return withVariable(TABLE, (name) => createOutbox({ ...options, tableName: name } as never))
+    return withVariable({ ...TABLE, variable: VARIABLES.outboxTable }, (name) =>
+      createOutbox({ ...options, tableName: name } as never),
+    )
   const { delivery: kind = 'relay' } = options
   const delivery = kind === 'pull' ? 'worker' : kind
   if (!isText(tableName)) throw invalidSetting('tableName', 'must be the name of the outbox table')
@@ -217,7 +219,7 @@ export function createEventCommitter(tableName: string, clock: Clock, logger?: L
   } as const
   const commit: Committer['commit'] = async (request) => {
     // A client delays the cold start, and many invocations commit nothing.
-    session ??= createSession(chooseClient({}))
+    session ??= createSession(defaultClient())
     return commitTransaction({ session, clock, outbox }, request)
   }
   return { kind: 'documentClient', commit }
