@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../base/errors.ts'
-import { mapMembers } from '../base/members.ts'
+import { isObject, mapMembers } from '../base/members.ts'
 
 /** An item, key or set of expression values in DynamoDB's own form. */
 export type AttributeItem = Readonly<Record<string, AttributeValue>>
@@ -74,7 +74,7 @@ export function isAttributeItem(item: unknown): item is AttributeItem {
 }
 
 function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null
+  return isObject(value)
 }
 
 /*

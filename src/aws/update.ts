@@ -113,3 +113,6 @@ function testsOf<Value>(
     return mayLack.includes(name) ? `(${missing(name)} OR ${equation(name, value)})` : equation(name, value)
   })
 }
+
+/** With this, the answer to a failed condition has the stored item. */
+export const RETURN_STORED = { ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } as const

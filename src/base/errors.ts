@@ -1,3 +1,5 @@
+import { isObject } from './members.ts'
+
 /**
  * All errors of this package have one class. Recognize them by `code`, not by `instanceof`: there may be two copies of
  * the package in one process. A message says what happened, what is allowed and what to do next. It never contains
@@ -101,7 +103,7 @@ export function isOutboxError(error: unknown, code?: ErrorCode): error is Outbox
 
 /** Reads a member of a thrown value. Undefined if it does not have this member, or if reading it throws. */
 export function memberOf(thrown: unknown, member: string): unknown {
-  if (typeof thrown !== 'object' || thrown === null) return undefined
+  if (!isObject(thrown)) return undefined
   try {
     return (thrown as Readonly<Record<string, unknown>>)[member]
   } catch {
@@ -174,7 +176,7 @@ const MAX_MEMBERS = 12
 
 /** Shows the first members of an object that has no text of its own. */
 function sketch(value: unknown, depth: number): string {
-  if (typeof value !== 'object' || value === null) return String(value)
+  if (!isObject(value)) return String(value)
   if (value.toString !== undefined && !/\[object \w+\]/.test(String(value))) return String(value)
   if (depth === 0) return '…'
   // The status of a `Response` is not an own member.

@@ -1,3 +1,8 @@
+/** Whether this is an object of any class, or an array. */
+export function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}
+
 /** Whether this is an object such as `{ a: 1 }`. That is much quicker than to ask for each class that it could have. */
 export function isPlain(value: object): boolean {
   return Object.getPrototypeOf(value) === Object.prototype

@@ -1,6 +1,6 @@
 import { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from './backoff.ts'
 import { OutboxError } from './errors.ts'
-import { mapMembers } from './members.ts'
+import { isObject, mapMembers } from './members.ts'
 
 /** A range of whole numbers. `min` and `max` are allowed too. */
 export type Range = { readonly min: number; readonly max: number; readonly default: number; readonly unit: string }
@@ -24,7 +24,7 @@ export function inRange(name: string, value: number | undefined, range: Range): 
  */
 export function checkOptions(owner: string, options: object, allowed: Readonly<Record<string, true>>): void {
   const names = () => Object.keys(allowed).join(', ')
-  if (typeof options !== 'object' || options === null || Symbol.iterator in options || options instanceof Promise)
+  if (!isObject(options) || Symbol.iterator in options || options instanceof Promise)
     throw invalidSetting(owner, `needs an object with options; allowed are ${names()}`)
   for (const name of Object.keys(options)) {
     if (Object.hasOwn(allowed, name)) continue

@@ -1,5 +1,5 @@
 import { memberOf } from './errors.ts'
-import { mapMembers } from './members.ts'
+import { isObject, mapMembers } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
 import { readable, writableFields } from './writable.ts'
 
@@ -195,7 +195,7 @@ function pass(logger: Logger, level: keyof Logger, message: string, fields: Reco
 
 /** Gives errors a `toJSON`. They stay errors, because formats and serializers look for them. */
 function withVisibleErrors(value: unknown, depth = 4): unknown {
-  if (typeof value !== 'object' || value === null || 'toJSON' in value) return value
+  if (!isObject(value) || 'toJSON' in value) return value
   if (isError(value)) {
     const { name, message, stack } = value
     const members = mapMembers({ name, message, stack, toJSON: () => describeThrown(value) }, (value) => ({ value }))

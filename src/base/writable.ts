@@ -1,3 +1,4 @@
+import { isObject } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
 
 /** Enough for the response of an HTTP client, with its data. */
@@ -32,7 +33,7 @@ export function writableFields(fields: object): Record<string, unknown> {
     if (isError(given)) return describeThrown(given)
     const { toJSON } = Object(given)
     const value: unknown = typeof toJSON === 'function' ? toJSON.call(given) : given
-    if (typeof value !== 'object' || value === null) return typeof value === 'bigint' ? String(value) : value
+    if (!isObject(value)) return typeof value === 'bigint' ? String(value) : value
     if (ancestors.includes(value)) return '[circular]'
     if (ancestors.length >= MAX_DEPTH || room <= 0) return '[cut]'
     // Requests and sockets lead to the whole process, and have their raw headers in `_header`.

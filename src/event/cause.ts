@@ -1,3 +1,4 @@
+import { isObject } from '../base/members.ts'
 import { given } from '../base/options.ts'
 import type { Event, NewEvent } from './event.ts'
 import { INHERITED, TRACEPARENT } from './inherited-headers.ts'
@@ -56,5 +57,5 @@ function traceOf({ headers: { traceparent = '', tracestate = '' } }: Pick<Event,
 }
 
 function isRecord(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && !(Symbol.iterator in value)
+  return isObject(value) && !(Symbol.iterator in value)
 }

@@ -1,4 +1,5 @@
 import { withHidden } from '../base/hidden-members.ts'
+import { isObject } from '../base/members.ts'
 import { isText } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
 import { readBase64Data } from './base64-data.ts'
@@ -72,8 +73,7 @@ export function readBody(text: string, largeNumbers?: NumberReading): DecodedBod
 
 /** Like {@link decodeBody}, for JSON that is parsed already. */
 export function decodeEvent(parsed: unknown, largeNumbers?: NumberReading): DecodedBody {
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
-    return { ok: false, reason: 'the body is not a JSON object' }
+  if (!isObject(parsed) || Array.isArray(parsed)) return { ok: false, reason: 'the body is not a JSON object' }
   const body = parsed as Readonly<Record<string, unknown>>
   if (body.specversion !== '1.0') return { ok: false, reason: 'the body is not a CloudEvents 1.0 event' }
   const { id, source, type, subject, time, partitionkey, sequence, [TIMER_EXTENSION]: timer } = body

@@ -1,6 +1,6 @@
 import { types } from 'node:util'
 import { OutboxError } from '../base/errors.ts'
-import { isPlain } from '../base/members.ts'
+import { isObject, isPlain } from '../base/members.ts'
 
 /**
  * The deepest nesting of `data`. EventBridge refuses 1,000 levels and counts its own envelope. Many JSON readers stop
@@ -60,7 +60,7 @@ function take({ path, room }: Position, characters: number): void {
 function write(given: unknown, position: Position): string | undefined {
   const { path, key } = position
   let value = given
-  if (typeof given === 'object' && given !== null) {
+  if (isObject(given)) {
     if (isPlain(given) && (given as { toJSON?: unknown }).toJSON === undefined) return writeObject(given, position)
     if (ArrayBuffer.isView(given) || types.isAnyArrayBuffer(given)) throw refused(path, 'bytes', 'base64 text')
     if (types.isDate(given) && Number.isNaN(given.getTime())) throw refused(path, 'an invalid date', 'a valid date')
@@ -176,7 +176,7 @@ function invalid(path: string, rule: string): OutboxError {
  */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value)
+  if (!isObject(value)) return JSON.stringify(value)
   let text = ''
   for (const name of Object.keys(value).sort())
     text += `${text && ','}${JSON.stringify(name)}:${canonicalJson(Reflect.get(value, name))}`

@@ -1,3 +1,4 @@
+import { isObject } from '../base/members.ts'
 import { invalidSetting } from '../base/options.ts'
 
 /**
@@ -60,7 +61,7 @@ export function withoutByteOrderMark(text: string): string {
 }
 
 function isDeeper(value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null) return false
+  if (!isObject(value)) return false
   return levels === 0 || Object.values(value).some((member) => isDeeper(member, levels - 1))
 }
 

@@ -1,5 +1,6 @@
 import { types } from 'node:util'
 import { OutboxError } from '../base/errors.ts'
+import { isObject } from '../base/members.ts'
 import { parseTime } from '../base/time.ts'
 import type { Cancel, NewEvent } from './event.ts'
 
@@ -63,7 +64,7 @@ export function checkName(path: string, value: unknown, form: NameForm = 'name')
 function checkHeaders(path: string, headers: unknown): Readonly<Record<string, string>> {
   if (headers === undefined) return {}
   // `Map` and `Headers` have no own members, so all of their headers would be lost.
-  if (typeof headers !== 'object' || headers === null || Symbol.iterator in headers) {
+  if (!isObject(headers) || Symbol.iterator in headers) {
     throw invalidEvent(path, `must be a plain object with text values; got ${describe(headers)}`)
   }
   const checked = Object.entries(headers).filter(([, value]) => value !== undefined)
@@ -170,7 +171,7 @@ const MEMBERS = {
  * of the first mistake.
  */
 export function validateEvent(given: unknown, path: string): ValidEvent {
-  if (typeof given !== 'object' || given === null) throw invalidEvent(path, `must be an event; got ${describe(given)}`)
+  if (!isObject(given)) throw invalidEvent(path, `must be an event; got ${describe(given)}`)
   const event = given as Readonly<Record<string, unknown>>
   const unknown = Object.keys(event).find((name) => !Object.hasOwn(MEMBERS, name))
   if (unknown !== undefined) {
@@ -194,7 +195,7 @@ export function validateEvent(given: unknown, path: string): ValidEvent {
 
 /** Checks a cancel. The object may have more members, so it can be the event itself. Its timer wins over its key. */
 export function checkCancel(given: unknown, path: string): Cancel {
-  if (typeof given !== 'object' || given === null)
+  if (!isObject(given))
     throw invalidEvent(path, `must be an object with source, and key or timer; got ${describe(given)}`)
   const cancel = given as Readonly<Record<string, unknown>>
   const source = checkName(`${path}.source`, cancel.source, 'source')

@@ -1,4 +1,4 @@
-import { asUpdate } from '../aws/update.ts'
+import { asUpdate, RETURN_STORED } from '../aws/update.ts'
 import { formatSequence } from '../event/event.ts'
 import type { InternalItem, InternalWrite } from '../outbox/item-forms.ts'
 import type { Claim } from './decide-claim.ts'
@@ -41,5 +41,5 @@ function action(tableName: string, key: ItemKey, changes: Item, owner?: Claim): 
   const set = Object.fromEntries(Object.entries(changes).filter(([, value]) => value !== undefined)) as InternalItem
   const expect = owner === undefined ? {} : { token: owner.token, status: owner.status }
   const update = asUpdate<InternalItem[string]>(tableName, key, { set, remove, expect })
-  return { Update: { ...update, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } }
+  return { Update: { ...update, ...RETURN_STORED } }
 }

@@ -1,4 +1,4 @@
-import { asUpdate } from '../aws/update.ts'
+import { asUpdate, RETURN_STORED } from '../aws/update.ts'
 import { KEEP_CANCELED_SECONDS, type RowKey, rowState, rowVersion, WAITING } from '../table/row.ts'
 import type { Call } from './call.ts'
 import type { InternalItem, InternalWrite } from './item-forms.ts'
@@ -54,5 +54,5 @@ function cancelIf(
     condition,
     values,
   })
-  return { Update: { ...update, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } }
+  return { Update: { ...update, ...RETURN_STORED } }
 }

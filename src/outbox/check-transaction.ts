@@ -1,6 +1,7 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { type AttributeItem, isAttributeItem } from '../aws/marshal.ts'
 import { OutboxError } from '../base/errors.ts'
+import { isObject } from '../base/members.ts'
 import { given } from '../base/options.ts'
 import type { AttributeWrite, ClientKind, ClientWrite } from './item-forms.ts'
 
@@ -195,7 +196,7 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
 
 /** Removes what dynamodb-toolbox adds to an action for its own use. So you can pass on the result of its `params()`. */
 export function plainWrite(write: ClientWrite): ClientWrite {
-  if (typeof write !== 'object' || write === null || !('ToolboxItem' in write)) return write
+  if (!isObject(write) || !('ToolboxItem' in write)) return write
   const { ToolboxItem: _, ...action } = write
   return action
 }

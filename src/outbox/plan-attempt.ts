@@ -1,4 +1,5 @@
 import { marshalItem } from '../aws/marshal.ts'
+import { RETURN_STORED } from '../aws/update.ts'
 import { given } from '../base/options.ts'
 import { encodeBody } from '../event/codec.ts'
 import { formatSequence } from '../event/event.ts'
@@ -112,7 +113,7 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
       TableName: call.tableName,
       Item: { ...item },
       ConditionExpression: replacesCancel && holds === 'key' ? 'attribute_not_exists(id)' : 'attribute_not_exists(pk)',
-      ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
+      ...RETURN_STORED,
     } as const
     return { event, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
   }
@@ -208,7 +209,7 @@ function freeNumber(tableName: string, key: RowKey): RowAction {
       TableName: tableName,
       Key: key,
       ConditionExpression: 'attribute_not_exists(pk)',
-      ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
+      ...RETURN_STORED,
     },
   } as const
   return { holds: 'number', key, write }

@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { isPlain } from '../base/members.ts'
+import { isObject, isPlain } from '../base/members.ts'
 import { copyData } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { checkCancel, validateEvent } from '../event/validate.ts'
@@ -14,7 +14,7 @@ const MAX_DEPTH = 100
 export function snapshot<Value>(value: Value): Value {
   const ancestors: object[] = []
   const copy: Copy = (member) => {
-    if (typeof member !== 'object' || member === null) return member
+    if (!isObject(member)) return member
     if (ancestors.length > MAX_DEPTH || ancestors.includes(member)) return member
     ancestors.push(member)
     const copied = copyObject(member, copy)

@@ -1,4 +1,5 @@
 import { plainItem } from '../aws/marshal.ts'
+import { RETURN_STORED } from '../aws/update.ts'
 import { given } from '../base/options.ts'
 import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../table/row.ts'
 import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../table/timer-row.ts'
@@ -73,7 +74,7 @@ export function timerActions(call: Call, timer: StoredTimer, others: readonly Ro
     Item: nextPointer(call, timer),
     ...condition,
     ExpressionAttributeNames: { '#call': 'call' },
-    ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
+    ...RETURN_STORED,
   } as const
   const moving: RowAction = { path, key, holds: 'pointer', expected: pointer?.call, write: { Put } }
   const old = eventOf(timer)

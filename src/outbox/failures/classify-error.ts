@@ -1,5 +1,6 @@
 import { THROTTLING } from '../../aws/throttling.ts'
 import { errorName, memberOf } from '../../base/errors.ts'
+import { isObject } from '../../base/members.ts'
 import { given } from '../../base/options.ts'
 
 /** What a canceled transaction says about one of its actions. */
@@ -85,7 +86,7 @@ function statusOf(error: unknown): number | undefined {
  */
 function findKnown(error: unknown): unknown {
   let current = error
-  for (let depth = 0; depth < 5 && typeof current === 'object' && current !== null; depth++) {
+  for (let depth = 0; depth < 5 && isObject(current); depth++) {
     if (KINDS.has(errorName(current)) || statusOf(current) !== undefined || memberOf(current, 'code') !== undefined)
       return current
     current = memberOf(current, 'cause')
@@ -109,6 +110,6 @@ function readReason(reason: unknown): CancellationReason {
   const item = memberOf(reason, 'Item')
   return {
     code: typeof code === 'string' ? code : 'None',
-    ...(typeof item === 'object' && item !== null ? { item: { ...item } } : {}),
+    ...(isObject(item) ? { item: { ...item } } : {}),
   }
 }
