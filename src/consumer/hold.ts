@@ -8,7 +8,15 @@ import type { Letters } from '../ledger/letters.ts'
 import { isDead } from '../ledger/state.ts'
 import { deadLetterCopy } from './dead-letter.ts'
 import { type Message, readMessage } from './message.ts'
-import { type ConsumerDependencies, type JobOutcome, makeRoom, type Received, runJob, taskOf } from './run-job.ts'
+import {
+  type ConsumerDependencies,
+  hasTimeFor,
+  type JobOutcome,
+  makeRoom,
+  type Received,
+  runJob,
+  taskOf,
+} from './run-job.ts'
 
 type HoldDependencies = ConsumerDependencies & { readonly letters: Letters }
 
@@ -25,13 +33,13 @@ const COPY_AGAIN_MS = 7 * 86_400_000
  */
 export async function runHolding(dependencies: HoldDependencies, received: Received, job: Job): Promise<JobOutcome> {
   const { letters } = dependencies
-  const { message, invocation, soFar } = received
+  const { message, soFar } = received
   const parking = await letters.park(claimRequest(taskOf(received, job)), message, isReplayed(message))
   if (parking.status === 'deferred') return { status: 'retry', due: parking.until }
   if (parking.status === 'free') return runJob(dependencies, received, job)
   let { hold } = parking
   while (hold.head < hold.tail) {
-    if (!invocation.hasTime()) return makeRoom(dependencies, received)
+    if (!hasTimeFor(received, job)) return makeRoom(dependencies, received)
     const held = await letters.head(hold)
     const outcome = held === undefined ? DONE : await runHead(dependencies, received, hold, held)
     if (outcome.status !== 'done') return outcome

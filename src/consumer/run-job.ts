@@ -3,7 +3,7 @@ import { isText } from '../base/options.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import { HANDLER_MISSING_MS, type Job } from '../handler/jobs.ts'
 import type { Registry } from '../handler/registry.ts'
-import type { AttemptDependencies, Retry, Task } from '../handler/task.ts'
+import { type AttemptDependencies, type Retry, rateOf, type Task } from '../handler/task.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import { deadLetter } from './dead-letter.ts'
 import type { Message, ReadingOptions } from './message.ts'
@@ -93,6 +93,11 @@ export function taskOf({ message, invocation, alone, soFar, parked }: Omit<Recei
   }
   // A timeout only counts as a crash of a handler that had the whole time.
   return { job, arrival, time: invocation, alone: alone && !soFar.late, late: soFar.late, onTimeUsed }
+}
+
+/** Under a rate limit, the handler may have to wait for its slot first. */
+export function hasTimeFor({ invocation }: Received, job: Job): boolean {
+  return invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
 }
 
 /** For a message that goes back only to make room. A group that gets on does not have to wait. */

@@ -6,21 +6,31 @@ import { reportUnavailable, waitForLedger } from '../handler/ledger-writes.ts'
 import { dueBetweenPages } from '../handler/pages.ts'
 import { unavailable } from '../ledger/unavailable.ts'
 import { runHolding } from './hold.ts'
-import type { Message } from './message.ts'
-import { type ConsumerDependencies, type JobOutcome, makeRoom, type Received, runJob, taskOf } from './run-job.ts'
+import { type Message, readMessage } from './message.ts'
+import {
+  type ConsumerDependencies,
+  hasTimeFor,
+  type JobOutcome,
+  makeRoom,
+  type Received,
+  runJob,
+  taskOf,
+} from './run-job.ts'
 
 /**
- * Runs the handlers of one message, one after the other. If one fails, the others still run. Pages go on while there is time. Returns when the next try
- * is due, in ms since 1970. Undefined if all handlers are finished, so that the message can be deleted. Never throws.
+ * Runs the handlers of one message, one after the other. If one fails, the others still run. Pages go on while there is
+ * time. Returns when the next try is due, in ms since 1970. Undefined if all handlers are finished, so that the message can
+ * be deleted. Never throws.
  */
 export async function runMessage(dependencies: ConsumerDependencies, received: Received): Promise<number | undefined> {
   const { clock, logger, registry } = dependencies
   const { message } = received
   try {
     const jobs = planJobs(message, registry)
-    const outcomes = new Map<Job, JobOutcome>()
-    for (let next = jobs; next.length > 0; next = dueBetweenPages(outcomes, clock.now()))
-      for (const job of next) outcomes.set(job, await startJob(dependencies, received, job))
+    const planAgain = (): readonly Job[] => planJobs(readMessage(message.envelope.sqs, registry), registry)
+    const outcomes = new Map<string, JobOutcome>()
+    for (let next = jobs; next.length > 0; next = dueBetweenPages(outcomes, clock.now(), planAgain))
+      for (const job of next) outcomes.set(job.name, await startJob(dependencies, received, job))
     const dues = [...outcomes.values()].flatMap((outcome) => (outcome.status === 'retry' ? outcome.due : []))
     return dues.length === 0 ? await closeMoved(dependencies, message, jobs) : Math.min(...dues)
   } catch (error) {
@@ -32,10 +42,9 @@ export async function runMessage(dependencies: ConsumerDependencies, received: R
 }
 
 async function startJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
-  const { message, invocation } = received
+  const { message } = received
   const { letters } = dependencies.ledger
-  const waitMs = job.kind === 'run' && job.rate !== undefined ? 1.5 * invocation.sleepMs : 0
-  if (!invocation.hasTime(waitMs)) return makeRoom(dependencies, received)
+  if (!hasTimeFor(received, job)) return makeRoom(dependencies, received)
   if (!job.holds || letters === undefined) return runJob(dependencies, received, job)
   if (!isFifo(message.queueArn)) {
     const reason = "onDeadLetter: 'hold' needs a FIFO queue; use one, or remove the option"

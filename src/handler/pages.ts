@@ -1,6 +1,7 @@
 import { OutboxError } from '../base/errors.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
 import { cursorOf } from '../ledger/state.ts'
+import type { Job } from './jobs.ts'
 import type { Task } from './task.ts'
 
 const MAX_CURSOR_BYTES = 8192
@@ -70,12 +71,18 @@ export function whyPagesEnd({ arrival: { receiveCount = 1 } }: Task, { row, roun
   return `its message was received ${MAX_RECEIVES} times before the last page. ${advice}. Under a rate limit with a backlog, each page takes a receive`
 }
 
-/** If a handler of an event has more pages: the names of those that run next. Others run in between when they are due. */
-export function dueBetweenPages<Name>(
-  outcomes: ReadonlyMap<Name, { readonly status: string; readonly due?: number; readonly because?: string }>,
+/**
+ * If a handler of an event has more pages: the jobs that run next. Others run in between when they are due. `plan` must read
+ * the event anew, because the last page may have changed it.
+ */
+export function dueBetweenPages(
+  outcomes: ReadonlyMap<string, { readonly status: string; readonly due?: number; readonly because?: string }>,
   now: number,
-): readonly Name[] {
-  const all = [...outcomes]
-  if (!all.some(([, { because }]) => because === 'page')) return []
-  return all.flatMap(([name, { because, due = 0 }]) => (because === 'page' || (because && due <= now) ? [name] : []))
+  plan: () => readonly Job[],
+): readonly Job[] {
+  if (![...outcomes.values()].some(({ because }) => because === 'page')) return []
+  return plan().filter(({ name }) => {
+    const { because, due = 0 } = outcomes.get(name) ?? {}
+    return because === 'page' || (because && due <= now)
+  })
 }

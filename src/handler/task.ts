@@ -89,7 +89,7 @@ export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest 
   return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }
 }
 
-const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)
+export const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)
 
 /** Such a job waits for nothing: not for its row to be due, a pause, or the answer whether the event is forgotten. */
 export function givesUpEarly(job: Job): boolean {

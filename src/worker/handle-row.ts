@@ -1,6 +1,6 @@
 import { withinTime } from '../base/within-time.ts'
 import type { Answer, Destination } from '../engine/run.ts'
-import { decodeRerun } from '../event/codec.ts'
+import { type DecodedBody, decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { runAttempt } from '../handler/attempt.ts'
 import { beginInvocation } from '../handler/invocation.ts'
@@ -9,7 +9,7 @@ import { reportUnavailable } from '../handler/ledger-writes.ts'
 import { dueBetweenPages } from '../handler/pages.ts'
 import { isTurnLost } from '../handler/rate-limit.ts'
 import type { Registry } from '../handler/registry.ts'
-import { claimRequest, type Task, type TaskOutcome } from '../handler/task.ts'
+import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/task.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
@@ -59,9 +59,9 @@ export function createHandlerDestination(worker: Worker): Destination {
       const id = event === undefined ? row.id : uniqueId(event)
       const rerun = decodeRerun(row.note ?? '')
       const life = rerun?.round ?? event?.life
-      const jobs = planJobs({ content, ...(rerun && { rerun }) }, worker.registry).filter(
-        ({ name }) => !row.accepted.has(name),
-      )
+      const plan = (content: DecodedBody): readonly Job[] =>
+        planJobs({ content, ...(rerun && { rerun }) }, worker.registry)
+      const jobs = plan(content).filter(({ name }) => !row.accepted.has(name))
       const open = { row, id, event, life, jobs }
       const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
       if (isNew && jobs.some(({ kind }) => kind === 'no-handler')) {
@@ -89,7 +89,7 @@ export function createHandlerDestination(worker: Worker): Destination {
         if (!lost || !(await lost))
           ends.set(job.name, { status: 'retry', due: until, because: turnGivenAt ? 'turn' : 'row' })
       }
-      let next = jobs.filter(({ name }) => !ends.has(name))
+      let next: readonly Job[] = jobs.filter(({ name }) => !ends.has(name))
       let alone = decisions.some(({ status }) => status === 'suspect')
       const runNext = async (): Promise<void> => {
         for (const { name } of next) ends.delete(name)
@@ -101,8 +101,7 @@ export function createHandlerDestination(worker: Worker): Destination {
       }
       while (next.length > 0) {
         await (alone ? gate.alone(runNext) : gate.beside(runNext))
-        const names = dueBetweenPages(ends, clock.now())
-        next = jobs.filter(({ name }) => names.includes(name))
+        next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
         alone = false
       }
       return settle(worker, open, ends)
@@ -128,7 +127,7 @@ async function runJob(
   const { clock, leaseMs } = worker
   const { lease, deadline, signal, sleepMs, end } = beginInvocation(clock, leaseMs)
   // A handler that has been claimed still runs after a stop, unless it has to wait for a slot first.
-  const isStopped = (): boolean => job.kind === 'run' && job.rate !== undefined && worker.stop.aborted
+  const isStopped = (): boolean => rateOf(job) !== undefined && worker.stop.aborted
   const time = { lease, deadline, signal, sleepMs, isStopped }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
   const running = runAttempt(worker, { job: withinLease(worker, job), arrival, time, alone })

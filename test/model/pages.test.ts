@@ -137,6 +137,18 @@ describe.for(RUNNERS)('pages in a %s', { timeout: 60_000 }, (runner) => {
     expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
   })
 
+  it('each get the event as it was written, even if the page before has changed it', async () => {
+    const seen: unknown[] = []
+    const fan = ({ data }: Event, { cursor = 0, commit }: HandlerContext) => {
+      seen.push(...(data as string[]).splice(cursor, 2))
+      return commit([], { next: cursor < 4 && cursor + 2 })
+    }
+    const site = openSite({ runner, handlers: () => [on('t', 'fan', fan)] })
+    site.write('g', { data: [...'abcdef'] })
+    await site.pass(MINUTE)
+    expect(seen.join('')).toBe('abcdef')
+  })
+
   it('each have all attempts, and waits that begin anew', async () => {
     const tries = new Map<number, number>()
     const handle = ({ page, commit }: Page) => {
@@ -210,7 +222,15 @@ describe.for(RUNNERS)('pages in a %s', { timeout: 60_000 }, (runner) => {
 describe('pages behind a queue', { timeout: 60_000 }, () => {
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
-      ops.replay(system, { source: 'shop', type: 't', consumer: 'c', handlers: ['c/fan'], by, ...more }),
+      ops.replay(system, {
+        source: 'shop',
+        type: 't',
+        consumer: 'c',
+        handlers: ['c/fan'],
+        by,
+        onEstimate: () => true,
+        ...more,
+      }),
     )
 
   it('go on in the next invocation before the time ends, without a crash', async () => {
@@ -225,19 +245,23 @@ describe('pages behind a queue', { timeout: 60_000 }, () => {
   })
 
   it('end in a dead letter after 500 receives, and a redrive goes on', async () => {
-    const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), {
-      pages: 510,
-      functionMs: 3000,
-    })
-    await site.until(() => stateOf(site.row()) === 'dead', 60 * MINUTE)
-    expect([site.effects.length, site.row()?.failure]).toEqual([
-      500,
-      expect.stringMatching(/500 times.*page 501.*rate limit/),
+    const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { functionMs: 3000 })
+    await site.until(() => site.queue.depth().visible > 0, MINUTE)
+    for (let receives = 0; receives < 497; receives += 1) site.queue.receive(1, 0)
+    await site.settle()
+    expect([site.effects, site.row()?.failure]).toEqual([
+      upTo(3),
+      expect.stringMatching(/500 times.*page 4.*rate limit/),
     ])
-    await site.pass(5000)
     await site.redrive()
     await site.settle()
-    expect(site.effects).toEqual(upTo(510))
+    expect(site.effects).toEqual(upTo(5))
+  })
+
+  it('go on in a standard queue', async () => {
+    const site = open(({ commit, process }) => process.clock.sleep(12_000).then(() => commit()), { isStandard: true })
+    await site.settle()
+    expect([site.effects, site.runs.length, stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
   })
 
   it('end in a dead letter after 100,000 pages, and a redrive goes on', async () => {

@@ -34,6 +34,8 @@ type SiteOptions = Partial<StageOptions> & {
   readonly atOnce?: number
   readonly functionMs?: number
   readonly canExit?: boolean
+  /** A standard queue instead of a FIFO queue. */
+  readonly isStandard?: boolean
   /** How long the queue keeps a message. Default: 14 days. */
   readonly retentionSeconds?: number
   /** While this is true, the Lambda consumer takes no message. */
@@ -53,6 +55,7 @@ export function openSite(options: SiteOptions) {
     atOnce = 2,
     functionMs,
     canExit,
+    isStandard,
     retentionSeconds = 1_209_600,
     isStalled,
     ...troubles
@@ -60,8 +63,9 @@ export function openSite(options: SiteOptions) {
   const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
   const { scheduler, dynamo, sqs, spawn } = stage
   const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: String(retentionSeconds) }
-  const queue = sqs.create('q.fifo', attributes)
-  const deadLetters = sqs.create('q-dead.fifo', attributes)
+  const ending = isStandard ? '' : '.fifo'
+  const queue = sqs.create(`q${ending}`, attributes)
+  const deadLetters = sqs.create(`q-dead${ending}`, attributes)
   const urls = { queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
   const logs: string[] = []
   const log = (...line: readonly unknown[]) => void logs.push(JSON.stringify(line))
@@ -150,7 +154,8 @@ export function openSite(options: SiteOptions) {
       const image = row(key, { body, type, shard: workerShard(key), created, due: created, region: REGION })
       stage.outbox.put((hasQueue ? relayedRow(image) : image) as never)
       const MessageGroupId = group === undefined ? id : `shop/${group}`
-      if (hasQueue) void sqs.put(queue.name, { Id: '0', MessageBody: body, MessageGroupId, MessageDeduplicationId: id })
+      const order = isStandard ? {} : { MessageGroupId, MessageDeduplicationId: id }
+      if (hasQueue) void sqs.put(queue.name, { Id: '0', MessageBody: body, ...order })
       return { id, key, names, group, sequence, name: nameOf(names) }
     },
     /** Runs one command of an operator to its end. */
