@@ -81,12 +81,16 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   }
 }
 
-/** An event whose turn is lost is claimed as if the limit had been removed. It then takes a new turn. */
+/**
+ * An event whose turn is lost is claimed as if the limit had been removed. It then takes a new turn. A suspect keeps its old
+ * one, because nothing lets it run alone before it is due.
+ */
 async function claimRow(dependencies: AttemptDependencies, task: Task, request: ClaimRequest): Promise<ClaimOutcome> {
   const outcome = await dependencies.ledger.claim(request)
   if (outcome.status !== 'deferred' || outcome.turnGivenAt === undefined) return outcome
-  const isLost = await isTurnLost(dependencies, task, outcome.turnGivenAt)
-  return isLost ? dependencies.ledger.claim({ ...request, rate: undefined }) : outcome
+  if (!(await isTurnLost(dependencies, task, outcome.turnGivenAt))) return outcome
+  const again = await dependencies.ledger.claim({ ...request, rate: undefined })
+  return again.status === 'suspect' ? outcome : again
 }
 
 /** Events come back within this time after a pause, in seconds. Not all at once: the other service may still be down. */

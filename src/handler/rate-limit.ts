@@ -48,7 +48,8 @@ export async function startWithinLimit(
       if (clock.now() < slot) attempt.onTimeUsed?.()
       // A timer can fire early.
       while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
-      if (clock.now() <= slot + toleranceOf(rate)) return start()
+      // With a long period, the tolerance outlasts the lease.
+      if (clock.now() <= Math.min(slot + toleranceOf(rate), time.deadline)) return start()
       if (clock.now() > latest) break
     }
     // An event that keeps losing its turn must not use up the receives that SQS allows.

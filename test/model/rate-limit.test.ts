@@ -118,12 +118,38 @@ describe.for(RUNNERS)('the rate limit in a %s', { timeout: 60_000 }, (runner) =>
     'lets waiting events go within six minutes if it becomes %j',
     async (higher) => {
       const site = open({ runs: 1, perSeconds: 600 }, 20, { runner })
-      await site.pass(MINUTE)
+      await site.pass(higher ? 7 * MINUTE : MINUTE)
       site.limit.now = higher
       await site.restart()
       await site.drain(20, 6 * MINUTE)
     },
   )
+
+  it('starts no handler after its lease, although a late slot is within 3 % of a long period', async () => {
+    const site = open({ runs: 1000, perSeconds: 86_400 }, 1, {
+      runner,
+      workers: 2,
+      faults: [gate('freeze', 1, 1, 120)],
+    })
+    await site.pass(5 * MINUTE)
+    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+  })
+
+  it('does not fetch a suspect again and again if its line has started anew', async () => {
+    const handle = (_: string, __: HandlerContext, process: Process) =>
+      site.runs.length === 1 && (process.kill('once') ?? new Promise(() => {}))
+    const site = open({ runs: 1, perSeconds: 540 }, 1, { runner, handle })
+    await site.pass(2 * MINUTE)
+    expect(site.rows()).toMatchObject([{ status: 'running', turn: { runs: 1 } }])
+    const line = site.ledger.items().find(({ pk }) => pk?.S?.startsWith('line '))
+    site.ledger.put({ ...line, began: { N: String(site.now()) } } as never)
+    const before = site.counts.get('deferred') ?? 0
+    await site.pass(5 * MINUTE)
+    // It has looked again once, and was told to wait.
+    expect((site.counts.get('deferred') ?? 0) - before).toBe(1)
+    await site.pass(3 * MINUTE)
+    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
+  })
 
   it('holds at once if it is lowered', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 30, { runner })
@@ -141,6 +167,18 @@ function assertNever(): never {
 }
 
 describe('the rate limit', { timeout: 60_000 }, () => {
+  it.for([{ isStandard: true, batch: 30 }, { isStandard: true }, { batch: 1, atOnce: 12 }])(
+    'is kept by a backlog with %j, and each event runs once',
+    async (mapping) => {
+      const limit = { runs: 1, perSeconds: 1 }
+      const site = open(limit, 30, mapping)
+      await site.drain()
+      expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([30, 1])
+      // The mapping of the stage receives three times a second, and first takes all new messages.
+      expect(useOf(site.starts().slice(1), limit)).toBeGreaterThan(0.9)
+    },
+  )
+
   it('is shared by the handlers of one name', async () => {
     const starts: number[] = []
     const rateLimit = { name: 'provider', runs: 2, perSeconds: 1 }
