@@ -4,7 +4,7 @@ import { repeatInBackground } from '../base/clock.ts'
 const TICK_MS = 250
 
 /** Starts the time of one request. Call the result when the request has ended. Otherwise `expire` is called. */
-export type TimeLimit = (expire: (error: Error) => void) => () => void
+export type RequestTimer = (expire: (error: Error) => void) => () => void
 
 type Request = { readonly ticket: number; readonly expire: (error: Error) => void; waitedMs: number }
 
@@ -14,7 +14,7 @@ type Request = { readonly ticket: number; readonly expire: (error: Error) => voi
  * - Waiting in line for a socket. The time of a request starts again whenever an earlier request ends by itself.
  * - Time in which the process is busy or frozen. Time is counted in ticks, and a late tick counts as one.
  */
-export function createTimeLimit(limitMs: number): TimeLimit {
+export function createTimeLimit(limitMs: number): RequestTimer {
   const open = new Set<Request>()
   let tickets = 0
   /** The lowest ticket that has ended since the last tick. */
@@ -49,7 +49,7 @@ const CALL_MS = 5000
 type Send = (command: unknown, options?: { readonly abortSignal?: unknown }) => Promise<unknown>
 
 /** All users of a client stand in the same line. */
-const limits = new WeakMap<object, TimeLimit>()
+const limits = new WeakMap<object, RequestTimer>()
 
 /** Controllers of calls that have ended in time. They are used again, because creating a signal is slow. */
 const spare: AbortController[] = []

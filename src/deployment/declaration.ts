@@ -79,21 +79,21 @@ export function isHandlerList(value: unknown): value is readonly string[] {
 }
 
 /** The `timeoutSeconds` of a handler. It is not part of an outline, whose hash is the version of a consumer. */
-export type TimeLimit = { readonly handler: string; readonly seconds: number }
+export type DeclaredTimeLimit = { readonly handler: string; readonly seconds: number }
 
 /** Undefined if no handler has a time limit. */
-export function longestTimeLimit({ name, handlers }: ConsumerDeclaration): TimeLimit | undefined {
+export function longestTimeLimit({ name, handlers }: ConsumerDeclaration): DeclaredTimeLimit | undefined {
   const limits = handlers.map((one) => ({ handler: `${name}/${one.name}`, seconds: one.timeoutSeconds }))
   return limits.filter(isTimeLimit).sort((a, b) => b.seconds - a.seconds)[0]
 }
 
-export function isTimeLimit(value: unknown): value is TimeLimit {
+export function isTimeLimit(value: unknown): value is DeclaredTimeLimit {
   const { handler, seconds } = Object(value)
   return isHandlerList([handler]) && Number.isFinite(seconds)
 }
 
 /** Says what to do if Lambda would end the function before this limit is reached. Otherwise undefined. */
-export function describeShortTimeout(limit: TimeLimit | undefined, timeoutSeconds: number): string | undefined {
+export function describeShortTimeout(limit: DeclaredTimeLimit | undefined, timeoutSeconds: number): string | undefined {
   if (limit === undefined || timeoutSeconds > limit.seconds) return undefined
   return `The handler ${limit.handler} has timeoutSeconds: ${limit.seconds}, but its function ends after ${timeoutSeconds} seconds. So that limit never applies. Give the function a longer timeout, or lower the limit.`
 }

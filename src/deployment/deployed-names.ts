@@ -1,4 +1,4 @@
-import { isHandlerList, isTimeLimit, type TimeLimit } from './declaration.ts'
+import { type DeclaredTimeLimit, isHandlerList, isTimeLimit } from './declaration.ts'
 import { type DeclaredTypes, isDeclaredTypes } from './declared-types.ts'
 
 /** The constructs write the names of what they have created to parameters under this path, one for each construct. */
@@ -21,7 +21,7 @@ export type ConsumerParameter = ConsumerNames & {
   readonly handler: string
   /** Another tool deploys the function, so `handler` is only a placeholder. */
   readonly ownFunction?: true
-  readonly timeLimit?: TimeLimit
+  readonly timeLimit?: DeclaredTimeLimit
   readonly takes?: DeclaredTypes
   readonly outboxTable?: string
 }
@@ -50,7 +50,7 @@ export type DeployedOutbox = {
     /** Another tool deploys its function. Only the mappings of its queue know the name. */
     readonly ownFunction?: true
     /** The longest `timeoutSeconds` of its handlers. */
-    readonly timeLimit?: TimeLimit
+    readonly timeLimit?: DeclaredTimeLimit
     readonly takes?: DeclaredTypes
     /** Set if it may belong to another outbox of the account instead: its `<stack>/<path of the construct>`. */
     readonly untied?: string

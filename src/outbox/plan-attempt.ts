@@ -47,7 +47,7 @@ export type Findings = {
 export const NOTHING_FOUND: Findings = { stored: new Map(), canceled: new Set(), cancels: new Map() }
 
 /** Actions that are sent with one token, once or several times. Other actions are another attempt. */
-export type Attempt = {
+export type WriteAttempt = {
   readonly token: string
   readonly guards: readonly InternalWrite[]
   readonly actions: readonly RowAction[]
@@ -56,7 +56,7 @@ export type Attempt = {
   readonly findings: Findings
 }
 
-type Plan = Pick<Attempt, 'token' | 'findings' | 'timers'> & {
+type Plan = Pick<WriteAttempt, 'token' | 'findings' | 'timers'> & {
   /** For each group with `auto` events. */
   readonly numberings: ReadonlyMap<string, Numbering>
 }
@@ -65,7 +65,7 @@ type Plan = Pick<Attempt, 'token' | 'findings' | 'timers'> & {
  * Plans the actions of a call on the outbox table. Events that are stored already are left out. The others get the next
  * numbers, without gaps.
  */
-export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): Attempt {
+export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): WriteAttempt {
   const places = placeEvents(call.drafts, numberings, findings.stored)
   const superseded = timers.filter((timer) => isSuperseded(call, timer)).map(({ event }) => event)
   const written = places.map((_, n) => n).filter((n) => !findings.stored.has(n) && !superseded.includes(n))

@@ -4,11 +4,11 @@ import { rowKey } from '../table/row.ts'
 import type { Call, Draft } from './call.ts'
 import type { CancelState } from './cancel-row.ts'
 import type { CancelResult, CommitResult, EnqueuedEvent } from './commit.ts'
-import { type Attempt, isCanceledBefore } from './plan-attempt.ts'
+import { isCanceledBefore, type WriteAttempt } from './plan-attempt.ts'
 import { isSuperseded } from './timers.ts'
 
 /** The result if the attempt was applied. */
-export function committed(call: Call, attempt: Attempt): { readonly status: 'committed' } & CommitResult {
+export function committed(call: Call, attempt: WriteAttempt): { readonly status: 'committed' } & CommitResult {
   const events = call.draftOf.map(({ draft, twin }) => {
     const event = eventResult(call, attempt, draft)
     return twin ? { ...event, inserted: false } : event
@@ -17,14 +17,14 @@ export function committed(call: Call, attempt: Attempt): { readonly status: 'com
 }
 
 /** The result if an earlier call did this work. Events without a key cannot be found, so they have no id here. */
-export function duplicate(call: Call, attempt: Attempt): { readonly status: 'duplicate' } & CommitResult {
+export function duplicate(call: Call, attempt: WriteAttempt): { readonly status: 'duplicate' } & CommitResult {
   const events = call.draftOf.map(
     ({ draft }): EnqueuedEvent => ({ inserted: false, state: 'skipped', ...attempt.findings.stored.get(draft) }),
   )
   return { status: 'duplicate', events, ...cancelResults(call, attempt, 'skipped') }
 }
 
-function eventResult(call: Call, { places, findings, timers }: Attempt, n: number): EnqueuedEvent {
+function eventResult(call: Call, { places, findings, timers }: WriteAttempt, n: number): EnqueuedEvent {
   const stored = findings.stored.get(n)
   if (stored !== undefined) return { ...stored, inserted: false }
   const timer = timers.find(({ event }) => event === n)
@@ -38,7 +38,11 @@ function eventResult(call: Call, { places, findings, timers }: Attempt, n: numbe
 }
 
 /** `ifWaiting`: what has become of an event that was waiting. */
-function cancelResults(call: Call, attempt: Attempt, ifWaiting: CancelResult['status']): Omit<CommitResult, 'events'> {
+function cancelResults(
+  call: Call,
+  attempt: WriteAttempt,
+  ifWaiting: CancelResult['status'],
+): Omit<CommitResult, 'events'> {
   if (call.cancels.length === 0) return { tooLate: [] }
   const tooLate = new Map<string, EventKey>()
   const cancels = call.cancels.map((cancel): CancelResult => {
@@ -52,7 +56,7 @@ function cancelResults(call: Call, attempt: Attempt, ifWaiting: CancelResult['st
 
 function foundFor(
   cancel: Cancel,
-  { findings, timers }: Attempt,
+  { findings, timers }: WriteAttempt,
 ): { readonly key: string; readonly state: CancelState } {
   if (!('timer' in cancel)) return { key: cancel.key, state: findings.cancels.get(rowKey(cancel).pk) ?? 'waiting' }
   const stored = timers.find(({ source, timer }) => source === cancel.source && timer === cancel.timer)

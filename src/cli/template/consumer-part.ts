@@ -1,8 +1,8 @@
-import type { ConsumerOutline, TimeLimit } from '../../deployment/declaration.ts'
+import type { ConsumerOutline, DeclaredTimeLimit } from '../../deployment/declaration.ts'
 import { usageError } from '../io.ts'
 
 /** What a file says about a consumer. */
-export type DeclaredConsumer = { readonly outline: ConsumerOutline; readonly timeLimit: TimeLimit | undefined }
+export type DeclaredConsumer = { readonly outline: ConsumerOutline; readonly timeLimit: DeclaredTimeLimit | undefined }
 
 /** One consumer of a template. `id` stands in its logical ids where the built template has `Consumer`. */
 export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonly archive: string }

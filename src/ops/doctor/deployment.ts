@@ -1,4 +1,4 @@
-import type { TimeLimit } from '../../deployment/declaration.ts'
+import type { DeclaredTimeLimit } from '../../deployment/declaration.ts'
 import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
 import type { TableLoad } from '../../deployment/verifier-pace.ts'
 import type { IndexFacts } from '../../table/definition.ts'
@@ -37,7 +37,7 @@ export type ConsumerFacts = {
   readonly handlerName: string | undefined
   /** Another tool deploys the function. Then `mappings` are those of the queue, and the first one names the function. */
   readonly ownFunction?: true | undefined
-  readonly timeLimit?: TimeLimit | undefined
+  readonly timeLimit?: DeclaredTimeLimit | undefined
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
   readonly ledgerName: string

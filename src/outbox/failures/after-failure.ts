@@ -3,7 +3,7 @@ import { memberOf, OutboxError } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
 import type { Call } from '../call.ts'
 import type { CommitOutcome, CommitResult, Session } from '../commit.ts'
-import type { Attempt, Findings } from '../plan-attempt.ts'
+import type { Findings, WriteAttempt } from '../plan-attempt.ts'
 import { committed, duplicate } from '../result.ts'
 import type { RowAction } from '../row-action.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
@@ -14,14 +14,14 @@ import { judgeRow, type Seen } from './judge-row.ts'
 /** A try that ended with an error, or without an answer. */
 export type Failed = {
   readonly call: Call
-  readonly attempt: Attempt
+  readonly attempt: WriteAttempt
   /** Whether a request of this attempt may have been applied: it was sent, and no answer says that it failed. */
   readonly maybeApplied: boolean
   readonly error: unknown
 }
 
 /** How to try again. */
-export type Retry = {
+export type Resend = {
   readonly pace: 'busy' | 'unanswered' | 'refused'
   /** Name or code of the AWS error that made this necessary. */
   readonly reason: string
@@ -36,7 +36,7 @@ const FAILED = 'ConditionalCheckFailed'
  * Returns the outcome, or how to try again. Throws `INVALID_TRANSACTION` if DynamoDB calls the request invalid, because
  * no retry can fix that.
  */
-export async function afterFailure(session: Session, given: Failed): Promise<CommitOutcome | Retry> {
+export async function afterFailure(session: Session, given: Failed): Promise<CommitOutcome | Resend> {
   const { call, attempt, error: cause } = given
   const { writes, guards = [] } = call.request
   const failure = classifyError(cause, writes.length + guards.length + attempt.actions.length)
@@ -64,7 +64,7 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
 }
 
 /** The outcome when there are no tries left. */
-export async function giveUp(session: Session, failed: Failed, { pace, reason }: Retry): Promise<CommitOutcome> {
+export async function giveUp(session: Session, failed: Failed, { pace, reason }: Resend): Promise<CommitOutcome> {
   if (failed.maybeApplied) return prove(session, failed)
   return pace === 'refused' ? unavailable(session, failed, reason) : { status: 'busy', reason, cause: failed.error }
 }
@@ -116,7 +116,7 @@ async function afterCancellation(
   session: Session,
   failed: Failed,
   failure: SendFailure,
-): Promise<CommitOutcome | Retry> {
+): Promise<CommitOutcome | Resend> {
   const { call, attempt, error: cause, maybeApplied } = failed
   const cancellation = describe(failed, failure)
   let { rows } = cancellation
@@ -232,7 +232,7 @@ function invalid({ call, attempt, error: cause }: Failed, reason: string, index?
 }
 
 /** Where the caller finds an action of the transaction, such as `writes[2]`. */
-function actionPath({ request: { writes, guards = [] } }: Call, { actions }: Attempt, index?: number): string {
+function actionPath({ request: { writes, guards = [] } }: Call, { actions }: WriteAttempt, index?: number): string {
   if (index === undefined) return 'the transaction'
   if (index < writes.length) return `writes[${index}]`
   const guard = index - writes.length

@@ -6,11 +6,11 @@ import { timerRowKey } from '../../table/timer-row.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
 import { checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
-import { afterFailure, giveUp, type Retry } from '../failures/after-failure.ts'
+import { afterFailure, giveUp, type Resend } from '../failures/after-failure.ts'
 import { classifyError } from '../failures/classify-error.ts'
 import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from '../item-forms.ts'
 import { type Numbering, numberingAfter } from '../number-events.ts'
-import { type Attempt, type Findings, NOTHING_FOUND, planAttempt } from '../plan-attempt.ts'
+import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
 import { committed, duplicate } from '../result.ts'
 import { readTimers } from '../timers.ts'
 
@@ -77,7 +77,7 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
 }
 
 /** The actions that follow those of the caller. */
-function ownWrites({ guards, actions }: Attempt): readonly InternalWrite[] {
+function ownWrites({ guards, actions }: WriteAttempt): readonly InternalWrite[] {
   return [...guards, ...actions.map(({ write }) => write)]
 }
 
@@ -85,7 +85,7 @@ function ownWrites({ guards, actions }: Attempt): readonly InternalWrite[] {
 function sendAttempt(
   session: Session,
   { send, writes }: CommitRequest,
-  attempt: Attempt,
+  attempt: WriteAttempt,
   marshalled: AttributeWrite[],
 ): Promise<unknown> {
   const ClientRequestToken = attempt.token
@@ -98,7 +98,12 @@ function sendAttempt(
  * faster, the conditions of the rows refuse it. This runs before anything was sent, or after DynamoDB has canceled the
  * transaction. So if a read fails, nothing was written.
  */
-async function plan(deps: CommitDeps, call: Call, findings: Findings, wait: Wait): Promise<Attempt | CommitOutcome> {
+async function plan(
+  deps: CommitDeps,
+  call: Call,
+  findings: Findings,
+  wait: Wait,
+): Promise<WriteAttempt | CommitOutcome> {
   const { session, clock } = deps
   try {
     const groups = numberedGroups(call, findings)
@@ -146,7 +151,7 @@ function numberedGroups({ drafts }: Call, { stored }: Findings): ReadonlySet<str
 /** Throws `INVALID_TRANSACTION` if an attempt breaks a limit of DynamoDB. Nothing was sent then. */
 function checkAttempt(
   call: Call,
-  { guards, actions, findings }: Attempt,
+  { guards, actions, findings }: WriteAttempt,
   writes: readonly AttributeWrite[],
   own: readonly AttributeWrite[],
 ): void {
@@ -182,7 +187,7 @@ function marshalWrite(session: Session, write: ClientWrite, n: number): Attribut
  *   at least 5 s after the first one. That is far less than the 10 minutes for which DynamoDB knows a token.
  * - `refused`: the endpoint accepts no connection, or a read has lost its connection. The waits take about 1 s in all.
  */
-export const MAX_TRIES: Readonly<Record<Retry['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
+export const MAX_TRIES: Readonly<Record<Resend['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
 
 /**
  * No call is retried for longer than this. At midnight, `auto` numbers jump to those of the new day. Writers allow for
@@ -191,7 +196,7 @@ export const MAX_TRIES: Readonly<Record<Retry['pace'], number>> = { busy: 25, un
  */
 const LONGEST_CALL_MS = 120_000
 
-type Wait = (pace: Retry['pace']) => Promise<boolean>
+type Wait = (pace: Resend['pace']) => Promise<boolean>
 
 /**
  * Returns a function that waits before the next try. It returns false, without waiting, if there are no tries left.

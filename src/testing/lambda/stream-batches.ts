@@ -78,7 +78,7 @@ export function createStreamLane(
     return reportBatchItemFailures ? judgeStreamResponse(records, outcome.response) : { status: 'success' }
   }
 
-  const dropExpired = (attempt: Attempt): Attempt => {
+  const dropExpired = (attempt: BatchTry): BatchTry => {
     const isFresh = ({ dynamodb }: StreamRecord): boolean =>
       clock.now() - dynamodb.ApproximateCreationDateTime * 1000 <= maxAgeMs
     const fresh = attempt.records.filter(isFresh)
@@ -92,7 +92,7 @@ export function createStreamLane(
     clock.sleep(Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** tries), stopped).catch(() => {})
 
   /** Runs one attempt. Returns the attempts that must follow. */
-  const attemptOnce = async (given: Attempt): Promise<readonly Attempt[]> => {
+  const attemptOnce = async (given: BatchTry): Promise<readonly BatchTry[]> => {
     const attempt = dropExpired(given)
     if (attempt.records.length === 0) return []
     const outcome = await target.invoke({ Records: [...attempt.records] })
@@ -113,9 +113,9 @@ export function createStreamLane(
   }
 
   const runBatch = async (records: readonly StreamRecord[]): Promise<void> => {
-    let attempts: readonly Attempt[] = [{ records, retries: 0 }]
+    let attempts: readonly BatchTry[] = [{ records, retries: 0 }]
     while (attempts.length > 0 && !stopped.aborted) {
-      const [first, ...later] = attempts as readonly [Attempt, ...Attempt[]]
+      const [first, ...later] = attempts as readonly [BatchTry, ...BatchTry[]]
       attempts = [...(await attemptOnce(first)), ...later]
       inFlight = attempts.reduce((sum, attempt) => sum + attempt.records.length, 0)
     }
@@ -196,7 +196,7 @@ function recordsFrom(batch: readonly StreamRecord[], from: bigint): StreamRecord
   return batch.filter((record) => BigInt(record.dynamodb.SequenceNumber) >= from)
 }
 
-type Attempt = { readonly records: readonly StreamRecord[]; readonly retries: number }
+type BatchTry = { readonly records: readonly StreamRecord[]; readonly retries: number }
 
 type RetryRules = {
   /** −1: no limit. */
@@ -207,7 +207,7 @@ type RetryRules = {
 type NextStep =
   | { readonly step: 'done' }
   /** Try these one after the other. `split`: at once. Otherwise wait first. */
-  | { readonly step: 'retry'; readonly attempts: readonly Attempt[]; readonly split: boolean }
+  | { readonly step: 'retry'; readonly attempts: readonly BatchTry[]; readonly split: boolean }
   | { readonly step: 'discard'; readonly records: readonly StreamRecord[] }
 
 /**
@@ -215,7 +215,7 @@ type NextStep =
  * continues at the first failed record. Neither counts as a retry. AWS does not document whether such progress resets
  * the number of retries. Here it does not, which is stricter.
  */
-export function nextStep(attempt: Attempt, verdict: StreamVerdict, { maxRetries, bisect }: RetryRules): NextStep {
+export function nextStep(attempt: BatchTry, verdict: StreamVerdict, { maxRetries, bisect }: RetryRules): NextStep {
   const { records, retries } = attempt
   if (verdict.status === 'success') return { step: 'done' }
   if (verdict.status === 'failure' && bisect && records.length > 1) {
