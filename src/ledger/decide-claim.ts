@@ -148,8 +148,9 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   if (turnOf(row) !== undefined) {
     // Nothing runs while a row waits for its turn, even if it is that of a suspect.
     const isSuspect = row.status === 'running' && !request.early
-    const waiting = request.early || turnUnder(row, request) === undefined ? undefined : wait(row.due)
-    if (waiting !== undefined) return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
+    // A request that gives the event up has no rate limit.
+    if (turnUnder(row, request) && wait(row.due))
+      return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
     if (isSuspect && !request.alone) return { status: 'suspect' }
     return { status: 'free', state: { ...state, status: isSuspect ? 'alone' : 'running' } }
   }

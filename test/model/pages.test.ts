@@ -258,6 +258,42 @@ describe('pages behind a queue', { timeout: 60_000 }, () => {
     expect(site.effects).toEqual(upTo(5))
   })
 
+  it('come back at once, however often their message was received', async () => {
+    const site = open(({ commit, process }) => process.clock.sleep(5000).then(() => commit()), { pages: 12 })
+    await site.until(() => site.queue.depth().visible > 0, MINUTE)
+    for (let receives = 0; receives < 200; receives += 1) site.queue.receive(1, 0)
+    await site.settle()
+    expect([site.effects, stateOf(site.row())]).toEqual([upTo(12), 'handled'])
+  })
+
+  it('go on to the end of the invocation in which they began, even after 500 receives', async () => {
+    const site = open()
+    await site.until(() => site.queue.depth().visible > 0, MINUTE)
+    for (let receives = 0; receives < 600; receives += 1) site.queue.receive(1, 0)
+    await site.settle()
+    expect(site.effects).toEqual(upTo(5))
+  })
+
+  it('keep their row until a timer of an early page has fired, so that `forget` finds it', async () => {
+    const site = open(({ page, commit, context, process }) => {
+      const events = [{ source: 'mail', type: 'later', data: null, deliverAt: process.clock.now() + 90 * DAY }]
+      return page === 1 ? context.commit([], { events, next: { page: 2 } }) : commit()
+    })
+    await site.settle()
+    const items = site.ledger.items().filter(({ pk, wrote }) => pk?.S === site.id || wrote?.S?.includes('later'))
+    const days = items.map(({ expires }) => Math.round((Number(expires?.N) * 1000 - site.scheduler.now()) / DAY))
+    expect([stateOf(site.row()), days]).toEqual(['handled', [120, 120]])
+  })
+
+  it('have room for 98 actions', async () => {
+    const site = open(({ page, context }) => {
+      const events = Array.from({ length: 97 + page }, () => ({ source: 'mail', type: 'one', data: null }))
+      return context.commit([], { events, next: { page: page + 1 } })
+    })
+    await site.settle()
+    expect([site.events(), site.row()?.failure]).toEqual([98, expect.stringContaining('101')])
+  })
+
   it('go on in a standard queue', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(12_000).then(() => commit()), { isStandard: true })
     await site.settle()

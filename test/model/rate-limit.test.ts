@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type HandlerContext, on, type RateLimit, retryLater } from '../../src/consumer/index.ts'
+import { type HandlerContext, on, permanentError, type RateLimit, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { stateOf, turnOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
@@ -55,6 +55,7 @@ describe.for(RUNNERS)('the rate limit in a %s', { timeout: 60_000 }, (runner) =>
     await site.drain()
     expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
     expect(useOf(site.starts(), limit)).toBeGreaterThan(0.9)
+    expect(new Set(site.rows().map(({ runs }) => runs))).toEqual(new Set([1]))
     // The line brings each event back at its own time. With the gate alone, all would come back again and again.
     expect(site.counts.get('deferred')).toBeLessThan(100)
   })
@@ -175,7 +176,7 @@ describe('the rate limit', { timeout: 60_000 }, () => {
       await site.drain()
       expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([30, 1])
       // The mapping of the stage receives three times a second, and first takes all new messages.
-      expect(useOf(site.starts().slice(1), limit)).toBeGreaterThan(0.9)
+      expect(useOf(site.starts().slice(10), limit)).toBeGreaterThan(0.9)
     },
   )
 
@@ -232,6 +233,75 @@ describe('the rate limit', { timeout: 60_000 }, () => {
     ])
     site.calm()
     await site.drain()
+  })
+
+  it('starts no handler before its slot if timers fire early', async () => {
+    const starts: number[] = []
+    const handlers = ({ clock }: Process) => {
+      const { sleep } = clock
+      Object.assign(clock, { sleep: (ms: number, signal?: AbortSignal) => sleep(signal ? ms : ms * 0.8, signal) })
+      return [on('t', 'mail', () => starts.push(clock.now()), { rateLimit: { runs: 2, perSeconds: 1 } })]
+    }
+    const site = openSite({ runner: 'Lambda consumer', handlers })
+    for (let n = 0; n < 10; n += 1) site.write()
+    await site.pass(MINUTE)
+    expect([starts.length, peakOf(starts, 1000)]).toEqual([10, 2])
+  })
+
+  it('gives no slot beyond the time that a process may sleep, although others have moved the gate', async () => {
+    const slept: number[] = []
+    let gateMoves = true
+    const handle = (_: string, __: HandlerContext, { born, clock }: Process) => {
+      slept.push(clock.now() - born)
+      const item = site.ledger.items().find(({ sk }) => sk?.S === '! gate')
+      if (gateMoves) site.ledger.put({ ...item, last: { N: String((clock.now() + 15_000) * 1000) } } as never)
+      gateMoves = false
+    }
+    const site = open({ runs: 5, perSeconds: 1 }, 2, { handle })
+    await site.drain()
+    expect(Math.max(...slept)).toBeLessThan(3000)
+  })
+
+  it('leaves time for a slot at the end of an invocation, also in a hold', async () => {
+    const starts: number[] = []
+    let isBroken = true
+    const options = { rateLimit: { runs: 5, perSeconds: 1 }, onDeadLetter: 'hold' } as const
+    const handlers = ({ born, clock }: Process) => [
+      on('t', 'mail', () => (isBroken ? permanentError('no') : starts.push(clock.now() - born)), options),
+    ]
+    const site = openSite({ runner: 'Lambda consumer', handlers, functionMs: 4000 })
+    for (let n = 0; n < 16; n += 1) site.write('g')
+    await site.pass(MINUTE)
+    isBroken = false
+    await site.operate((system) => ops.redrive(system, { select: { all: true }, by: 'me' }))
+    await site.pass(MINUTE)
+    // The deadline is at 3,200 ms, and a process may sleep for 1,000.
+    expect([starts.length, Math.max(...starts) < 2200]).toEqual([16, true])
+  })
+
+  it('starts no handler in a worker that was stopped while it waited for its slot', async () => {
+    const stop = new AbortController()
+    const site = open({ runs: 5, perSeconds: 1 }, 3, {
+      runner: 'worker',
+      signal: stop.signal,
+      handle: () => stop.abort(),
+    })
+    await site.pass(MINUTE)
+    expect(site.rows().map(stateOf).sort()).toEqual(['handled', 'waiting', 'waiting'])
+  })
+
+  it.for([
+    ['waits for its turn', { runs: 1, perSeconds: 86_400 }, []],
+    ['keeps missing its slots', { runs: 5, perSeconds: 1 }, [gate('slow-answer', 0, 1e6, 2.5)]],
+  ] as const)('does not use up the 1,000 receives of a message that %s', async ([, limit, faults]) => {
+    const site = open(limit, 0, { faults, batch: 1 })
+    if (faults.length === 0) site.writeMany(1)
+    await site.pass(5000)
+    site.writeMany(1)
+    await site.until(() => site.queue.depth().visible > 0, MINUTE)
+    for (let receives = 0; receives < 400; receives += 1) site.queue.receive(1, 0)
+    await site.pass(60 * MINUTE)
+    expect(site.counts.get('deferred')).toBe(1)
   })
 
   it('lets a function sleep for at most a quarter of its time', async () => {

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import { type HandlerContext, type HandlerOptions, on, retryLater } from '../../src/consumer/index.ts'
+import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { stateOf } from '../../src/ledger/state.ts'
 import type { Process } from './stage/process.ts'
@@ -86,6 +86,23 @@ describe.for(RUNNERS)('at its time limit in a %s', (runner) => {
     const site = limited((context, event) => count('h', event, context), { faults })
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.effects, site.ends, site.runs.length]).toEqual(['handled', ['h g1'], [], 1])
+  })
+
+  it('a commit that is throttled is not sent again', async () => {
+    const faults = [
+      { role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1e6, kind: 'throttled', seconds: 0 },
+    ] as const
+    const site = limited((context, event) => count('h', event, context), { faults })
+    await site.until(() => stateOf(site.row()) === 'waiting', MINUTE)
+    expect((site.row()?.changed ?? 0) - (site.run('g1')?.at ?? 0)).toSatisfy((ms) => ms > 0 && ms < 3200)
+  })
+
+  it('a permanentError that the abort has caused is retried', async () => {
+    const first: First = ({ signal }) => once(signal, 'abort').then(() => Promise.reject(permanentError('no answer')))
+    const site = open(first, { timeoutSeconds: 3, maxAttempts: 2 }, { runner })
+    site.write('g')
+    await site.pass(MINUTE)
+    expect([stateOf(site.row()), site.runs.length]).toEqual(['dead', 2])
   })
 
   it('retryLater uses no attempt', async () => {

@@ -36,6 +36,8 @@ type SiteOptions = Partial<StageOptions> & {
   readonly canExit?: boolean
   /** A standard queue instead of a FIFO queue. */
   readonly isStandard?: boolean
+  /** Stops the workers. */
+  readonly signal?: AbortSignal
   /** How long the queue keeps a message. Default: 14 days. */
   readonly retentionSeconds?: number
   /** While this is true, the Lambda consumer takes no message. */
@@ -56,6 +58,7 @@ export function openSite(options: SiteOptions) {
     functionMs,
     canExit,
     isStandard,
+    signal,
     retentionSeconds = 1_209_600,
     isStalled,
     ...troubles
@@ -93,7 +96,7 @@ export function openSite(options: SiteOptions) {
     process.onEnd(() => void scheduler.in(restartMs, employ))
     const table = { client: dynamo.clientFor(process), tableName: 'outbox', source: 'shop', region: REGION }
     const run = runner === 'claimer' ? runClaimLoop : runWorker
-    run({ ...optionsOf(process), ...table, concurrency, leaseSeconds: 30 }).catch((error) =>
+    run({ ...optionsOf(process), ...table, ...(signal && { signal }), concurrency, leaseSeconds: 30 }).catch((error) =>
       stage.breach(`${process.name} threw ${String(error)}`),
     )
   }
