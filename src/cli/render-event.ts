@@ -1,6 +1,6 @@
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
-import { isDone, redrivenAt } from '../ledger/state.ts'
+import { isClaimed, isDone, redrivenAt } from '../ledger/state.ts'
 import type { Chain, ChainEvent } from '../ops/find/chain.ts'
 import type { DeadItem, Names } from '../ops/letters/dead-item.ts'
 import { headwayText, nameOfRow, nextRunOf, plannedWait } from '../ops/planned-waits.ts'
@@ -175,8 +175,7 @@ function describeChain({ events, page, more, earlier }: Chain, own: string): Blo
   }
   const troubled = events.filter(
     ({ state, handlers }) =>
-      state === 'dead' ||
-      handlers.some((row) => (row.status === 'failed' || row.status === 'dead') && !plannedWait(row)),
+      state === 'dead' || handlers.some((row) => !isDone(row) && !isClaimed(row) && !plannedWait(row)),
   )
   return [
     `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,

@@ -132,6 +132,16 @@ export function wasHandled(row: LedgerRow | undefined): boolean {
   return row?.finished === true || stateOf(row) === 'handled'
 }
 
+/** Whether a redrive or replay has come after the handler had finished. */
+export function wasHandledBefore(row: LedgerRow): boolean {
+  return row.finished === true
+}
+
+/** Whether the last run that has ended used up no attempt. The next one may be running. */
+export function hasWaited(row: LedgerRow | undefined): boolean {
+  return row?.waits === true
+}
+
 /** For a closed row: when a message of it was due in the queue, in ms since 1970. Undefined if it had none. */
 export function messageDue(row: LedgerRow): number | undefined {
   return isClosed(row) && row.due > 0 && row.due < NEVER ? row.due : undefined

@@ -1,7 +1,7 @@
 import { given } from '../base/options.ts'
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
-import { cursorOf, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../ledger/state.ts'
+import { cursorOf, isBetweenPages, isDone, nextTry, stateOf, turnOf, wasHandledBefore } from '../ledger/state.ts'
 import { type NameInHandler, nameInHandler } from './state-names.ts'
 import { count, duration, time } from './words.ts'
 
@@ -29,7 +29,8 @@ export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs,
 function pagesOf(row: LedgerRow): number | undefined {
   const { paged } = row
   if (paged === undefined) return undefined
-  if (stateOf(row) === 'handled') return paged.round === row.round || !row.finished ? paged.count + 1 : undefined
+  if (stateOf(row) === 'handled')
+    return paged.round === row.round || !wasHandledBefore(row) ? paged.count + 1 : undefined
   return isDone(row) || cursorOf(row) !== undefined ? paged.count : undefined
 }
 

@@ -1,6 +1,6 @@
 import { given, isFifo } from '../../base/options.ts'
 import { firstInHold, readRows } from '../../ledger/dynamo-reads.ts'
-import { isActive, isDone, openState, stateOf } from '../../ledger/state.ts'
+import { hasWaited, isActive, isDone, openState, stateOf } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
@@ -75,7 +75,10 @@ async function inQueues(
       const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
       if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
         continue
-      const [whole] = row?.waits ? ((await ifAllowed(readRows(ledger, [row]), NEEDS_ROWS, unchecked)) ?? []) : []
+      const [whole] =
+        row !== undefined && hasWaited(row)
+          ? ((await ifAllowed(readRows(ledger, [row]), NEEDS_ROWS, unchecked)) ?? [])
+          : []
       const { state, reason, turn, pages } = retryOf(entry, isActive(whole) ? whole : row)
       const facts = given({ reason: row?.failure && reason, turn, pages })
       found.push({ id, handler: name, state, ...namesOf(event), ...facts })

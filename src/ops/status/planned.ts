@@ -3,7 +3,7 @@ import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow, Rate } from '../../ledger/ledger-row.ts'
 import { behindHandler, type OpenEntry } from '../../ledger/list-open.ts'
-import { isActive, isClaimed, stateOf } from '../../ledger/state.ts'
+import { hasWaited, isActive, isClaimed, stateOf } from '../../ledger/state.ts'
 import { rowKey } from '../../table/row.ts'
 import { headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
 import { NEEDS_ROWS, type Retry, retryOf } from '../show/list-retries.ts'
@@ -133,8 +133,8 @@ function createSorter(ledger: LedgerTable, unchecked: Unchecked) {
   const add = async (entry: OpenEntry): Promise<void> => {
     const { name, row, since } = entry
     if (row === undefined) return
-    const known = row.waits ? plans.get(keyOf(row)) : undefined
-    const mayHaveWaited = row.attempts < OVERDUE_ATTEMPTS && (row.waits || ledger.clock.now() - since > OVERDUE_MS)
+    const known = hasWaited(row) ? plans.get(keyOf(row)) : undefined
+    const mayHaveWaited = row.attempts < OVERDUE_ATTEMPTS && (hasWaited(row) || ledger.clock.now() - since > OVERDUE_MS)
     const read = rowsRead.get(name) ?? 0
     if (known !== undefined || !mayHaveWaited || read === MOST_ROWS) return sort(entry, row, known)
     rowsRead.set(name, read + 1)

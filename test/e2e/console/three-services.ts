@@ -43,7 +43,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     assert.equal(await page.locator('.lanes path').count(), 4, 'one arrow for each way that an event has taken')
     await press(page, 'order.paid')
     await page.waitForFunction(
-      () => Reflect.get(globalThis, 'document').querySelector('[name=source]').value === 'payment',
+      () => Object(Reflect.get(globalThis, 'document').querySelector('[name=source]')).value === 'payment',
     )
     assert.equal(await page.locator('[name=data]').inputValue(), ORDER)
     await examine(page, 'finished')
