@@ -35,6 +35,8 @@ export type ConsoleOptions = {
   readonly explain: (error: unknown) => string
   /** Reads what is deployed, for the findings of `doctor` and the routes. */
   readonly deployment?: () => Promise<Deployment>
+  /** The AWS profile of the command line, for the commands in the findings. */
+  readonly profile?: string | undefined
   /** The types that the deployment declares, for the map. */
   readonly declared?: DeclaredTypes
   /** Without it, the page changes nothing. */
@@ -98,7 +100,11 @@ function isSame(given: string, expected: string): boolean {
   return timingSafeEqual(Buffer.from(sha256(given)), Buffer.from(sha256(expected)))
 }
 
-function addReads(app: Hono, { system, about, deployment, declared, dev }: ConsoleOptions, runs: VerifyRuns): void {
+function addReads(
+  app: Hono,
+  { system, about, deployment, profile, declared, dev }: ConsoleOptions,
+  runs: VerifyRuns,
+): void {
   const answer = <Name extends keyof Answers>(name: Name, read: (c: Context) => Promise<Answers[Name] | undefined>) =>
     app.get(`/api/${name}`, async (c) => {
       const found = await read(c)
@@ -115,7 +121,9 @@ function addReads(app: Hono, { system, about, deployment, declared, dev }: Conso
   answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
   answer('findings', async () => {
     const found = await deployment?.()
-    return given({ findings: found && checkDeployment(found).map((finding) => inRegion(finding, found.region)) })
+    return given({
+      findings: found && checkDeployment(found).map((finding) => inRegion(finding, found.region, profile)),
+    })
   })
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
   answer('event', (c) => readEventDetails(checked, c.req.query(), dev))

@@ -26,6 +26,7 @@ export function consoleCommand(io: Io): Command {
         page: PAGE,
         explain: explainError,
         deployment: () => readDeployment(system, entry),
+        profile: options.profile,
         declared: Object.fromEntries(entry.consumers.flatMap(({ takes = {} }) => Object.entries(takes))),
       } as const
       const path = pathOf(args, options)

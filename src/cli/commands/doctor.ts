@@ -36,7 +36,8 @@ export function doctorCommand(io: Io): Command {
       const advice = upgradeAdvice(deployment.outboxTable)
       tell(io, advice)
       const findings = checkDeployment(deployment)
-      const shown = findings.map((finding) => inRegion(finding, options.region, options.profile))
+      const withFlags = (finding: Finding): Finding => inRegion(finding, options.region, options.profile)
+      const shown = findings.map(withFlags)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
@@ -44,7 +45,7 @@ export function doctorCommand(io: Io): Command {
       tell(io, [describeScope(entry), routes.skipped])
       const result = {
         findings: shown,
-        fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...finding })),
+        fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...withFlags(finding) })),
         versions,
         ...(notes.length > 0 && { notes }),
       }

@@ -1,11 +1,15 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { PACKAGE_VERSION } from '../../../src/base/version.ts'
 import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
+import { runCli } from '../../../src/cli/run-cli.ts'
 import { OWN_FUNCTION } from '../../../src/deployment/deployed-names.ts'
 import { consumerEnvironment } from '../../../src/deployment/settings.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
@@ -131,6 +135,33 @@ it('prints each fix on one line, for the same system and Region', async () => {
     `aws cloudwatch enable-alarm-actions --alarm-names Dead ${region}`,
     `dynamodb-outbox doctor --fix --yes ${region}`,
   ])
+})
+
+it('keeps --profile in each fix, also in JSON and in the console', async () => {
+  await deploy(1)
+  await setQueue({ VisibilityTimeout: '20' })
+  const folder = mkdtempSync(join(tmpdir(), 'profile-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'keys'), '[stage]\naws_access_key_id = test\naws_secret_access_key = test\n')
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'keys'))
+  const flags = ['--profile', 'stage']
+  const kept = expect.stringMatching(/ --profile stage$/)
+  const lines = (await doctor(...flags)).out.split('\n')
+  expect(lines.filter((line) => /\baws |dynamodb-outbox [a-z]/.test(line))).toEqual([kept, kept, kept])
+
+  const stop = new AbortController()
+  const printed = Promise.withResolvers<string>()
+  const io = { out: printed.resolve, err: () => {}, env: {}, isTerminal: false, columns: 80, signal: stop.signal }
+  const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
+  onTestFinished(async () => void (await ended))
+  const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
+  const answer = await fetch(`${origin}/api/findings`, { headers: { authorization: `Bearer ${hash.slice(1)}` } })
+    .then((response) => response.json())
+    .finally(() => stop.abort())
+  expect(answer).toMatchObject({ findings: [{ shell: kept }, { shell: kept }] })
+
+  const { fixes } = JSON.parse((await doctor(...flags, '--fix', '--yes', '--json')).out)
+  expect(fixes).toMatchObject([{ command: kept }])
 })
 
 it('finds a function of another tool through the mappings of its queue, and says if it may not read it', async () => {
