@@ -1,7 +1,11 @@
 import { isOutboxError, memberOf } from '../base/errors.ts'
+import { isObject, isPlain } from '../base/members.ts'
 import { isError } from '../base/thrown.ts'
 import type { HandlerLogger } from './handler-logger.ts'
 import { isRetryLater } from './retry-later.ts'
+
+const LOOKS_FAILED =
+  'the result looks like a failure, but the event counts as handled; throw to retry, or return nothing'
 
 /**
  * Throws a `retryLater` or `permanentError` that was returned. Otherwise its event would count as handled. Any other
@@ -12,24 +16,32 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
   // The results of `Promise.all` count too.
   const all: readonly unknown[] = Array.isArray(result) ? result : [result]
   for (const one of all) if (isRetryLater(one) || isOutboxError(one, 'PERMANENT')) throw one
-  if (all.some((one) => isUnfinished(one) || (!isAnswer && saysFailure(one))))
-    logger?.warn('the result looks like a failure, but the event counts as handled; throw to retry')
+  try {
+    if (all.some((one) => isUnfinished(one) || (!isAnswer && saysFailure(one)))) logger?.warn(LOOKS_FAILED)
+  } catch {
+    // A Proxy can throw. The handler has still succeeded.
+  }
   return result
 }
 
 /** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */
 function isUnfinished(value: unknown): boolean {
-  try {
-    // Its name is in its code, even if that is minified. An import would add it to every bundle.
-    if (typeof value === 'function') return /["'`]retryLater["'`]/.test(String(value))
-    return isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
-  } catch {
-    return false
-  }
+  // Its name is in its code, even if that is minified. An import would add it to every bundle.
+  if (typeof value === 'function') return /["'`]retryLater["'`]/.test(String(value))
+  return isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
 }
 
 /** These are missing or empty after a success. */
-const FAILURES = ['error', 'errors', 'batchItemFailures', 'Failed', 'FailedEntryCount', 'FunctionError']
+const FAILURES = [
+  'error',
+  'errors',
+  'batchItemFailures',
+  'Errors',
+  'Failed',
+  'FailedEntryCount',
+  'UnprocessedItems',
+  'FunctionError',
+]
 
 /** The answers of HTTP clients, of result libraries, of `Promise.allSettled`, and of batch requests to AWS. */
 function saysFailure(value: unknown): boolean {
@@ -39,6 +51,10 @@ function saysFailure(value: unknown): boolean {
     (member('ok') ?? member('success')) === false ||
     (typeof status === 'number' ? status >= 400 && status < 600 : status === 'rejected' && 'reason' in Object(value)) ||
     member('_tag') === 'Left' ||
-    FAILURES.some((name) => member(name) && memberOf(member(name), 'length') !== 0)
+    FAILURES.some((name) => hasContent(member(name)))
   )
+}
+
+function hasContent(value: unknown): boolean {
+  return isObject(value) && (Array.isArray(value) || isPlain(value)) ? Object.keys(value).length > 0 : Boolean(value)
 }

@@ -51,6 +51,9 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
       { statusCode: 500 },
       { batchItemFailures: [{}] },
       { Failed: [{}] },
+      { Errors: [{}] },
+      { UnprocessedItems: { orders: [{}] } },
+      { error: new Error('SECRET') },
       [[{ status: 'fulfilled' }, { status: 'rejected', reason: 'SECRET' }]],
       [[Promise.resolve()]],
       (function* () {})(),
@@ -63,8 +66,20 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
   })
 
   it('anything else, nothing is logged', async () => {
-    const empty = { data: 1, error: null, errors: [], Failed: [], FailedEntryCount: 0 }
-    for (const result of [false, null, 0, 'failed', new Response(''), empty, { status: 'rejected' }, [1, 2]])
+    const empty = { data: 1, error: null, errors: {}, Failed: [], FailedEntryCount: 0, UnprocessedItems: {} }
+    const odd = [new Proxy({}, { getPrototypeOf: () => expect.fail() })]
+    for (const result of [
+      false,
+      null,
+      0,
+      'failed',
+      new Response(''),
+      empty,
+      { status: 'rejected' },
+      [1, 2],
+      odd,
+      () => {},
+    ])
       expect((await consume(optionsOf(() => result))).lines).toEqual([])
   })
 })
