@@ -31,9 +31,10 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
     const mark = readSent(item)
-    // The mark of a row that was forgotten first may lack destinations to which a relay had sent it before. In the
-    // second in which both happened, only an empty mark is taken for such a one.
-    const latest = (event?.row.forgotten ?? clock.now()) - (mark?.to.length ? 0 : 1000)
+    // The mark of a row that was forgotten first may lack destinations to which a relay had sent it before. It has
+    // only those in `accepted`. So in the second in which both happened, a mark with others is whole.
+    const isWhole = mark !== undefined && mark.to.length > 0 && item['accepted'] === undefined
+    const latest = (event?.row.forgotten ?? clock.now()) - (isWhole ? 0 : 1000)
     if (event && mark && mark.at <= latest) sent.set(event.id, mark)
   }
   return { ...wiring, sent }
@@ -60,9 +61,10 @@ export function wasNotMeantFor(
   consumer: WiredConsumer,
   { id, row }: FoundEvent,
 ): boolean {
-  const { queueUrl, queueUrls, manifests = [] } = consumer
+  const { queueUrl, queueUrls, manifests } = consumer
   const to = sent.get(id)?.to
-  if (to === undefined || queueUrls.some((url) => to.includes(queueHash(url, row?.summary.region)))) return false
+  if (to === undefined || manifests === undefined) return false
+  if (queueUrls.some((url) => to.includes(queueHash(url, row?.summary.region)))) return false
   const isDirect = routes?.some((route) => route.to.some((one) => one.queueUrl && isSameQueue(one.queueUrl, queueUrl)))
   if (manifests.length === 0) return isDirect ?? true
   return !manifests.some(({ name }) => mayTake(consumer, name, { row }))

@@ -1,11 +1,14 @@
-import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { DeleteItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
+import { readDeliveries, wasNotMeantFor } from '../../../../src/ops/forget/deliveries.ts'
 import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
 import { checkRoutes } from '../../../../src/ops/status/wiring-notes.ts'
+import { checkSystem } from '../../../../src/ops/system.ts'
 import { didYouMean } from '../../../../src/ops/wiring/handler-names.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
+import { queueHash, readSent } from '../../../../src/table/sent.ts'
 import { runCommand } from '../../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../../support/commanded.ts'
 import { startDynamo } from '../../../support/dynamo.ts'
@@ -286,6 +289,43 @@ it('forget of an event that was just sent names no empty queue that it did not g
   expect(await queuesOf('2', { ...system, consumers: system.consumers.slice(1) })).toBeUndefined()
   await write({ type: 'parcel.lost', key: 'queued' }).then(relayPending)
   for (const _ of ['first', 'second']) expect(await queuesOf('queued')).toEqual(['parcels.fifo'])
+})
+
+it.each([
+  ['in the second of the forget', 0, [], true],
+  ['after the forget', -1, [], false],
+  ['in that second, from the progress of the forgotten row', 0, ['shop'], false],
+])('forget trusts only a whole mark: one made %s', async (_, offset, accepted, isTrusted) => {
+  const { order, scan, system } = await open()
+  await order('1')
+  const item = (await scan(system.outboxTable ?? '')).find((one) => one.sent) ?? expect.fail()
+  const Item = { ...item, ...(accepted.length > 0 && { accepted: { SS: accepted } }) }
+  await engine.client.send(new PutItemCommand({ TableName: system.outboxTable, Item }))
+  const forgotten = (readSent(item)?.at ?? 0) + offset
+  const summary = { pk: item.pk?.S, sk: item.sk?.S, state: 'relayed', forgotten }
+  const { sent } = await readDeliveries(checkSystem('forget', system), [{ id: '1', row: { summary } } as never])
+  expect(sent.has('1')).toBe(isTrusted)
+})
+
+describe('an empty queue is named for a new event', () => {
+  const queueUrl = 'http://127.0.0.1/1/mail.fifo'
+  const taking = (type: string) => [{ name: 'mail', handlers: [{ name: 'send', types: [type] }], ignore: [] }]
+  const direct = [{ to: [{ queueUrl }] }]
+
+  it.each([
+    ['without a mark', undefined, taking('other'), direct, true],
+    ['that was sent to it', [queueHash(queueUrl)], taking('other'), direct, true],
+    ['of a bus, if its consumer takes the type', ['bus'], taking('t'), [], true],
+    ['of a bus, if no route leads to the queue', ['bus'], [], [], true],
+    ['of a bus, if the ledger may not be read', ['bus'], undefined, undefined, true],
+    ['unless its consumer takes other types', ['bus'], taking('other'), [], false],
+    ['unless it has a route of its own', ['bus'], [], direct, false],
+  ])('%s', (_, to, manifests, routes, isNamed) => {
+    const deliveries = { routes, sent: new Map(to && [['1', { at: 0, to }]]) }
+    const consumer = { queueUrl, queueUrls: [queueUrl], manifests }
+    const event = { id: '1', row: { summary: { type: 't' } } }
+    expect(wasNotMeantFor(deliveries as never, consumer as never, event as never)).toBe(!isNamed)
+  })
 })
 
 describe('forget, while another event is in flight,', () => {
