@@ -59,6 +59,12 @@ export function invalidSetting(path: string, rule: string): OutboxError {
   return new OutboxError('INVALID_SETTING', `${path} ${rule}.`, { details: { path } })
 }
 
+/** Throws `INVALID_SETTING` if an option is set, but is not of this type. */
+export function checkType(path: string, value: unknown, type: 'function' | 'boolean'): void {
+  if (value !== undefined && typeof value !== type)
+    throw invalidSetting(path, `must be ${type === 'boolean' ? 'true or false' : 'a function'}`)
+}
+
 const SHORT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 
 /** `consumer/handler` */
@@ -77,8 +83,7 @@ const BACKOFF = { firstSeconds: true, capSeconds: true, jitter: true } satisfies
 export function checkBackoff(backoff: Partial<Backoff> = {}): Backoff {
   checkOptions('backoff', backoff, BACKOFF)
   const { jitter } = backoff
-  if (jitter !== undefined && typeof jitter !== 'boolean')
-    throw invalidSetting('backoff.jitter', 'must be true or false')
+  checkType('backoff.jitter', jitter, 'boolean')
   const firstSeconds = inRange('backoff.firstSeconds', backoff.firstSeconds, {
     ...DELAY,
     default: DEFAULT_BACKOFF.firstSeconds,

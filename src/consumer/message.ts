@@ -1,5 +1,5 @@
 import { errorName, thrownReason } from '../base/errors.ts'
-import { given, invalidSetting, isText } from '../base/options.ts'
+import { checkType, given, invalidSetting, isText } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun, withTime } from '../event/codec.ts'
 import { type Event, sourcedId, uniqueId } from '../event/event.ts'
@@ -69,9 +69,9 @@ export type ReadingOptions = {
 }
 
 /** Throws `INVALID_SETTING` for a wrong option. */
-export function checkReading({ decode, decodeFirst = false, largeNumbers }: ReadingOptions): void {
-  if (decode !== undefined && typeof decode !== 'function') throw invalidSetting('decode', 'must be a function')
-  if (typeof decodeFirst !== 'boolean') throw invalidSetting('decodeFirst', 'must be true or false')
+export function checkReading({ decode, decodeFirst, largeNumbers }: ReadingOptions): void {
+  checkType('decode', decode, 'function')
+  checkType('decodeFirst', decodeFirst, 'boolean')
   if (decodeFirst && decode === undefined) throw invalidSetting('decodeFirst', 'needs a decode function')
   checkLargeNumbers(largeNumbers)
 }

@@ -15,6 +15,9 @@ export const MAX_DATA_DEPTH = 500
  */
 const MAX_DATA_LENGTH = 1_048_576
 
+/** The advice for what is too large, up to the word for it. */
+export const LARGE_DATA = 'Store large data in S3, and put its address into the'
+
 /** An instance of a class that has become plain data. `lossy`: some of its content is not in the JSON. */
 export type Conversion = { readonly path: string; readonly kind: 'date' | 'instance' | 'lossy' }
 
@@ -50,10 +53,7 @@ type Position = {
 function take({ path, room }: Position, characters: number): void {
   room.left -= characters
   if (room.left >= 0) return
-  throw invalid(
-    path,
-    `is too large: data can have at most ${MAX_DATA_LENGTH} characters. Store large data in S3, and put its address into the event.`,
-  )
+  throw invalid(path, `is too large: data can have at most ${MAX_DATA_LENGTH} characters. ${LARGE_DATA} event.`)
 }
 
 /** Returns undefined if JSON leaves the value out. */

@@ -1,4 +1,4 @@
-import { checkOptions, checkShortName, inRange, invalidSetting } from '../base/options.ts'
+import { checkOptions, checkShortName, checkType, inRange } from '../base/options.ts'
 import type { Event } from '../event/event.ts'
 
 /** Limits how often a handler starts, in all processes together. Retries and pages count. Events wait: none is dropped. */
@@ -31,5 +31,5 @@ export function checkRateLimit(limit: RateLimit<never>): void {
   inRange('rateLimit.perSeconds', perSeconds, PERIOD)
   inRange('rateLimit.runs', runs, { min: 1, max: MOST_PER_SECOND * perSeconds, default: 0, unit: 'runs' })
   if (name !== undefined) checkShortName('rateLimit.name', name)
-  if (key !== undefined && typeof key !== 'function') throw invalidSetting('rateLimit.key', 'must be a function')
+  checkType('rateLimit.key', key, 'function')
 }

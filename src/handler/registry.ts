@@ -1,4 +1,4 @@
-import { checkShortName, inRange, invalidSetting } from '../base/options.ts'
+import { checkShortName, checkType, inRange, invalidSetting } from '../base/options.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { Around, Handler } from './handler.ts'
@@ -19,12 +19,12 @@ const DEPTH = { min: 1, max: 1_000_000, default: 0, unit: 'events' }
 
 /** Throws now for options that would fail at the first event. */
 export function checkRegistry(
-  { name, handlers, ignore, around, maxDepth, logErrorMessages = false }: Registry,
+  { name, handlers, ignore, around, maxDepth, logErrorMessages }: Registry,
   ledger: Ledger,
   outbox?: Committer,
 ): void {
-  if (around !== undefined && typeof around !== 'function') throw invalidSetting('around', 'must be a function')
-  if (typeof logErrorMessages !== 'boolean') throw invalidSetting('logErrorMessages', 'must be true or false')
+  checkType('around', around, 'function')
+  checkType('logErrorMessages', logErrorMessages, 'boolean')
   checkShortName('name', name)
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (!Array.isArray(handlers) || handlers.length === 0)

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import type { Clock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
-import { checkOptions, invalidSetting, isText } from '../base/options.ts'
+import { checkOptions, checkType, invalidSetting, isText } from '../base/options.ts'
 import { consoleLogger, type Logger } from '../base/telemetry.ts'
 import { convertData, type DataCheck, prepareCheck } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
@@ -123,7 +123,7 @@ function checkRequest(request: CommitRequest): void {
     throw invalidSetting('cancels', 'must be an array of events, each with source, and key or timer')
   if (onExisting !== 'cancel' && onExisting !== 'commit')
     throw invalidSetting('onExisting', 'must be "cancel" or "commit"')
-  if (send !== undefined && typeof send !== 'function') throw invalidSetting('send', 'must be a function')
+  checkType('send', send, 'function')
   if (token !== undefined && !(isText(token) && token.length <= 36))
     throw invalidSetting('token', 'must be text of 1–36 characters')
 }

@@ -3,6 +3,7 @@ import { type AttributeItem, isAttributeItem } from '../aws/marshal.ts'
 import { OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
 import { given } from '../base/options.ts'
+import { LARGE_DATA } from '../event/json.ts'
 import type { AttributeWrite, ClientKind, ClientWrite } from './item-forms.ts'
 
 /** Limits of `TransactWriteItems`. https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/transaction-apis.html */
@@ -63,7 +64,7 @@ function checkSizes({ writes, guards, rows }: TransactionParts): void {
   let total = 0
   const add = (path: string, bytes: number) => {
     if (bytes > MAX_ITEM_BYTES)
-      throw refused(`${path} has ${bytes} bytes. An item can have at most ${MAX_ITEM_BYTES}. ${LARGE_DATA}`, path)
+      throw refused(`${path} has ${bytes} bytes. An item can have at most ${MAX_ITEM_BYTES}. ${LARGE_DATA} item`, path)
     total += bytes
   }
   for (const [n, write] of writes.entries()) add(`writes[${n}]`, knownSize(write))
@@ -72,7 +73,7 @@ function checkSizes({ writes, guards, rows }: TransactionParts): void {
     const bytes = knownSize(write)
     if (bytes + ROW_RESERVE_BYTES > MAX_ITEM_BYTES) {
       const sum = `${bytes} bytes after compression, and ${ROW_RESERVE_BYTES} must stay free`
-      throw refused(`${path} has ${sum}. An item can have at most ${MAX_ITEM_BYTES}. ${LARGE_DATA}`, path)
+      throw refused(`${path} has ${sum}. An item can have at most ${MAX_ITEM_BYTES}. ${LARGE_DATA} item`, path)
     }
     total += bytes
   }
@@ -81,8 +82,6 @@ function checkSizes({ writes, guards, rows }: TransactionParts): void {
     `the items have ${total} bytes together. A transaction can have at most ${MAX_TRANSACTION_BYTES}. ${splitAdvice(guards.length > 0)}`,
   )
 }
-
-const LARGE_DATA = 'Store large data in S3, and put its address into the item'
 
 /** The bytes that an item has at least: all bytes of a `Put`, otherwise those of the key. */
 function knownSize(write: AttributeWrite): number {

@@ -156,8 +156,12 @@ export type Session = {
     tableName: string,
     keys: readonly RowKey[],
   ) => Promise<readonly (Readonly<Record<string, unknown>> | undefined)[]>
-  /** These two give the `advice` of an outcome. Without them, it is empty. */
-  readonly explainRefusal?: (error: unknown, tables: readonly string[], checksNumber?: boolean) => Promise<string>
+  /** These two give the `advice` of an outcome. Without them, it is empty. Without `attempt`, a read before it has failed. */
+  readonly explainRefusal?: (
+    error: unknown,
+    call: { readonly request: CommitRequest; readonly tableName: string },
+    attempt?: { readonly actions: readonly { readonly holds: string; readonly write: object }[] },
+  ) => Promise<string>
   readonly explainSilence?: (error: unknown) => string
   /** The highest number of a group, undefined if the group is empty. A consistent read that costs one read unit. */
   readonly highestSequence: (tableName: string, pk: string) => Promise<number | undefined>

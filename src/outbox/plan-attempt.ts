@@ -3,6 +3,7 @@ import { RETURN_STORED } from '../aws/update.ts'
 import { given } from '../base/options.ts'
 import { encodeBody } from '../event/codec.ts'
 import { formatSequence } from '../event/event.ts'
+import { LARGE_DATA } from '../event/json.ts'
 import { invalidEvent } from '../event/validate.ts'
 import {
   eventRowKey,
@@ -153,7 +154,7 @@ export function buildRow(
   if (bytes > MAX_BODY_BYTES)
     throw invalidEvent(
       path,
-      `has ${bytes} bytes as JSON. A message can have at most ${MAX_BODY_BYTES}. Store large data in S3, and put its address into the event`,
+      `has ${bytes} bytes as JSON. A message can have at most ${MAX_BODY_BYTES}. ${LARGE_DATA} event`,
     )
   // JSON is larger than the item, and quicker to measure. Most rows are too small for compression to save anything.
   if (bytes + Buffer.byteLength(JSON.stringify(row)) + MARK_BYTES <= UNIT_BYTES) return { ...row, body: text }

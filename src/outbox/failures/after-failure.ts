@@ -8,7 +8,7 @@ import { committed, duplicate } from '../result.ts'
 import type { RowAction } from '../row-action.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
-import { explainInvalid, tablesOf } from './explain-refusal.ts'
+import { explainInvalid } from './explain-refusal.ts'
 import { judgeRow, type Seen } from './judge-row.ts'
 
 /** A try that ended with an error, or without an answer. */
@@ -71,8 +71,7 @@ export async function giveUp(session: Session, failed: Failed, { pace, reason }:
 
 async function unavailable(session: Session, failed: Failed, reason: string): Promise<CommitOutcome> {
   const { call, attempt, error: cause } = failed
-  const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
-  const advice = (await session.explainRefusal?.(cause, tablesOf(call), checksNumber)) ?? ''
+  const advice = (await session.explainRefusal?.(cause, call, attempt)) ?? ''
   return { status: 'unavailable', reason, advice, cause }
 }
 

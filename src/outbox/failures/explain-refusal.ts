@@ -121,7 +121,7 @@ function addressOf(error: unknown): string | undefined {
 }
 
 /** The tables that a call writes to. */
-export function tablesOf({ request, tableName }: Call): string[] {
+function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): string[] {
   const actions: unknown[] = [...request.writes, ...(request.guards ?? [])].flatMap((write) => Object.values(write))
   const names = actions.map((action) => memberOf(action, 'TableName')).filter((name) => typeof name === 'string')
   return [...new Set([...names, ...(request.events.length + (request.cancels ?? []).length > 0 ? [tableName] : [])])]
@@ -131,7 +131,11 @@ export function tablesOf({ request, tableName }: Call): string[] {
 export function withAdvice(session: Session): Session {
   return {
     ...session,
-    explainRefusal: (error, tables, checksNumber = false) => explainRefusal(error, { session, tables, checksNumber }),
+    explainRefusal: (error, call, attempt) => {
+      if (attempt === undefined) return explainRefusal(error, { session, tables: [call.tableName] })
+      const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
+      return explainRefusal(error, { session, tables: tablesOf(call), checksNumber })
+    },
     explainSilence,
   }
 }

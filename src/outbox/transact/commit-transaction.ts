@@ -119,7 +119,7 @@ async function plan(
     if (kind === 'busy' || kind === 'cancelled') return { status: 'busy', reason, cause: error }
     // The SDK gives a dropped connection this name too.
     if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait)
-    const advice = (await session.explainRefusal?.(error, [call.tableName])) ?? ''
+    const advice = (await session.explainRefusal?.(error, call)) ?? ''
     return { status: 'unavailable', reason, advice, cause: error }
   }
 }
