@@ -3,7 +3,7 @@ import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers } from '../deployment/patterns.ts'
-import { isLocal, markConsumer, optionalNumber, readVariable, VARIABLES } from '../deployment/settings.ts'
+import { expandSettings, isLocal, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { warnOfText } from '../event/number-warning.ts'
 import { currentParts } from '../handler/former-options.ts'
 import type { Around, Handler } from '../handler/handler.ts'
@@ -142,7 +142,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const kept = await runBatch({ ...parts, ...instruments, report, exit, isMapped }, messages, invocation)
     if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
     invocation.end()
-    await guardMapping(queue, instruments.logger, { messages, kept })
+    await guardMapping(queue, instruments.logger, messages, kept)
     return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
   }
 }
@@ -151,13 +151,13 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = defaultQueue(), ledger = defaultLedger(clock) } = options
   // A ledger that the caller passes may use another kind of client.
-  const outboxTable = options.ledger === undefined && readVariable(VARIABLES.outboxTable)
+  const outboxTable = options.ledger === undefined && expandSettings()[VARIABLES.outboxTable]
   const { outbox = outboxTable ? createEventCommitter(outboxTable, clock, options.logger) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   const { logErrorMessages = isLocal() } = options
   checkReading(options)
   checkRegistry(options, ledger, outbox)
-  const retention = options.retentionSeconds ?? optionalNumber(process.env, VARIABLES.queueRetentionSeconds)
+  const retention = options.retentionSeconds ?? optionalNumber(expandSettings(), VARIABLES.queueRetentionSeconds)
   const retentionSeconds = inRange('retentionSeconds', retention, RETENTION)
   return { ledger, queue, clock, registry: options, outbox, retentionSeconds, logErrorMessages }
 }

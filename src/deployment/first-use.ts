@@ -1,4 +1,4 @@
-import { fromEnvironment, readVariable } from './settings.ts'
+import { expandSettings, fromEnvironment } from './settings.ts'
 
 /*
  * A stack imports the file of a consumer for its options, and has none of its variables. So a factory does not throw for a
@@ -23,7 +23,7 @@ type Missing = {
  * still missing then, that use fails with `INVALID_SETTING`, and the next one looks again.
  */
 export function withVariable<Made extends object>(missing: Missing, create: (value: string) => Made): Made {
-  const value = readVariable(missing.variable)
+  const value = expandSettings()[missing.variable]
   if (value) return create(value)
   let made: Made | undefined
   const read = (): Made => {

@@ -125,8 +125,8 @@ export function consumerEnvironment(settings: ConsumerSettings): Record<string, 
 /** The variables in `OUTBOX_CONSUMER`. Undefined if it has none: an app may use that name for something else. */
 export function consumerSettingsIn(env: Environment): Environment | undefined {
   try {
-    const settings = readJson(env, VARIABLES.consumer) as Environment | undefined
-    return isText(settings?.[VARIABLES.ledgerTable]) ? settings : undefined
+    const settings: Environment = JSON.parse(env[VARIABLES.consumer] ?? '{}')
+    return isText(settings[VARIABLES.ledgerTable]) ? settings : undefined
   } catch {
     return undefined
   }
@@ -136,16 +136,11 @@ export function consumerSettingsIn(env: Environment): Environment | undefined {
  * Returns the environment with the variables in `OUTBOX_CONSUMER`. They come first, because the function may use a name
  * such as `LEDGER_TABLE` for something else. Only `OUTBOX_TABLE`, `dev` and the test kit override them.
  */
-export function expandSettings(env: Environment): Environment {
+export function expandSettings(env: Environment = process.env): Environment {
   const settings = consumerSettingsIn(env)
   if (settings === undefined) return env
   if (isLocal(env)) return { ...settings, ...env }
   return { ...env, ...settings, [VARIABLES.outboxTable]: env[VARIABLES.outboxTable] || settings[VARIABLES.outboxTable] }
-}
-
-/** A variable of this process, also from `OUTBOX_CONSUMER`. */
-export function readVariable(variable: string): string | undefined {
-  return expandSettings(process.env)[variable]
 }
 
 /** Whether a consumer can rely on Lambda to keep the messages that it names as failed. */
@@ -162,18 +157,15 @@ export function required(env: Environment, variable: string): string {
 
 /** The value of an option that was left out. Throws `INVALID_SETTING` if the variable is not set either. */
 export function fromEnvironment(option: string, variable: string): string {
-  const text = readVariable(variable)
-  if (!text && process.env[VARIABLES.consumer] && consumerSettingsIn(process.env) === undefined)
-    throw invalidSetting(
-      VARIABLES.consumer,
-      'must be the JSON that the stack outputs for this consumer, such as ShippingSettings',
-    )
-  if (!text)
-    throw invalidSetting(
-      option,
-      `is missing. Set it, or ${variable} in the environment. In CDK, addProducer and addConsumer set that variable. On your machine, start your code with \`dynamodb-outbox dev\``,
-    )
-  return text
+  const env = expandSettings()
+  const text = env[variable]
+  if (text) return text
+  throw env[VARIABLES.consumer] && !consumerSettingsIn(env)
+    ? invalidSetting(VARIABLES.consumer, 'must be the JSON of a stack output such as ShippingSettings')
+    : invalidSetting(
+        option,
+        `is missing. Set it, or ${variable} in the environment. In CDK, addProducer and addConsumer set that variable. On your machine, start your code with \`dynamodb-outbox dev\``,
+      )
 }
 
 function readJson(env: Environment, variable: string): unknown {

@@ -8,7 +8,7 @@ import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { checkOptions, given, inRange, invalidSetting, type Range } from '../base/options.ts'
 import { withVariable } from '../deployment/first-use.ts'
-import { markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
+import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { type ChosenClient, chooseClient, createSession, defaultClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
 import { committerOf } from '../outbox/transact/create-outbox.ts'
@@ -83,7 +83,7 @@ export function defaultLedger(clock: Clock): Ledger {
 function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?: number): Ledger {
   if (typeof tableName !== 'string' || !TABLE_NAME.test(tableName))
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
-  const keepDays = days ?? optionalNumber(process.env, VARIABLES.ledgerKeepDays)
+  const keepDays = days ?? optionalNumber(expandSettings(), VARIABLES.ledgerKeepDays)
   const keepSeconds = inRange('keepDays', keepDays, KEEP_DAYS) * 86_400
   const { client } = chosen
   const committer = committerOf(createSession(chosen), clock)

@@ -36,9 +36,24 @@ describe.each(['queue.fifo', 'queue'])('with OUTBOX_CONSUMER on %s', (queueName)
     expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
   })
 
-  it('the second variable lets it answer with the messages that stay', async () => {
+  it('it fails too if SQS deletes nothing, and the finished messages then run no handler again', async () => {
+    const { kit, runs } = await openKit()
+    const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
+    await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(kit.left()).toBe(4)
+    await kit.drain()
+    expect([runs.toSorted(), kit.left()]).toEqual([[1, 2, 2, 3, 4], 0])
+  })
+
+  it.each(['false', '0', ''])('the second variable does not count if it is "%s"', async (value) => {
     const { kit } = await openKit()
-    vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', 'true')
+    vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
+    await expect(kit.invoke()).rejects.toThrow('messages must stay')
+  })
+
+  it.each(['true', 'True'])('the second variable lets it answer with the messages that stay: %s', async (value) => {
+    const { kit } = await openKit()
+    vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
     expect((await kit.invoke()).kept).toBe(queueName === 'queue' ? 1 : 2)
     expect(JSON.stringify(kit.lines)).not.toContain('ReportBatchItemFailures')
   })
@@ -64,6 +79,14 @@ it('its names come before those of the app, but not before OUTBOX_TABLE or a loc
   const own = { LEDGER_TABLE: 'accounts', OUTBOX_TABLE: 'other' }
   expect(expandSettings({ ...own, OUTBOX_CONSUMER })).toMatchObject({ ...SETTINGS, OUTBOX_TABLE: 'other' })
   expect(expandSettings({ ...own, OUTBOX_CONSUMER, LOCAL_AWS: '{"sqsEndpoint":""}' })).toMatchObject(own)
+})
+
+it.each([
+  ['LEDGER_KEEP_DAYS', 'keepDays'],
+  ['QUEUE_RETENTION_SECONDS', 'retentionSeconds'],
+])('a consumer reads %s from it too, as doctor does', (variable, option) => {
+  vi.stubEnv('OUTBOX_CONSUMER', JSON.stringify({ ...SETTINGS, [variable]: '0' }))
+  expect(() => createConsumer({ name: 'shipping', handlers: [on('order.placed', 'ship', () => {})] })).toThrow(option)
 })
 
 it.each(['shipping', 'true', 'null', '[]', '{}'])(
