@@ -31,13 +31,16 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         command: 'set that variable to the output of the stack whose name ends with Settings',
       }),
     )
-  if (!trustsMapping(environment) && mappings.some((one) => one.sourceArn === queue?.arn && one.reportsFailures))
+  // With that variable, one mapping without the setting loses events.
+  const readers = mappings.filter((one) => one.sourceArn === queue?.arn)
+  if (!trustsMapping(environment) && readers.length > 0 && readers.every(({ reportsFailures }) => reportsFailures))
     findings.push(
       advise({
         wrong: `lacks ${VARIABLES.batchItemFailures}=true, although its mapping reports partial batch failures`,
         effect: 'Each retry and each wait counts as an error of the function, and Lambda polls more slowly.',
         property,
-        command: `set ${VARIABLES.batchItemFailures}=true where you deploy the function`,
+        // The setting may come from `--fix`. Then the next deployment turns it off again.
+        command: `where you deploy the function, set both ReportBatchItemFailures and ${VARIABLES.batchItemFailures}=true. The variable alone loses events`,
       }),
     )
   return findings

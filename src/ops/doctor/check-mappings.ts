@@ -1,4 +1,4 @@
-import { trustsMapping } from '../../deployment/settings.ts'
+import { trustsMapping, VARIABLES } from '../../deployment/settings.ts'
 import { shellWord } from '../words.ts'
 import { checkFilters } from './check-filters.ts'
 import {
@@ -22,6 +22,7 @@ const DELETES =
   'Events are lost: Lambda deletes the whole batch, also the messages that must be retried or must wait. `verify` finds them.'
 const THROWS =
   'No event is lost, because the consumer throws if a message must stay. But each retry and each wait counts as an error, and Lambda polls more slowly.'
+const MAY_DELETE = `Events are lost, unless the function has ${VARIABLES.consumer} without ${VARIABLES.batchItemFailures}. Its variables were not read. \`verify\` finds lost events.`
 const SKIPS = 'Lambda does not repeat a record that has failed. The sweeper delivers its event, up to 3 minutes late.'
 const BLOCKED = 'A failing batch blocks its shard. The sweeper delivers newer events, up to 3 minutes late.'
 
@@ -72,10 +73,14 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
     const finding = missing(`mapping of consumer ${name}`, NOT_HANDLED, 'OutboxConsumer.handler')
     return [ownFunction ? { ...finding, command: `deploy its function, with the event source ${queue.arn}` } : finding]
   }
-  const hasNet = handler !== undefined && !trustsMapping(handler.environment)
+  const effectOf = (mapping: MappingFacts): string => {
+    if (mapping !== first || handler === undefined || handler.environmentError !== undefined)
+      return ownFunction ? MAY_DELETE : DELETES
+    return trustsMapping(handler.environment) ? DELETES : THROWS
+  }
   return [first, ...others.filter(isEnabled)].flatMap((mapping) => {
     const resource = `mapping of consumer ${name} (${mapping.id})`
-    const settings = commonSettings(mapping, NOT_HANDLED, hasNet && mapping === first ? THROWS : DELETES)
+    const settings = commonSettings(mapping, NOT_HANDLED, effectOf(mapping))
     return [
       ...findWrong(resource, mapping.id, settings),
       ...checkNoFilter(resource, mapping, ownFunction),

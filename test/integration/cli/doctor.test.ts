@@ -15,6 +15,9 @@ import { consumerEnvironment } from '../../../src/deployment/settings.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
 import { queueName } from '../../../src/ops/store/sqs-queues.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
+import { writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
+import { noLosses } from '../../../src/ops/verify/kept-losses.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
@@ -34,13 +37,14 @@ afterEach(() => {
 
 /** Lambda's management API. Like AWS, it refuses the 16th request within a second. Each function reads the one queue. */
 async function serveLambda() {
-  const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>(), own: {}, isDenied: false }
+  const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>(), own: {}, ownError: '' }
   const EventSourceArn = world.aws.queue(world.queue.url).arn
   const answer = (method: string, { pathname, searchParams }: URL): object => {
     const UUID = searchParams.get('FunctionName') ?? pathname.split('/').at(-1) ?? ''
     if (searchParams.get('EventSourceArn') === EventSourceArn) {
       const FunctionArn = 'arn:aws:lambda:eu-west-1:111111111111:function:own'
-      return { EventSourceMappings: [{ UUID: 'of-own', EventSourceArn, FunctionArn, State: 'Enabled' }] }
+      const old = { UUID: 'of-old', EventSourceArn, FunctionArn: `${FunctionArn}-old`, State: 'Disabled' }
+      return { EventSourceMappings: [old, { UUID: 'of-own', EventSourceArn, FunctionArn, State: 'Enabled' }] }
     }
     if (pathname.endsWith('/own/configuration'))
       return { Runtime: 'nodejs99.x', Environment: { Variables: lambda.own } }
@@ -60,8 +64,8 @@ async function serveLambda() {
       return
     }
     lambda.accepted.push(now)
-    if (lambda.isDenied && request.url?.includes('/own/')) {
-      response.writeHead(403, { 'x-amzn-errortype': 'AccessDeniedException' }).end('{}')
+    if (lambda.ownError && request.url?.includes('/own/')) {
+      response.writeHead(403, { 'x-amzn-errortype': lambda.ownError }).end('{}')
       return
     }
     response.end(JSON.stringify(answer(request.method ?? '', new URL(request.url ?? '', 'http://127.0.0.1'))))
@@ -185,11 +189,14 @@ it('finds a function of another tool through the mappings of its queue, and says
   ])
   lambda.own = { OUTBOX_CONSUMER: JSON.stringify(consumerEnvironment({ ...shop, ledgerTable: 'of-another' })) }
   expect(await found()).toContainEqual(expect.stringContaining('has a different LEDGER_TABLE'))
-  lambda.isDenied = true
+  lambda.ownError = 'AccessDeniedException'
   expect(await found()).toEqual([
-    expect.stringContaining('does not report partial batch failures'),
+    expect.stringContaining('does not report partial batch failures: Events are lost, unless'),
     expect.stringContaining('function of consumer own (own) could not be checked (you may not read it)'),
   ])
+  lambda.ownError = 'InvalidParameterValueException'
+  const failed = await doctor()
+  expect([failed.code === EXIT.ok, failed.out.includes('you may not read it')]).toEqual([false, false])
 })
 
 it('sees an alarm with metric math, and names it once', async () => {
@@ -298,4 +305,25 @@ it('stays under that rate if the console reads the deployment twice at once', as
   const { lambda, consumers } = await deploy(5)
   await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
   expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
+})
+
+it('reads how long the last pass of the verifier took, unless that was over two days ago', async () => {
+  await deploy(0)
+  const system = checkSystem('test', world.system)
+  const read = () =>
+    readDeployment(world.system, { name: 'Shop', outboxTable: system.outboxTable ?? '', consumers: [] })
+  expect(await read()).toMatchObject({ verifier: undefined, outboxTable: { load: { readCapacity: undefined } } })
+  const DAY = 86_400_000
+  for (const [revision, [daysAgo, passDays]] of (
+    [
+      [1, 0.5],
+      [3, undefined],
+    ] as const
+  ).entries()) {
+    const ended = Date.now() - daysAgo * DAY
+    const counts = { checked: 0, waiting: 0, unknown: 0, unchecked: [], consumers: [], sight: '' }
+    const state = { since: 0, losses: noLosses(), last: { ...counts, began: ended - DAY / 2, ended } }
+    await writeVerifierState(system, { state, revision }, state)
+    expect((await read()).verifier).toEqual({ passDays })
+  }
 })

@@ -271,7 +271,19 @@ describe('about consumers and the verifier, doctor', () => {
 
   it.each<['error' | 'advice', RegExp, Partial<Deployment>]>([
     ['error', /batch failures: Events are lost/, withShop({ mappings: [mapped({ reportsFailures: false })] })],
-    ['error', /batch failures: Events are lost/, own(TRUSTS, { reportsFailures: false })],
+    ['error', /batch failures: Events are lost: /, own(TRUSTS, { reportsFailures: false })],
+    [
+      'error',
+      /batch failures: Events are lost, unless/,
+      withShop({
+        ownFunction: true,
+        handlerName: undefined,
+        handler: undefined,
+        mappings: [mapped({ reportsFailures: false })],
+      }),
+    ],
+    // The variable would take away what keeps its events.
+    ['error', /batch failures: No event is lost/, own(NET, { reportsFailures: false }, { state: 'Disabled' })],
     ['error', /batch failures: No event is lost/, own(NET, { reportsFailures: false })],
     ['advice', /lacks OUTBOX_BATCH_ITEM_FAILURES=true/, own(NET, {})],
     ['advice', /has no valid OUTBOX_CONSUMER/, own({ OUTBOX_CONSUMER: 'shop' }, {})],
@@ -296,6 +308,19 @@ describe('about consumers and the verifier, doctor', () => {
       `${one.resource} ${one.wrong}: ${one.effect}`,
     ])
     expect(said).toEqual([[kind, expect.stringMatching(text)]])
+  })
+
+  it('never asks for the second variable alone, because a deployment can undo a fix of the mapping', () => {
+    const [finding] = checkDeployment({ ...sound, ...own(NET, {}) })
+    expect(finding?.command).toContain('set both ReportBatchItemFailures and OUTBOX_BATCH_ITEM_FAILURES=true')
+  })
+
+  it('checks the mapping of a second reader, whose variables it has not read', () => {
+    const findings = checkDeployment({ ...sound, ...own(NET, {}, { id: 'second', reportsFailures: false }) })
+    expect(findings.map(({ effect }) => effect)).toEqual([
+      expect.stringMatching(/^Events are lost, unless/),
+      expect.stringMatching(/^Each event reaches only one/),
+    ])
   })
 })
 
