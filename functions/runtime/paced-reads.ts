@@ -17,6 +17,8 @@ type Pace = { readonly unitsASecond: number; paidAt: number }
 
 /** For each unit a second, a page of the scan has so many rows. Looking them up then takes about four seconds. */
 const ROWS_FOR_UNIT = 8
+/** At 20 pages a second, these take half of a day's runs. So a small, slow ledger cannot keep a large pass from ending. */
+const MOST_PAGES = 500_000
 
 /**
  * Returns a client whose reads leave most of a table's read capacity to the app. It does not slow down a table that has no
@@ -25,14 +27,18 @@ const ROWS_FOR_UNIT = 8
 export async function pacedReads(dynamo: DynamoDBClient, options: PaceOptions): Promise<DynamoDBClient> {
   const { outboxTable, ledgerTables, clock, until } = options
   const paces = new Map<string, Pace>()
+  let outboxRows = 0
   for (const TableName of new Set([outboxTable, ...ledgerTables])) {
     // An error that matters comes again with the first read.
     const { Table = {} } = await dynamo.send(new DescribeTableCommand({ TableName })).catch(() => ({ Table: {} }))
-    const unitsASecond = paceOf(TableName === outboxTable ? 'outbox' : 'ledger', loadOf(Table))
+    const load = loadOf(Table)
+    if (TableName === outboxTable) outboxRows = load.rows
+    const unitsASecond = paceOf(TableName === outboxTable ? 'outbox' : 'ledger', load)
     if (unitsASecond !== undefined) paces.set(TableName, { unitsASecond, paidAt: 0 })
   }
   if (paces.size === 0) return dynamo
-  const pageRows = Math.ceil(ROWS_FOR_UNIT * Math.min(...[...paces.values()].map(({ unitsASecond }) => unitsASecond)))
+  const slowest = Math.min(...[...paces.values()].map(({ unitsASecond }) => unitsASecond))
+  const pageRows = Math.ceil(Math.max(ROWS_FOR_UNIT * slowest, outboxRows / MOST_PAGES))
 
   const send = async (command: Command, ...rest: []): Promise<unknown> => {
     const input = command.input as ReadInput

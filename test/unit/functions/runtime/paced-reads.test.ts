@@ -1,0 +1,81 @@
+import {
+  BatchGetItemCommand,
+  DescribeTableCommand,
+  type DynamoDBClient,
+  ScanCommand,
+  UpdateItemCommand,
+} from '@aws-sdk/client-dynamodb'
+import { expect, it } from 'vitest'
+import { pacedReads } from '../../../../functions/runtime/paced-reads.ts'
+import { systemClock } from '../../../../src/base/clock.ts'
+
+const provisioned = (ReadCapacityUnits: number, more = {}) => ({
+  ProvisionedThroughput: { ReadCapacityUnits },
+  ...more,
+})
+const onDemand = (MaxReadRequestUnits: number, more = {}) =>
+  provisioned(0, {
+    BillingModeSummary: { BillingMode: 'PAY_PER_REQUEST' },
+    OnDemandThroughput: { MaxReadRequestUnits },
+    ...more,
+  })
+
+/** Each request takes 10 units. A table without a description may not be described. */
+async function open(tables: Record<string, object>, until = 600_000) {
+  let now = 0
+  const sleep = async (ms: number) => {
+    now += ms
+  }
+  const clock = { ...systemClock, now: () => now, sleep }
+  const send = async (command: { input: { TableName?: string } }) => {
+    if (!(command instanceof DescribeTableCommand)) {
+      const used = { CapacityUnits: 10 }
+      return { ConsumedCapacity: command instanceof BatchGetItemCommand ? [used] : used }
+    }
+    const Table = tables[command.input.TableName ?? '']
+    if (Table === undefined) throw Object.assign(new Error('denied'), { name: 'AccessDeniedException' })
+    return { Table }
+  }
+  const client = { send } as unknown as DynamoDBClient
+  const dynamo = await pacedReads(client, { outboxTable: 'outbox', ledgerTables: ['ledger'], clock, until })
+  const scan = async () => {
+    const command = new ScanCommand({ TableName: 'outbox', Segment: 0, TotalSegments: 1 })
+    await dynamo.send(command)
+    return command.input.Limit
+  }
+  return { dynamo, scan, now: () => now }
+}
+
+it.each<[string, number, Record<string, object>]>([
+  ['a quarter of its capacity', 1000, { outbox: provisioned(40) }],
+  ['a quarter of its maximum', 1000, { outbox: onDemand(40) }],
+  ['more, if a pass would last over a day', 500, { outbox: provisioned(40, { TableSizeBytes: 20 * 8192 * 51_840 }) }],
+  ['all it can, if it has no limit', 0, { outbox: onDemand(-1), ledger: provisioned(4) }],
+  ['all it can, if it may not be described', 0, { ledger: provisioned(4) }],
+])('the verifier takes from a table %s', async (_, waitMs, tables) => {
+  const { scan, now } = await open(tables)
+  await scan()
+  await scan()
+  expect(now()).toBe(waitMs)
+})
+
+it('a read waits at most until the end of the run, and the write of the result does not wait', async () => {
+  const { dynamo, scan, now } = await open({ outbox: provisioned(1), ledger: provisioned(4) }, 15_000)
+  const lookUp = () => dynamo.send(new BatchGetItemCommand({ RequestItems: { ledger: { Keys: [] } } }))
+  await scan()
+  await dynamo.send(new UpdateItemCommand({ TableName: 'outbox', Key: {}, UpdateExpression: 'REMOVE a' }))
+  await lookUp()
+  expect(now()).toBe(0)
+  await lookUp()
+  expect(now()).toBe(10_000)
+  await scan()
+  expect(now()).toBe(15_000)
+})
+
+it.each([
+  [1000, 10],
+  [100_000_000, 200],
+])('beside a slow ledger, a scan of %d rows has pages of %d, so that it ends in time', async (ItemCount, limit) => {
+  const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
+  expect(await scan()).toBe(limit)
+})
