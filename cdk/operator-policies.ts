@@ -130,13 +130,14 @@ function createManagedPolicy(identity: IIdentity, kind: Kind, count: number): Fi
   }
 }
 
-type Intrinsic = { Ref?: string; 'Fn::GetAtt'?: [string, string]; 'Fn::Join'?: [string, unknown[]] }
+type Intrinsic = { Ref?: string; 'Fn::GetAtt'?: [string, string]; 'Fn::Join'?: [string, unknown] }
 
 /** The length of a value of a template. `arnLength` estimates an attribute of a resource from its logical id. */
 export function estimatedLength(resolved: unknown, arnLength = (_id: string): number => REFERENCE_CHARACTERS): number {
   if (typeof resolved === 'string') return resolved.length
   const { Ref = '', 'Fn::GetAtt': attribute, 'Fn::Join': join } = resolved as Intrinsic
-  if (join !== undefined) return join[1].reduce((sum: number, part) => sum + estimatedLength(part, arnLength), 0)
+  // The list of a `Fn::Join` can itself be a function, such as `Fn::Split`.
+  if (Array.isArray(join?.[1])) return join[1].reduce((sum: number, part) => sum + estimatedLength(part, arnLength), 0)
   if (attribute !== undefined) return arnLength(attribute[0])
   return Ref.startsWith('AWS::') ? PSEUDO_CHARACTERS : REFERENCE_CHARACTERS
 }

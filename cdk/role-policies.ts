@@ -43,7 +43,7 @@ type AttachedPolicy = IConstruct & { readonly document: PolicyDocument }
 export function policyUse(role: IRole): { readonly inline: number; readonly managed: number } {
   const attached = role.node.root.node
     .findAll()
-    .filter((one): one is AttachedPolicy => 'document' in one && Reflect.get(one, 'roles')?.includes(role))
+    .filter((one): one is AttachedPolicy => 'document' in one && Reflect.get(one, 'roles')?.includes?.(role))
   const isManaged = (policy: AttachedPolicy): boolean => 'managedPolicyArn' in policy
   const own = Object.values<PolicyDocument>(Reflect.get(role, 'inlinePolicies') ?? {})
   const lengths = [

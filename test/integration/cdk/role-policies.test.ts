@@ -1,6 +1,7 @@
-import { Stack } from 'aws-cdk-lib'
-import { Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
+import { Fn, Stack } from 'aws-cdk-lib'
+import { PolicyStatement, Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import { Key } from 'aws-cdk-lib/aws-kms'
+import { Construct } from 'constructs'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
@@ -81,6 +82,9 @@ it.each<Plan>([
   expect(managed.length).toBeLessThanOrEqual(10)
   expect(managed.filter(({ length }) => length > 6144)).toEqual([])
   for (const name of names) expect(inline + managed).toMatch(new RegExp(`${name}Ledger[\\w-]+/index/open`))
+  if (plan.keys === 'own') expect(`${inline}${managed}`.match(/:key\//g)).toHaveLength(names.length)
+  // Room for a new consumer whose stack is deployed first.
+  if (managed.length < 10) expect(inline.length).toBeLessThanOrEqual(10_240 - 600)
 })
 
 it('warns past these limits, and gives an immutable role no policy', { timeout: 120_000 }, () => {
@@ -88,4 +92,19 @@ it('warns past these limits, and gives an immutable role no policy', { timeout: 
   expect(crowded.managed.length).toBeGreaterThan(10)
   expect(crowded.warnings).toEqual([expect.stringMatching(/needs \d+ managed policies.*Raise that quota/)])
   expect(synthesize({ apart: 1, near: 1, role: 'immutable' })).toMatchObject({ inline: '', managed: [], warnings: [] })
+})
+
+it('warns of a shared role whose own statements fill it, in whatever form they are', { timeout: 120_000 }, () => {
+  const app = createApp()
+  const stack = new Stack(app, 'shop', { env })
+  Object.assign(new Construct(stack, 'Other'), { document: 'terms.pdf', roles: { admin: 'root' } })
+  const role = Role.fromRoleName(stack, 'Shared', 'SharedRole')
+  const joined = Fn.join(':', Fn.split(',', Fn.importValue('parts')))
+  const buckets = Array.from({ length: 150 }, (_, n) => `arn:aws:s3:::${'b'.repeat(55)}${n}/*`)
+  role.addToPrincipalPolicy(new PolicyStatement({ actions: ['s3:GetObject'], resources: [joined, ...buckets] }))
+  new TransactionalOutbox(stack, 'Outbox', { role, alarms: false, dashboard: false }).addConsumer('Mail', {
+    handler: someFunction(stack, 'Handler'),
+  })
+  const messages = app.synth().stacks.flatMap((one) => one.messages.map(({ entry }) => String(entry.data)))
+  expect(messages).toContainEqual(expect.stringMatching(/needs about \d+ characters of inline policies/))
 })
