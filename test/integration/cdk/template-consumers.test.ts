@@ -209,6 +209,22 @@ it('with --own-functions, has outputs instead of functions, and keeps every tabl
   expect((await write(files, target)).err).toContain('add --own-functions')
 })
 
+it('with --own-functions and --verify, each consumer gets only its own queue and ledger, whatever its name', async () => {
+  const names = ['operator', 'outbox', 'verifier', ...upTo(22).map((n) => `team${n}`)]
+  const file = await source('own.mjs', names.map((name, n) => `export const c${n} = ${options(name)}`).join('\n'))
+  const { resources, outputs } = await write([file, '--own-functions', '--verify', '--keep', 'verifier'])
+  const policyOf = (key: string): string => JSON.stringify(resources[Object(outputs[key]).Value.Ref])
+  const stores = (text: string) => new Set(text.match(/Outbox\w*?(?=(Ledger|Queue|DeadLetter\w*)[0-9A-F]{8})/g))
+  expect(stores(policyOf('OperatorConsumerPolicy'))).toEqual(new Set(['OutboxOperator']))
+  expect(stores(policyOf('OutboxPolicy'))).toEqual(new Set(['OutboxOutbox']))
+  expect(stores(policyOf('ConsumerPolicy'))).toEqual(new Set(['OutboxConsumer']))
+  expect(policyOf('OperatorPolicy')).toContain('Allows the command')
+  const exported = Object.values(outputs).map((output) => JSON.stringify(Object(output).Export))
+  expect(new Set(exported).size).toBe(exported.length)
+  const { AlarmDescription } = resourceNamed(resources, 'OutboxOperatorAlarmsOldestMessage').Properties
+  expect(JSON.stringify(AlarmDescription)).toMatch(/dynamodb-outbox status.*; dynamodb-outbox doctor/)
+})
+
 it('--json has a hash that changes only with the files, and a time limit beyond the function is named', async () => {
   const slow = JSON.stringify({ name: 'slow', handlers: [{ name: 'all', types: ['a'], timeoutSeconds: 30 }] })
   const file = await source('slow.mjs', `export default ${slow}`)
