@@ -1,7 +1,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { ownName, withDevNames } from '../../../src/cli/dev-names.ts'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { CONSUMERS_VARIABLE, consumerEnvironment, DEV_VARIABLE } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { createAppTables } from '../../../src/testing/dynamodb/app-tables.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 
@@ -17,6 +19,15 @@ it('in a shell of dev, a consumer has one name, and also answers to that of its 
   aws.startConsumer({ queue, consumer: createConsumer({ name: 'mail', handlers: [on('t', 'send', () => {})] }) })
   await createOutbox().transact({ events: [{ source: 'shop', type: 't', data: 1 }] })
   await aws.idle()
+
+  // A deployed consumer has only its own name, and two files do not get the same one.
+  const consumers = [{ name: 'mail', ...names }]
+  expect(ownName({ consumers } as never, { env: {} } as never, 'MailConsumer')).toBe('MailConsumer')
+  const other = { ...names, name: 'mail', ledgerTable: 'other', queueUrl: queue.url.replace('Mail', 'Other') }
+  await createAppTables(aws.dynamo, { other: ['pk', 'sk'] })
+  const twins = [{ ...names, name: 'MailConsumer' }, other].map(({ outboxTable: _, ...one }) => one)
+  const found = { system: { dynamo: aws.dynamo, sqs: aws.sqs, consumers: twins }, target: { system: '' } }
+  expect(await withDevNames(found as never, { env: shell } as never)).toBe(found)
 
   // The shell has the file's name if the file could not be loaded at its start.
   for (const known of ['mail', 'MailConsumer']) {

@@ -9,6 +9,7 @@ import { text } from 'node:stream/consumers'
 import tls from 'node:tls'
 import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { clientSettings } from '../../../src/aws/client-settings.ts'
+import { createCredentials } from '../../../src/cli/credentials.ts'
 import { systemFlagsOf } from '../../../src/cli/find-system.ts'
 import { createProxyAgent, proxyFor } from '../../../src/cli/proxy.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
@@ -35,6 +36,8 @@ role_arn = arn:aws:iam::000000000000:role/admin
 source_profile = base
 mfa_serial = arn:aws:iam::000000000000:mfa/ann
 region = eu-west-3
+[profile process]
+credential_process = cat ${join(folder, 'answer')}
 `,
 )
 
@@ -121,6 +124,14 @@ describe('HTTPS_PROXY', () => {
     expect(err).not.toContain('SECRET')
   })
 
+  it('does not replace the check of the certificate', async () => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    const agent = createProxyAgent({}, { HTTPS_PROXY: proxy.address })
+    const address = `https://${aws.host.replace('127.0.0.1', 'localhost')}`
+    const result = await new Promise((resolve) => https.get(address, { agent }, resolve).on('error', resolve))
+    expect([proxy.tunnels.size, Object(result).code]).toEqual([1, 'ERR_TLS_CERT_ALTNAME_INVALID'])
+  })
+
   it('is given up if it does not answer', async () => {
     const silent = createServer().on('connect', () => {})
     const agent = createProxyAgent({}, { HTTPS_PROXY: await serve(silent) }, 50)
@@ -148,6 +159,19 @@ describe('a profile', () => {
     await aws.status(['--profile', 'base'], {})
     expect([...aws.signers]).toEqual(['BASE eu-north-1'])
     expect(systemFlagsOf({ profile: 'base' })).toBe(' --profile base')
+  })
+
+  it('is read again after a failure, and before its credentials expire', async () => {
+    await startAws('http')
+    const credentials = createCredentials({} as never, 'process', {})
+    const keyAfter = async (AccessKeyId: string, minutes: number) => {
+      const Expiration = new Date(Date.now() + minutes * 60_000)
+      const answer = { Version: 1, AccessKeyId, SecretAccessKey: 's', Expiration }
+      writeFileSync(join(folder, 'answer'), JSON.stringify(answer))
+      return (await credentials()).accessKeyId
+    }
+    await expect(credentials()).rejects.toThrow()
+    expect([await keyAfter('A', 4), await keyAfter('B', 60), await keyAfter('C', 60)]).toEqual(['A', 'B', 'B'])
   })
 
   it('that does not exist is named', async () => {

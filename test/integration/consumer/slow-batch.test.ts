@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
+import { inProcess } from '../../../src/testing/lambda/function.ts'
 import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
 import { createConsumerKit, type KitOptions, type TestEvent } from '../../support/consumer-kit.ts'
 
@@ -63,6 +64,17 @@ describe('beside a slow group of its batch', () => {
     )
     expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
     expect([kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([0, deletes])
+  })
+
+  it("the test kit's function counts as a mapping", async () => {
+    const kit = setUp()
+    const invoke = await inProcess(kit.consumer, kit.clock).prepare()
+    const batch = await kit.begin([SLOW, event('b', 1)], (event, { getRemainingTimeInMillis }) => {
+      const deadline = kit.clock.now() + getRemainingTimeInMillis()
+      return invoke({ event, deadline } as never) as never
+    })
+    await batch.end()
+    expect(kit.asked('DeleteMessageBatch')).toBe(1)
   })
 
   it('a failed event is retried in time, before the later ones of its group', async () => {

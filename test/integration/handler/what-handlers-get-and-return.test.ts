@@ -110,6 +110,13 @@ describe('a returned retryLater also counts', () => {
     expect(await once('c', later())).toMatchObject({ status: 'later', due: clock.now() + 33_000 })
   })
 
+  it('in a handler that wraps the one of `on`', async () => {
+    const kit = await consume({
+      handlers: [{ ...on('order.placed', 'h', () => {}), run: async () => later() as never }],
+    })
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0 })
+  })
+
   it('in runHandler', async () => {
     await using aws = await startLocalAws()
     await expect(aws.runHandler(on('t', 'h', later), { data: 1 })).rejects.toMatchObject({ name: 'RetryLater' })
@@ -151,6 +158,20 @@ describe('two handlers each get their own data from decode', () => {
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => counts.push(Object(data).cart.add())))
     await consume({ handlers, consumer: { decode, decodeFirst: true } })
     expect(counts).toEqual([1, 1])
+  })
+
+  it('and their own headers, even if a later call of decode throws', async () => {
+    const decode = vi.fn((): never => expect.fail('no more'))
+    decode.mockReturnValueOnce({ id: '1', source: 'old', type: 't', data: new Tally() } as never)
+    const seen: unknown[] = []
+    const handlers = ['a', 'b'].map((name) =>
+      on('t', name, ({ data, headers }) => {
+        seen.push([data instanceof Tally, Object.keys(headers)])
+        Object(headers)[name] = 'seen'
+      }),
+    )
+    await consume({ handlers, consumer: { decode, decodeFirst: true } })
+    expect(seen).toEqual(Array(2).fill([true, []]))
   })
 
   it('from one call, if it is plain', async () => {

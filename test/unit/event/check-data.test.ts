@@ -162,3 +162,11 @@ describe('a schema that does not take the JSON value', () => {
     await expect(write([typed(schema, { a })])).rejects.toThrow(message)
   })
 })
+
+it('a schema that throws in the search for stripped members does not fail the write', async () => {
+  const transform = vi.fn((): object => expect.fail('only once')).mockReturnValueOnce({})
+  const event = typed(z.object({ id: z.number() }).transform(transform), { id: 1 })
+  const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1' })
+  expect(await outbox.transact({ events: [event], send: async () => {} })).toMatchObject({ duplicate: false })
+  expect(transform.mock.results[1]?.type).toBe('throw')
+})

@@ -23,3 +23,21 @@ it('after a crash, each of its messages runs alone, and other messages do not', 
   for (const _ of ['crash', 'retry']) await Promise.allSettled(['a', 'b', 'c'].map(invoke))
   expect(steps).toEqual(['start a', 'end a', 'start b', 'end b'])
 })
+
+it('a message that crashes alone does not stop the next, and one whose time ran out in line does not start', async () => {
+  const started: unknown[] = []
+  const crashing = (note: (id: unknown) => unknown) => ({
+    prepare: async () => async (invocation: { requestId: string }) => {
+      note(invocation.requestId)
+      throw new OutboxError('UNAVAILABLE', 'the process ended')
+    },
+    stop: async () => {},
+  })
+  const [shared, alone] = [crashing(() => {}), crashing((id) => started.push(id))]
+  const run = await isolateSuspects(shared, alone).prepare()
+  const invoke = (id: string, ended = new AbortController().signal) =>
+    run({ event: { Records: [{ messageId: id }] }, requestId: id, ended } as never)
+  await Promise.allSettled([invoke('a'), invoke('b'), invoke('c')])
+  await Promise.allSettled([invoke('a'), invoke('b', AbortSignal.abort()), invoke('c')])
+  expect(started).toEqual(['a', 'c'])
+})
