@@ -126,16 +126,6 @@ describe.for(RUNNERS)('the rate limit in a %s', { timeout: 60_000 }, (runner) =>
     },
   )
 
-  it('starts no handler after its lease, although a late slot is within 3 % of a long period', async () => {
-    const site = open({ runs: 1000, perSeconds: 86_400 }, 1, {
-      runner,
-      workers: 2,
-      faults: [gate('freeze', 1, 1, 120)],
-    })
-    await site.pass(5 * MINUTE)
-    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
-  })
-
   it('does not fetch a suspect again and again if its line has started anew', async () => {
     const handle = (_: string, __: HandlerContext, process: Process) =>
       site.runs.length === 1 && (process.kill('once') ?? new Promise(() => {}))
@@ -203,10 +193,10 @@ describe('the rate limit', { timeout: 60_000 }, () => {
     expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([150, 14])
   })
 
-  it('starts events although the table is far away', async () => {
-    const site = open({ runs: 5, perSeconds: 1 }, 20, { faults: [gate('slow-answer', 0, 1e6, 0.15)] })
+  it.for([5, 100])('of %d a second starts events although the table is far away', async (runs) => {
+    const site = open({ runs, perSeconds: 1 }, 20, { faults: [gate('slow-answer', 0, 1e6, 0.15)] })
     await site.drain(20, MINUTE)
-    expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(5)
+    expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(runs)
   })
 
   it('is kept by clocks that differ by 2 % of the period', async () => {
@@ -235,11 +225,18 @@ describe('the rate limit', { timeout: 60_000 }, () => {
     await site.drain()
   })
 
+  it.for([3, 4, 5])('starts no handler after its lease if write %d is late by less than 3 %% of a day', async (nth) => {
+    const faults = [gate('slow-answer', nth, 1, 150)]
+    const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
+    await site.pass(5 * MINUTE)
+    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+  })
+
   it('starts no handler before its slot if timers fire early', async () => {
     const starts: number[] = []
     const handlers = ({ clock }: Process) => {
       const { sleep } = clock
-      Object.assign(clock, { sleep: (ms: number, signal?: AbortSignal) => sleep(signal ? ms : ms * 0.8, signal) })
+      Object.assign(clock, { sleep: (ms: number, signal?: AbortSignal) => sleep(signal ? ms : ms / 10, signal) })
       return [on('t', 'mail', () => starts.push(clock.now()), { rateLimit: { runs: 2, perSeconds: 1 } })]
     }
     const site = openSite({ runner: 'Lambda consumer', handlers })
@@ -257,26 +254,27 @@ describe('the rate limit', { timeout: 60_000 }, () => {
       if (gateMoves) site.ledger.put({ ...item, last: { N: String((clock.now() + 15_000) * 1000) } } as never)
       gateMoves = false
     }
-    const site = open({ runs: 5, perSeconds: 1 }, 2, { handle })
-    await site.drain()
+    const site = open({ runs: 5, perSeconds: 1 }, 0, { handle })
+    for (const group of ['g', 'g']) site.write(group)
+    await site.drain(2)
     expect(Math.max(...slept)).toBeLessThan(3000)
   })
 
   it('leaves time for a slot at the end of an invocation, also in a hold', async () => {
     const starts: number[] = []
     let isBroken = true
-    const options = { rateLimit: { runs: 5, perSeconds: 1 }, onDeadLetter: 'hold' } as const
+    const options = { rateLimit: { runs: 50, perSeconds: 10 }, onDeadLetter: 'hold' } as const
     const handlers = ({ born, clock }: Process) => [
       on('t', 'mail', () => (isBroken ? permanentError('no') : starts.push(clock.now() - born)), options),
     ]
-    const site = openSite({ runner: 'Lambda consumer', handlers, functionMs: 4000 })
-    for (let n = 0; n < 16; n += 1) site.write('g')
+    const site = openSite({ runner: 'Lambda consumer', handlers, functionMs: 8000 })
+    for (let n = 0; n < 30; n += 1) site.write('g')
     await site.pass(MINUTE)
     isBroken = false
     await site.operate((system) => ops.redrive(system, { select: { all: true }, by: 'me' }))
     await site.pass(MINUTE)
-    // The deadline is at 3,200 ms, and a process may sleep for 1,000.
-    expect([starts.length, Math.max(...starts) < 2200]).toEqual([16, true])
+    // The deadline is at 7 s, and no event is claimed in the 3 s before it.
+    expect([starts.length, Math.max(...starts) < 4600]).toEqual([30, true])
   })
 
   it('starts no handler in a worker that was stopped while it waited for its slot', async () => {

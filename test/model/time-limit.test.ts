@@ -137,6 +137,7 @@ describe('a handler that ignores its signal', () => {
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
     expect([site.effects, site.run('g2')?.besideFirst, site.ends.length]).toEqual([['h g1', 'h g2'], false, 1])
+    expect((site.ends[0] ?? 0) - (site.run('g1')?.at ?? 0)).toBeLessThan(5500)
   })
 
   it('lets running handlers finish, starts no other, and deletes what is done', async () => {
