@@ -108,7 +108,7 @@ export function isAccepted({ accepted }: Account, { life = 0 }: Identity, open: 
 }
 
 /** The last event of a FIFO group that a consumer has handled, and when, in ms since 1970. */
-export type Handled = { readonly sequence: number; readonly at: number }
+export type Handled = Pick<KeptEvent, 'first'> & { readonly sequence: number; readonly at: number }
 
 /** The later one of `before`, and of the events that {@link glance} has seen handled. */
 export function lastHandled(
@@ -117,23 +117,25 @@ export function lastHandled(
 ): Handled | undefined {
   let last = before
   for (const [event, traces] of seen) {
-    const { sequence = -1 } = event
+    const { sequence = -1, first } = event
     const handled = traces.filter(({ row }) => row !== undefined && stateOf(row) === 'handled' && isOf(event, row))
-    if (handled.length > 0 && sequence > (last?.sequence ?? -1)) last = { sequence, at: lastChange(handled) }
+    if (handled.length > 0 && sequence > (last?.sequence ?? -1)) last = { sequence, first, at: lastChange(handled) }
   }
   return last
 }
 
 /**
  * Whether its group has gone on without an unfinished event. SQS would not allow that if the message were still there.
- * It proves nothing for an event that was sent again, because that goes to the end of its group.
+ * It proves nothing for an event that was sent again, because that goes to the end of its group. Nor does it for one that
+ * was written after the handled one: a group whose numbers are the versions of an item can begin again.
  */
 export function isPassed(
-  { sequence = Number.POSITIVE_INFINITY, life = 0, wasRedriven }: Partial<KeptEvent>,
+  { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<KeptEvent>,
   { traces, repaired }: Account,
   last: Handled | undefined,
 ): boolean {
-  if (last === undefined || last.sequence <= sequence || wasRedriven || repaired !== undefined) return false
+  if (last === undefined || last.sequence <= sequence || last.first < first) return false
+  if (wasRedriven || repaired !== undefined) return false
   const wasSentAgain = ({ row, hasLetter, sentAgainAt = 0 }: Trace): boolean =>
     sentAgainAt > 0 || (row?.round ?? 0) > life || (hasLetter === true && isActive(row))
   return lastChange(traces) <= last.at && !traces.some(wasSentAgain)

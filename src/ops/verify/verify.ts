@@ -9,7 +9,7 @@ import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanConsent, type ScanEstimate } from '../store/scan.ts'
 import { readQueueDepth } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAny } from '../unchecked.ts'
+import { ifAllowed, ifAny } from '../unchecked.ts'
 import type { MaybeWarned } from '../wiring/handler-names.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { acceptLoss } from './accept.ts'
@@ -165,9 +165,10 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   if (repair === undefined) return findings
   if (!dryRun) return { ...findings, ...outcomes.counts() }
   const warnings = await Promise.all(
-    Array.from(messages, async ([{ name, queueUrl }, more]) =>
-      warnBeforeRepair(name, await readQueueDepth(check.system.sqs, queueUrl), more),
-    ),
+    Array.from(messages, async ([{ name, queueUrl }, more]) => {
+      const depth = await ifAllowed(readQueueDepth(check.system.sqs, queueUrl), '', new Set())
+      return depth && warnBeforeRepair(name, depth, more)
+    }),
   )
   return {
     ...findings,

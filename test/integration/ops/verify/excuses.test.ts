@@ -2,9 +2,10 @@ import type { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { discard, pause, redrive, resume } from '../../../../src/ops/index.ts'
+import { isPassed } from '../../../../src/ops/verify/look-up.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { through } from '../../../support/through.ts'
+import { deny, through } from '../../../support/through.ts'
 import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 
 const ALL = { select: { all: true }, ...ANN } as const
@@ -117,6 +118,37 @@ describe('a later handled event', () => {
     expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
   })
 
+  it('does not disprove an event with a lower number that was written after it', async () => {
+    const world = await openWatched()
+    await world.deliver({ group: 'g', sequence: 9 })
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(MINUTE)
+    await world.deliver({ group: 'g', sequence: 1 })
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  })
+
+  it('does not disprove the head of a hold that a discard has woken', async () => {
+    const { handler, refusing } = createRecorder()
+    const handlers = [handler('pay', undefined, { onDeadLetter: 'hold' }), handler('mail')]
+    const world = await openVerified({ shop: { handlers } })
+    refusing.add('pay 1')
+    for (const key of ['1', '2', '3']) await world.deliver({ key, group: 'g' })
+    world.skip(LATER)
+    await discard(world.system, ALL)
+    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+  })
+
+  it.for([
+    ['nothing else has happened', {}, {}, true],
+    ['its outbox row was redriven', { wasRedriven: true }, {}, false],
+    ['it was tried after that', {}, { changed: 6 }, false],
+    ['it is being replayed', {}, { round: 3 }, false],
+  ] as const)('and a retrying one, if %s', ([, event, change, expected]) => {
+    const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
+    expect(isPassed({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
+  })
+
   it('does not disprove a redrive', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
@@ -177,6 +209,48 @@ describe('a repair during a pause', () => {
     await resume(world.system, PAY)
     await world.run(MINUTE)
     expect(world.runs).toEqual(['pay first', 'pay 1'])
+  })
+
+  it('sends no accepted letter whose outbox row has expired', async () => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.expire(await world.deliver({ key: '1' }))
+    await redrive(world.system, ALL)
+    world.queue.purge()
+    world.skip(MINUTE)
+    expect(await world.check({ afterSeconds: 0, accept: ANN })).toMatchObject({ noted: { count: 1 } })
+    await pause(world.system, { ...PAY, ...ANN })
+    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ waiting: 1, repaired: 0 })
+    expect(world.queue.depth().visible).toBe(0)
+  })
+
+  it.for(['succeeds', 'dies again'])('runs a redriven letter that is retrying only once, if it %s', async (end) => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    world.refusing.clear()
+    world.retrying.add('pay 1')
+    await redrive(world.system, ALL)
+    await world.run()
+    await pause(world.system, { ...PAY, ...ANN })
+    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
+    await resume(world.system, PAY)
+    world.retrying.clear()
+    if (end === 'dies again') world.refusing.add('pay 1')
+    await world.run(LATER)
+    expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
+    expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
+  })
+
+  it('works for a role that may neither count the queue nor write to the ledger', async () => {
+    const world = await openWatched()
+    await pause(world.system, { ...PAY, ...ANN })
+    await world.lose({ group: 'g' })
+    const repair = { afterSeconds: 0, repair: ANN }
+    const sqs = { send: () => Promise.reject(awsError('AccessDenied')) } as unknown as SQSClient
+    expect((await world.check({ ...repair, dryRun: true }, { ...world.system, sqs })).planned?.resent).toBe(1)
+    const dynamo = deny(world.system.dynamo, (input) => input.includes('UpdateExpression'))
+    expect(await world.check(repair, { ...world.system, dynamo })).toMatchObject({ resent: 1 })
   })
 
   it('warns in its dry run if it would fill the queue', async () => {
