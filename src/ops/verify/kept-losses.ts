@@ -59,6 +59,8 @@ export function collectLosses(check: Check, before: KeptLosses, found: KeptLosse
       const same = find(recipient, event ?? lost)
       if (same !== undefined) again.add(same)
       else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(event && keptOf(event, lost)) })
+      // An older version has stored it without these, and nothing else names it once its row has expired.
+      if (same !== undefined && event !== undefined) Object.assign(same, { type: event.type, sentAt: event.sentAt })
     }
   }
 }

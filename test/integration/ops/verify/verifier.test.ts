@@ -4,11 +4,13 @@ import { describe, expect, it } from 'vitest'
 import { describeStatus } from '../../../../src/cli/commands/status.ts'
 import { render } from '../../../../src/cli/report.ts'
 import { pause, showEvent } from '../../../../src/ops/index.ts'
+import { checkSystem } from '../../../../src/ops/system.ts'
+import { readWholeState, writeVerifierState } from '../../../../src/ops/verify/dynamo-verifier-state.ts'
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { VERIFIER_PK } from '../../../../src/table/definition.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { type Request, through } from '../../../support/through.ts'
+import { deny, type Request, through } from '../../../support/through.ts'
 import { ANN, LATER, openWatched } from '../../../support/verified.ts'
 
 type World = Awaited<ReturnType<typeof openWatched>>
@@ -199,6 +201,23 @@ describe('a stored loss', () => {
     expect(JSON.stringify(await world.scan(world.ledger.tableName))).toContain(ANN.reason)
     world.skip(DAY)
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+  })
+
+  it('of an older version gets its type and time while its row is kept', async () => {
+    const world = await openWatched()
+    const [id = ''] = await loseSome(world, 1)
+    await world.invoke()
+    const system = checkSystem('test', world.system)
+    const stored = (await readWholeState(system)) ?? expect.fail()
+    const listed = stored.state.losses.listed.map(({ type: _, sentAt: __, ...loss }) => loss)
+    await writeVerifierState(system, stored, { ...stored.state, losses: { listed, counted: [] } })
+    world.skip(DAY)
+    await world.invoke()
+    await world.expire(id)
+    const lost = { sentAt: expect.any(Number) }
+    expect(await showEvent(world.system, { id })).toMatchObject({ event: { type: 'order.placed' }, lost })
+    const dynamo = deny(world.system.dynamo, (input) => input.includes(VERIFIER_PK))
+    expect(await showEvent({ ...world.system, dynamo }, { id })).toBeUndefined()
   })
 
   it('has no key, group or data', async () => {
