@@ -39,6 +39,8 @@ it.each(['false', '0', 'no', 'off', {}])(
 
 it.each([
   ['true', 1],
+  ['TRUE', 1],
+  ['on', 1],
   [1, 1],
   [0, 0],
   [null, 0],
