@@ -88,8 +88,10 @@ function describeSummary(found: DeadLetters, { each, seen }: { readonly each: bo
     queueNotes(found),
     !each &&
       seen === 0 &&
-      found.leftover &&
-      toPaste(commandLine('redrive', [], { all: true, yes: hidden === 0 }), 'Next: '),
+      found.leftover && [
+        'A redrive deletes such copies, and sends all dead letters again. Add --yes to this dry run:',
+        toPaste('redrive --all'),
+      ],
     notChecked(found),
     nextPage(next),
     !each && groups[0] && toPaste(commandLine('show', [groups[0].example]), 'Next: '),

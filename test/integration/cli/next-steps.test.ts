@@ -33,7 +33,7 @@ it('says why nothing happens, and prints next steps for the same system', async 
   await type('resume c --yes')
   await type(`${repair} --yes`)
   await world.run()
-  expect(await type('dead-letters')).toContain(`Next: dynamodb-outbox redrive --all --yes ${where}`)
+  expect(await type('dead-letters')).toContain(`dynamodb-outbox redrive --all ${where}`)
   await type('redrive --all --yes')
   expect(await type('dead-letters')).toBe('No dead letters.\n')
 })
