@@ -88,6 +88,16 @@ async function withDiscardedSecond() {
   return shop
 }
 
+it('an event counts as repeated if the ledger cannot tell whether it was finished', async () => {
+  const { start, relayPending, queue, refusing, skip } = await openShop('1')
+  await relayPending()
+  queue.purge()
+  expect(await start({ dryRun: true })).not.toHaveProperty('repeated')
+  expect(await start({ dryRun: true }, refusing('AccessDeniedException'))).toMatchObject({ repeated: 1 })
+  skip(2 * DAY)
+  expect(await start({ dryRun: true })).toMatchObject({ repeated: 1 })
+})
+
 describe('a discarded event', () => {
   it('is left out for its handler, and counted', async () => {
     const { start, run } = await withDiscardedSecond()

@@ -59,6 +59,13 @@ it('a consumer that has never written to its ledger is stuck, unless it is pause
   expect((await readLater()).stuck).toEqual([])
 })
 
+it('a consumer whose pause has just ended is not stuck', async () => {
+  const { lose, readLater, system, clock } = await open()
+  await pause(system, { name: 'shop', by: 'ann', until: clock.now() + HOUR - 60_000 })
+  await lose({})
+  expect((await readLater()).stuck).toEqual([])
+})
+
 it('a FIFO queue is not sampled, because its age counts all messages', async () => {
   const { lose, readLater } = await open(true)
   await lose({})

@@ -57,3 +57,10 @@ it.for([
   }
   expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
 })
+
+it('the types of an earlier version do not keep a repair from a declared one with other handlers', () => {
+  const current = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }
+  const recipient = { queueUrl: 'http://127.0.0.1/1/shop.fifo', handlers: ['shop/pay'], current }
+  const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }
+  expect(deployedFor({ recipients: {} } as never, loss as never).isSent).toBe(true)
+})

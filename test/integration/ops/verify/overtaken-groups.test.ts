@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { describeVerified } from '../../../../src/cli/render-verified.ts'
 import { render } from '../../../../src/cli/report.ts'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
-import { replay, type VerifyResult } from '../../../../src/ops/index.ts'
+import { redrive, replay, type VerifyResult } from '../../../../src/ops/index.ts'
 import { MINUTE } from '../../../support/on-call.ts'
 import { ANN, createRecorder, openVerified, openWatched } from '../../../support/verified.ts'
 
@@ -57,6 +57,23 @@ it('a later event that waits for the lost one is named, before and after the rep
     expect(result.overtaken).toMatchObject([{ blockedBy: { id, handler: 'shop/ship', state: 'waiting' } }])
     expect(printed(result)).toContain(`It queues behind ${id}, which is waiting in shop/ship`)
   }
+})
+
+it('a group is named if its rows have expired, so that no later event can be seen', async () => {
+  const world = await openWatched()
+  world.refusing.add('pay 1')
+  for (const key of ['1', '2']) await world.expire(await world.deliver({ key, group: 'g' }))
+  await redrive(world.system, { select: { all: true }, ...ANN })
+  world.queue.purge()
+  expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
+})
+
+it('a blocked group is printed, even if many others come before it', async () => {
+  const world = await openWatched()
+  const group = { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/pay'] }
+  const blockedBy = { id: 'blocker', handler: 'shop/ship', state: 'waiting' } as const
+  const overtaken = [...Array(20).fill(group), { ...group, blockedBy }]
+  expect(printed({ ...(await world.check(PLAN)), overtaken })).toContain('It queues behind blocker')
 })
 
 it('all of 150 groups are named, and the command prints the first ones', async () => {
