@@ -48,6 +48,8 @@ export type FoundSystem = {
   /** Also has the names of the functions. */
   readonly entry: DeployedOutbox
   readonly target: Target
+  /** The AWS profile, also if a variable names it. */
+  readonly profile: string | undefined
   /** What a printed command needs to go to the same system. */
   readonly systemFlags: string
   /** The same for another shell: it also names the Region, and an outbox that is the only one. */
@@ -104,9 +106,10 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   }
   const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
   // A variable may have been set for this one command, so what it has chosen is named too.
+  const profile = options.profile ?? (io.env['AWS_PROFILE'] || undefined)
   const naming = {
     ...options,
-    ...given({ ledgerTable: ledgerTables }),
+    ...given({ ledgerTable: ledgerTables, profile }),
     ...(byName?.flags ?? given({ system: wanted })),
   }
   const system = { dynamo, sqs, consumers, ...optional }
@@ -114,6 +117,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     system,
     entry,
     target,
+    profile,
     systemFlags: systemFlagsOf(naming),
     wholeSystemFlags: systemFlagsOf({ ...naming, region: target.region, ...(!byName && { system: entry.name }) }),
   }

@@ -14,7 +14,7 @@ export function consoleCommand(io: Io): Command {
       examples: ['console', 'console 3fa9c1d2', 'console shop order/17', 'console shop --group customer-9'],
     },
     io,
-    async ({ system, entry, wholeSystemFlags, options, args }) => {
+    async ({ system, entry, profile, wholeSystemFlags, options, args }) => {
       const { serveConsole } = await import('../../console/serve.ts')
       const shown = {
         system,
@@ -26,7 +26,7 @@ export function consoleCommand(io: Io): Command {
         page: PAGE,
         explain: explainError,
         deployment: () => readDeployment(system, entry),
-        profile: options.profile,
+        profile,
         declared: Object.fromEntries(entry.consumers.flatMap(({ takes = {} }) => Object.entries(takes))),
       } as const
       const path = pathOf(args, options)

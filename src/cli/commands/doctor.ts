@@ -28,7 +28,7 @@ export function doctorCommand(io: Io): Command {
       changes: ({ fix = false }) => fix,
     },
     io,
-    async ({ system, entry, target, options }) => {
+    async ({ system, entry, target, profile, options }) => {
       if (io.env[DEV_VARIABLE])
         throw usageError('`doctor` checks a deployed outbox, but this shell uses the local one of `dev`.')
       const check = async (): Promise<readonly Finding[]> => checkDeployment(await readDeployment(system, entry))
@@ -36,7 +36,7 @@ export function doctorCommand(io: Io): Command {
       const advice = upgradeAdvice(deployment.outboxTable)
       tell(io, advice)
       const findings = checkDeployment(deployment)
-      const withFlags = (finding: Finding): Finding => inRegion(finding, options.region, options.profile)
+      const withFlags = (finding: Finding): Finding => inRegion(finding, options.region, profile)
       const shown = findings.map(withFlags)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       const checked = checkSystem('doctor', system)

@@ -141,21 +141,21 @@ it('prints each fix on one line, for the same system and Region', async () => {
   ])
 })
 
-it('keeps --profile in each fix, also in JSON and in the console', async () => {
+it.each(['--profile', 'AWS_PROFILE'])('keeps %s in each fix, also in JSON and in the console', async (way) => {
   await deploy(1)
   await setQueue({ VisibilityTimeout: '20' })
   const folder = mkdtempSync(join(tmpdir(), 'profile-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   writeFileSync(join(folder, 'keys'), '[stage]\naws_access_key_id = test\naws_secret_access_key = test\n')
   vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'keys'))
-  const flags = ['--profile', 'stage']
+  const [flags, env] = way === '--profile' ? [[way, 'stage'], {}] : [[], { [way]: 'stage' }]
   const kept = expect.stringMatching(/ --profile stage$/)
-  const lines = (await doctor(...flags)).out.split('\n')
+  const lines = (await runCommand(['doctor', ...flags], env)).out.split('\n')
   expect(lines.filter((line) => /\baws |dynamodb-outbox [a-z]/.test(line))).toEqual([kept, kept, kept])
 
   const stop = new AbortController()
   const printed = Promise.withResolvers<string>()
-  const io = { out: printed.resolve, err: () => {}, env: {}, isTerminal: false, columns: 80, signal: stop.signal }
+  const io = { out: printed.resolve, err: () => {}, env, isTerminal: false, columns: 80, signal: stop.signal }
   const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
   onTestFinished(async () => void (await ended))
   const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
@@ -164,7 +164,7 @@ it('keeps --profile in each fix, also in JSON and in the console', async () => {
     .finally(() => stop.abort())
   expect(answer).toMatchObject({ findings: [{ shell: kept }, { shell: kept }] })
 
-  const { fixes } = JSON.parse((await doctor(...flags, '--fix', '--yes', '--json')).out)
+  const { fixes } = JSON.parse((await runCommand(['doctor', ...flags, '--fix', '--yes', '--json'], env)).out)
   expect(fixes).toMatchObject([{ command: kept }])
 })
 
