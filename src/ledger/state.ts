@@ -142,6 +142,11 @@ export function hasWaited(row: LedgerRow | undefined): boolean {
   return row?.waits === true
 }
 
+/** When the last wait of an active row ends or has ended, in ms since 1970. A claim does not change it. */
+export function lastDue(row: LedgerRow): number {
+  return row.due
+}
+
 /** For a closed row: when a message of it was due in the queue, in ms since 1970. Undefined if it had none. */
 export function messageDue(row: LedgerRow): number | undefined {
   return isClosed(row) && row.due > 0 && row.due < NEVER ? row.due : undefined

@@ -1,7 +1,17 @@
 import { given } from '../base/options.ts'
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
-import { cursorOf, isBetweenPages, isDone, nextTry, stateOf, turnOf, wasHandledBefore } from '../ledger/state.ts'
+import {
+  cursorOf,
+  hasWaited,
+  isBetweenPages,
+  isDone,
+  lastDue,
+  nextTry,
+  stateOf,
+  turnOf,
+  wasHandledBefore,
+} from '../ledger/state.ts'
 import { type NameInHandler, nameInHandler } from './state-names.ts'
 import { count, duration, time } from './words.ts'
 
@@ -38,7 +48,7 @@ function pagesOf(row: LedgerRow): number | undefined {
 export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
   if (turnOf(row) !== undefined) return 'turn'
   if (isBetweenPages(row)) return 'page'
-  if (stateOf(row) !== 'running' || !row.waits) return undefined
+  if (stateOf(row) !== 'running' || !hasWaited(row)) return undefined
   if (cursorOf(row) !== undefined && row.paged?.runs === row.runs - 1) return 'page'
   return row.turn && 'turn'
 }
@@ -50,13 +60,15 @@ export function nameOfRow(row: LedgerRow): NameInHandler {
 
 /** When a row is tried next, in ms since 1970. While it runs: when its lease ends. */
 export function nextRunOf(row: LedgerRow | undefined): number | undefined {
-  return turnOf(row) === undefined ? nextTry(row) : row?.due
+  return turnOf(row) === undefined ? nextTry(row) : row && lastDue(row)
 }
 
 /** Why a row last failed or had to wait. A turn or a page that is over is no reason. */
 export function reasonOf(row: LedgerRow): string | undefined {
   if (isBetweenPages(row)) return 'more pages follow'
-  const wasPlanned = isDone(row) ? row.waits && (row.turn ?? row.paged) : turnOf(row) === undefined && plannedWait(row)
+  const wasPlanned = isDone(row)
+    ? hasWaited(row) && (row.turn ?? row.paged)
+    : turnOf(row) === undefined && plannedWait(row)
   return wasPlanned ? undefined : row.failure
 }
 

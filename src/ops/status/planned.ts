@@ -3,7 +3,7 @@ import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow, Rate } from '../../ledger/ledger-row.ts'
 import { behindHandler, type OpenEntry } from '../../ledger/list-open.ts'
-import { hasWaited, isActive, isClaimed, stateOf } from '../../ledger/state.ts'
+import { hasWaited, isActive, isClaimed, lastDue, stateOf } from '../../ledger/state.ts'
 import { rowKey } from '../../table/row.ts'
 import { headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
 import { NEEDS_ROWS, type Retry, retryOf } from '../show/list-retries.ts'
@@ -160,8 +160,8 @@ function isOverdue(row: LedgerRow, since: number, now: number): boolean {
 function summarize(all: readonly Planned[], capped: ReadonlySet<string>, now: number): PlannedWaits {
   const { entry, limit, pages } = all.reduce((most, one) => ((one.pages ?? 0) > (most.pages ?? 0) ? one : most))
   // The lease of a suspect ends before its turn. That of a run ends after it.
-  const isLate = ({ row }: Planned): boolean => now - Math.max(row.due, isClaimed(row) ? row.lease : 0) > LATE_MS
-  const times = all.map(({ row }) => row.due).sort((a, b) => a - b)
+  const isLate = ({ row }: Planned): boolean => now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
+  const times = all.map(({ row }) => lastDue(row)).sort((a, b) => a - b)
   return {
     name: entry.name,
     count: all.length,
