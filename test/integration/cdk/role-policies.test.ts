@@ -4,6 +4,7 @@ import { Key } from 'aws-cdk-lib/aws-kms'
 import { Construct } from 'constructs'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { policyUse } from '../../../cdk/role-policies.ts'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 
 const env = { account: '111111111111', region: 'ap-southeast-2' }
@@ -63,6 +64,7 @@ function synthesize({ apart = 0, near = 0, keys, role: kind }: Plan) {
   const warnings = stacks.flatMap(({ messages }) => messages.map(({ entry }) => String(entry.data)))
   return {
     names,
+    estimated: outbox.verifier?.role && policyUse(outbox.verifier.role).inline,
     inline: documents('AWS::IAM::Policy').join(''),
     managed: documents('AWS::IAM::ManagedPolicy'),
     warnings: warnings.filter((text) => text.includes('role-policies')),
@@ -83,8 +85,12 @@ it.each<Plan>([
   expect(managed.filter(({ length }) => length > 6144)).toEqual([])
   for (const name of names) expect(inline + managed).toMatch(new RegExp(`${name}Ledger[\\w-]+/index/open`))
   if (plan.keys === 'own') expect(`${inline}${managed}`.match(/:key\//g)).toHaveLength(names.length)
-  // Room for a new consumer whose stack is deployed first.
-  if (managed.length < 10) expect(inline.length).toBeLessThanOrEqual(10_240 - 600)
+})
+
+it('keeps room in the inline policies for a new consumer whose stack is deployed first', { timeout: 120_000 }, () => {
+  const { estimated, managed } = synthesize({ apart: 23 })
+  expect(managed).not.toEqual([])
+  expect(estimated).toBeLessThanOrEqual(10_240 - 600)
 })
 
 it('warns past these limits, and gives an immutable role no policy', { timeout: 120_000 }, () => {
