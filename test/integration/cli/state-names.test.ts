@@ -123,6 +123,6 @@ it('list marks a forgotten row, and says where to find a state that it does not 
   expect((await type('list --state relayed --scan')).out).toMatch(/returns \d+',? (state )?forgotten/)
   expect(await type('list --state parked')).toMatchObject({
     code: 2,
-    err: expect.stringMatching(/one of pending, scheduled, .*`dead-letters --each` lists parked events/),
+    err: expect.stringMatching(/one of pending, scheduled, .*`dead-letters` with --each lists parked events/),
   })
 })
