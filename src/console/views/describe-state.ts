@@ -110,7 +110,7 @@ export function worstState(results: readonly States[]): States | undefined {
 }
 
 /** The frame of this package that calls a handler, if it is not bundled. */
-const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.consumer.handler\.ts)/
+const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.handler\.ts)/
 
 /** The handler's own frames and the causes of an error, line by line. Paths are relative to the working folder. */
 export function stackOf(thrown: Thrown | undefined): readonly string[] {
