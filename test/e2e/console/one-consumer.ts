@@ -126,7 +126,9 @@ async function tryConsole(page: Page, folder: string): Promise<void> {
     assert.equal(await page.getByText('"item": "tea"').count(), 0)
     await press(page, 'Show the data')
     await shows(page, '"item": "tea"')
-    await page.getByText(/npx dynamodb-outbox redrive \S+ --handler shop\/invoice --outbox-table/).waitFor()
+    await page
+      .getByText(/npx dynamodb-outbox redrive \S+ --handler shop\/invoice --region us-east-1 --outbox-table/)
+      .waitFor()
     await open(page, 'Dead letters')
     await page.getByText(/redrive --handler shop\/invoice --failure 'Error: The truck is full'/).waitFor()
     assert.equal(await page.getByRole('button', { name: 'Redrive' }).count(), 0)
