@@ -1,8 +1,12 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { paginateScan } from '@aws-sdk/client-dynamodb'
+import { json } from 'node:stream/consumers'
 import { SendMessageCommand } from '@aws-sdk/client-sqs'
+import { systemClock } from '../../../src/base/clock.ts'
+import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { createFakeDynamo, type FakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { processFunction, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { peakOf } from '../../support/starts.ts'
 import type { Figure, Part, Say } from './figure.ts'
@@ -10,14 +14,34 @@ import type { Figure, Part, Say } from './figure.ts'
 const CALLS = 150
 const RECIPIENTS = 100_000
 
-/** A rate limit and pages in real time, with consumers in processes of their own on the local engines. */
+/** A rate limit and pages in real time, with consumers in processes of their own. */
 export const measureRealWork: Part = async (say) => [...(await measureCalls(say)), ...(await measureFanOut(say))]
 
-async function openRig(timeoutMs: number) {
+/** The DynamoDB in memory, for other processes. The local engine would need a quarter of an hour for 100,000 recipients. */
+async function serveFakeDynamo(): Promise<Pick<FakeDynamo, 'table'> & { readonly endpoint: string } & Disposable> {
+  const fake = createFakeDynamo({ clock: systemClock })
+  const server = createServer(async (request, response) => {
+    const action = String(request.headers['x-amz-target']).split('.').at(-1) ?? ''
+    const answer = await json(request)
+      .then((input) => (action === 'DeleteTable' ? {} : fake.execute(action, input as object)))
+      .catch(({ name, message, ...members }) => {
+        response.statusCode = 400
+        return { __type: name, message, ...members }
+      })
+    response.setHeader('content-type', 'application/x-amz-json-1.0').end(JSON.stringify(answer))
+  })
+  return {
+    table: fake.table,
+    endpoint: `http://127.0.0.1:${await listen(server)}`,
+    [Symbol.dispose]: () => void server.close(),
+  }
+}
+
+async function openRig(timeoutMs: number, dynamoEndpoint = '') {
   const folder = mkdtempSync(join(tmpdir(), 'real-work-'))
   const NOTES = join(folder, 'notes')
   writeFileSync(NOTES, '')
-  const aws = await startLocalAws({ tables: { recipients: ['n:N'] }, onFunctionError: () => {} })
+  const aws = await startLocalAws({ tables: { recipients: ['n:N'] }, dynamoEndpoint, onFunctionError: () => {} })
   const queue = await aws.createQueue('mail.fifo', { deadLetter: true, visibilityTimeoutSeconds: 60 })
   const module = new URL('./real-work-consumer.ts', import.meta.url)
   const code = processFunction({
@@ -69,7 +93,8 @@ async function measureCalls(say: Say): Promise<readonly Figure[]> {
 }
 
 async function measureFanOut(say: Say): Promise<readonly Figure[]> {
-  await using rig = await openRig(20_000)
+  using dynamo = await serveFakeDynamo()
+  await using rig = await openRig(20_000, dynamo.endpoint)
   await rig.send('campaign', 'campaign', RECIPIENTS)
   rig.start()
   let kills = 0
@@ -79,9 +104,11 @@ async function measureFanOut(say: Say): Promise<readonly Figure[]> {
   }
   await waitFor(rig.isEmpty, { timeoutMs: 1_800_000 })
   const [items, events] = [new Uint8Array(RECIPIENTS), new Uint8Array(RECIPIENTS)]
-  for await (const { Items = [] } of paginateScan({ client: rig.aws.dynamo }, { TableName: 'recipients' }))
-    for (const { n, times } of Items) items[Number(n?.N)] = Number(times?.N)
-  for (const { data } of await rig.aws.events()) events[Number(data)] = (events[Number(data)] ?? 0) + 1
+  for (const { n, times } of dynamo.table('recipients').items()) items[Number(n?.N)] = Number(times?.N)
+  for (const { body } of dynamo.table(rig.aws.outboxTable).items()) {
+    const { data } = JSON.parse(body?.S ?? '{}')
+    events[data] = (events[data] ?? 0) + 1
+  }
   const wrong = items.filter((times, n) => times !== 1 || events[n] !== 1).length
   const notes = rig.notes().map((line) => line.split(' ').map(Number))
   // The first pages of a process load and compile code.
