@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import type { Order } from '../../../examples/shop/src/place-order.ts'
 import { systemClock } from '../../base/clock.ts'
+import { isOutboxError } from '../../base/errors.ts'
 import { eachAtOnce } from '../../base/pool.ts'
 import { redrive } from '../../ops/dead-letters/redrive.ts'
 import { verify } from '../../ops/verify/verify.ts'
@@ -104,8 +105,18 @@ async function placeAll(
       outage = aws.clock.sleep(OUTAGE_SECONDS * 1000).then(() => aws.setSqsOutage(false))
     }
     if (order.orderId === idAt(orders, 0.8)) consumer.kill()
-    await placeOrder(order)
-    if (n % UNPAID > 0) await payOrder(order)
+    await patiently(() => placeOrder(order))
+    if (n % UNPAID > 0) await patiently(() => payOrder(order))
   })
   await outage
+}
+
+/** On the fast clock, the retries of a transaction end within a fifth of a second. A busy machine needs longer. */
+async function patiently(write: () => Promise<unknown>, callsLeft = 10): Promise<void> {
+  try {
+    await write()
+  } catch (error) {
+    if (callsLeft === 1 || !isOutboxError(error, 'TRANSACTION_BUSY')) throw error
+    await patiently(write, callsLeft - 1)
+  }
 }
