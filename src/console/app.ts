@@ -11,6 +11,7 @@ import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../o
 import { checkDeployment } from '../ops/doctor/check-deployment.ts'
 import type { Deployment } from '../ops/doctor/deployment.ts'
 import { inRegion } from '../ops/doctor/deployment.ts'
+import { readMap } from '../ops/map/read-map.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
@@ -20,7 +21,6 @@ import { readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
-import { readMap } from './views/system-map.ts'
 import { createVerifyRuns, type VerifyAct, type VerifyRuns } from './views/verify-runs.ts'
 
 export type ConsoleOptions = {

@@ -1,8 +1,8 @@
+import { handlersIn } from '../../ops/map/read-map.ts'
+import { handlersSeen, linksOf, withWrites } from '../../ops/map/ways-taken.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { DevFile, SystemMap } from './api.ts'
 import { readLocalLedgers } from './local-ledgers.ts'
-import { handlersIn } from './system-map.ts'
-import { handlersSeen, linksOf, withWrites } from './ways-taken.ts'
 
 /** The map of `dev`. Its links are the ways that events have taken. */
 export async function readDevMap(system: CheckedSystem, files: readonly DevFile[]): Promise<SystemMap> {

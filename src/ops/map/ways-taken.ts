@@ -1,5 +1,5 @@
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import type { MapHandler, SystemMap } from './api.ts'
+import type { MapHandler, SystemMap } from './system-map.ts'
 
 /* What ledger rows say about the map. Only the code knows what a handler may write, so these are the ways that events have taken. */
 
