@@ -1,0 +1,91 @@
+import { type ErrorDetails, errorName, memberOf, OutboxError } from '../base/errors.ts'
+import { given } from '../base/options.ts'
+import type { Logger } from '../base/telemetry.ts'
+import { checkCancel } from '../event/validate.ts'
+import type { Claim } from '../ledger/decide-claim.ts'
+import { parseDetails } from '../ledger/ledger-row.ts'
+import { committedBy } from '../ledger/state.ts'
+import type { CommitOutcome, CommitResult } from '../outbox/commit.ts'
+import type { ClientWrite } from '../outbox/item-forms.ts'
+import type { CommitOptions } from './commit-request.ts'
+
+/* What the outcome of a transaction means for the handler: the result of its `ctx.commit`, or an error. */
+
+/** A commit without an answer, and its result in case it was written. */
+export type Unanswered = { readonly result: CommitResult; readonly cursor: string | undefined }
+
+/** Returns the result for the events that a replay has left out. */
+export function skipped(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
+  const message = 'the handler has finished this event before, so its events and cancels are not written again'
+  if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
+  const result = { events: events.map(() => ({ inserted: false, state: 'skipped' }) as const), tooLate: [] }
+  if (cancels.length === 0) return result
+  return { ...result, cancels: cancels.map((one, n) => ({ ...checkCancel(one, `cancels[${n}]`), status: 'skipped' })) }
+}
+
+/**
+ * The transaction needs our claim. If the row is already done with our own token, an earlier try of the same commit was
+ * written, and its answer was lost. The row also says whether that was a page or the end:
+ *
+ *     us ── items + done if t1, running ──▶ written, but the answer is lost
+ *     us ── items + done if t1, running ──▶ refused: the row is done with t1, so the first try was written
+ */
+export function writtenBy(
+  outcome: CommitOutcome,
+  claim: Claim,
+  cursor: string | undefined,
+): 'end' | 'page' | undefined {
+  if (outcome.status === 'guard-failed') return committedBy(outcome.item, claim)
+  if (outcome.status !== 'committed') return undefined
+  return cursor === undefined ? 'end' : 'page'
+}
+
+/** Of the commits without an answer, finds the one whose cursor or events the ledger row has. A committer of your own has none. */
+export function applied(unanswered: readonly Unanswered[], outcome: CommitOutcome): CommitResult {
+  const { wrote = [], cursor } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
+  const isInRow = ({ events }: CommitResult): boolean =>
+    events.every(({ id, inserted }) => !inserted || wrote.some((one) => one.id === id))
+  const found = unanswered.find((one) => one.cursor === cursor && (cursor !== undefined || isInRow(one.result)))
+  return found?.result ?? { events: [], tooLate: [] }
+}
+
+/** Returns the error for the handler. From its code, the handler can tell whether its own condition failed. */
+export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[]): OutboxError {
+  switch (outcome.status) {
+    case 'condition-failed': {
+      const { index, item, cause } = outcome
+      const details = item === undefined ? { index } : { index, item }
+      return new OutboxError('CONDITION_FAILED', `The condition of items[${index}] failed. Nothing was written.`, {
+        details,
+        cause,
+      })
+    }
+    case 'conflict':
+      return new OutboxError('EVENT_CONFLICT', `Nothing was written. ${outcome.reason}.`)
+    case 'guard-failed':
+      return new OutboxError('CLAIM_LOST', 'Another process has taken over this event. Nothing was written.')
+    case 'busy':
+    case 'unavailable': {
+      const { reason, cause } = outcome
+      const code = outcome.status === 'busy' ? 'TRANSACTION_BUSY' : 'UNAVAILABLE'
+      const message = `DynamoDB refused the commit (${reason}). Nothing was written. The event is retried later.`
+      return new OutboxError(code, message, { details: troubleOf(reason, cause, items), cause })
+    }
+    default: {
+      const cause = 'cause' in outcome ? outcome.cause : undefined
+      const message = 'DynamoDB did not answer the commit. If it was not written, the event is retried later.'
+      return new OutboxError('OUTCOME_UNKNOWN', message, { details: troubleOf(errorName(cause), cause, items), cause })
+    }
+  }
+}
+
+/**
+ * Returns the reason, and the table that the error names. Most errors of DynamoDB name none. Then it returns the tables
+ * of all items.
+ */
+function troubleOf(reason: string, cause: unknown, items: readonly ClientWrite[]): ErrorDetails {
+  const message = memberOf(cause, 'message')
+  const [, named] = (typeof message === 'string' && /:table\/([\w.-]+)/.exec(message)) || []
+  const tables = new Set(items.flatMap((item) => Object.values(item).map((action) => action?.TableName)))
+  return { reason, ...given({ table: named ?? ([...tables].join(', ') || undefined) }) }
+}

@@ -1,0 +1,58 @@
+import { OutboxError } from '../base/errors.ts'
+import type { Logger } from '../base/telemetry.ts'
+import { causedBy } from '../event/cause.ts'
+import type { Event, NewEvent } from '../event/event.ts'
+import type { Written } from '../ledger/ledger-row.ts'
+import type { CommitRequest } from '../outbox/commit.ts'
+import type { ClientWrite, InternalWrite } from '../outbox/item-forms.ts'
+import { snapshot, snapshotCancels, snapshotEvent } from '../outbox/snapshot.ts'
+import type { Commit } from './handler.ts'
+import type { Attempt, AttemptDependencies } from './task.ts'
+
+export type CommitOptions = NonNullable<Parameters<Commit>[1]>
+
+/** Builds the transaction of one `ctx.commit`: the items, the follow-up events, and the change of the ledger row. */
+export function planRequest(
+  { ledger, outbox }: AttemptDependencies,
+  { claim, logger, arrival: { event, receiveCount: receives = 1 } }: Attempt,
+  writes: readonly ClientWrite[],
+  { events = [], cancels = [] }: CommitOptions,
+  cursor: string | undefined,
+): CommitRequest {
+  if (outbox === undefined && events.length + cancels.length > 0) {
+    const message = 'commit needs an outbox for events and cancels. Give the consumer one: `outbox: createOutbox()`.'
+    throw new OutboxError('INVALID_USE', message)
+  }
+  const guards = (written?: Written): readonly InternalWrite[] => {
+    if (cursor === undefined) return [ledger.completion(claim, written?.events, written?.lastDeliverAt)]
+    if (ledger.nextPage === undefined) throw new OutboxError('INVALID_USE', '`next` needs a ledger of createLedger.')
+    return ledger.nextPage(claim, { cursor, receives }, written)
+  }
+  // The request is sent a moment later, and the handler may go on changing its objects.
+  const request = {
+    writes: snapshot(writes),
+    guards: guards(),
+    events: Array.isArray(events) ? [...events] : events,
+    cancels: snapshotCancels(cancels),
+    onExisting: 'commit',
+  } as const
+  if (!Array.isArray(events) || events.length === 0) return request
+  const handled = { id: claim.id, headers: event?.headers ?? {} }
+  return {
+    ...request,
+    events: events.map((one) => followUp(handled, one, logger)),
+    ...(event?.timer === undefined ? {} : { handled: event }),
+    guardsFor: (events, lastDeliverAt) => guards({ events, lastDeliverAt }),
+  }
+}
+
+function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logger: Logger): NewEvent {
+  const dropped: string[] = []
+  const copy = snapshotEvent(event)
+  // Only names that look like code are logged. Others could be data.
+  const caused = causedBy(handled, copy, (name) => dropped.push(/^[\w-]{1,40}$/.test(name) ? name : '…'))
+  if (dropped.length > 0)
+    logger.warn('copied headers are left out, because a new event cannot have them', { headers: dropped.slice(0, 10) })
+  // Headers of another program may have been the reason why the event could not be copied.
+  return copy === event ? snapshotEvent(caused) : caused
+}
