@@ -54,7 +54,7 @@ export type Task = {
   readonly onIgnored?: (running: Promise<unknown>) => void
 }
 
-/** A task whose row this process has claimed. Whatever happens to it must be stored with `endAttempt`. */
+/** A task whose row this process has claimed. Every outcome must be stored with `endAttempt`. */
 export type Attempt = Task & {
   readonly status: 'begun'
   readonly claim: Claim

@@ -51,7 +51,7 @@ const MOST_ITEMS = 10_000
 
 type Take = { readonly rate: Rate; readonly latest: number }
 
-/** One item, as this process saw it last. `last` is in µs, all else in ms. */
+/** One item, as this process saw it last. `last` is in µs, the other times in ms. */
 type Schedule = {
   readonly key: ItemKey
   last: number
@@ -156,7 +156,7 @@ export function createLimits(table: LedgerTable): Limits {
     return { gate: open(gateKey(hash), rate), line: open(lineKey(hash, rate), rate) }
   }
 
-  /** Whether nobody comes for the turns of this line any more, as after a purge. */
+  /** Whether the events in this line have stopped coming for their turns, as after a purge. */
   const isAbandoned = async (rate: KeyedRate): Promise<boolean> => {
     const { gate, line } = itemsOf(rate)
     const looksIdle = (): boolean => {
