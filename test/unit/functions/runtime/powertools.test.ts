@@ -1,7 +1,8 @@
 import middy from '@middy/core'
 import type { Context } from 'aws-lambda'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createPowertools } from '../../../../functions/runtime/powertools.ts'
+import { NO_METRICS_VARIABLE } from '../../../../src/deployment/settings.ts'
 import { listenToOutput } from '../../../support/output.ts'
 
 afterEach(() => vi.restoreAllMocks())
@@ -39,6 +40,18 @@ describe('Powertools on middy', () => {
     expect(lines()).toEqual([{ _aws, service: 'outbox', Table: 'orders-outbox', ...values }])
     await handler(1, CONTEXT)
     expect(lines().map(({ Sent }) => Sent)).toEqual([3, 2])
+  })
+
+  it('writes logs, but no metrics, in a function of an outbox with metrics: false', async () => {
+    vi.stubEnv(NO_METRICS_VARIABLE, 'true')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const lines = listenToOutput()
+    const { telemetry, logger, instrument } = createInstruments('outbox', 't')
+    await instrument(async () => {
+      telemetry.count('pendingRows', 3)
+      logger.warn('late')
+    })({}, CONTEXT)
+    expect(lines()).toMatchObject([{ message: 'late' }])
   })
 
   it('writes nothing for an invocation that counted nothing', async () => {
