@@ -2,6 +2,7 @@ import type { ClientRequest, Agent as HttpAgent } from 'node:http'
 import { type AgentOptions, Agent as HttpsAgent } from 'node:https'
 import type { Socket } from 'node:net'
 import { systemClock } from '../base/clock.ts'
+import { sdkDefaults } from './sdk-defaults.ts'
 import { createTimeLimit } from './time-limit.ts'
 
 /** Two tries fit in the 5 s that relay and sweeper allow for a call. */
@@ -29,6 +30,7 @@ export function clientSettings(
   createHttpsAgent: (pool: AgentOptions) => HttpsAgent = (pool) => new HttpsAgent(pool),
 ): ClientSettings {
   return {
+    ...sdkDefaults(),
     maxAttempts: 2,
     requestHandler: {
       httpAgent: watched(new PlainAgent(POOL), requestMs),

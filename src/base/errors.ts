@@ -140,7 +140,7 @@ const MAX_REASON_BYTES = 512
 export function failureReason(text: string): string {
   const clean = text
     .toWellFormed()
-    .replace(/\p{Cc}/gu, ' ')
+    .replace(/[^ -~\xa0-\uffff]/g, ' ')
     .trim()
   let bytes = 0
   let end = 0

@@ -74,6 +74,9 @@ export type ConsumerOptions = ReadingOptions & {
 
 const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds' }
 
+/** How long the first batch of a process waits for its manifest, in ms. */
+const COLD_WAIT_MS = 250
+
 export const CONSUMER_OPTIONS = {
   name: true,
   ledger: true,
@@ -115,6 +118,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   logPatterns(unfailing(options).logger, patternsInHandlers(options))
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
+  // The client of a given ledger may have its connections already.
+  let isCold = options.ledger === undefined
 
   // Lambda would take a declared third parameter for a callback.
   return async (event, context, ...[fromMiddy]: unknown[]) => {
@@ -139,6 +144,9 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const exit = exitOnLambda(context)
     // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
     const isMapped = Symbol.for(MAPPED) in context || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
+    // A second request at once would open a second connection, which takes longer than the wait for the first.
+    if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
+    isCold = false
     const kept = await runBatch({ ...parts, ...instruments, report, exit, isMapped }, messages, invocation)
     if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
     invocation.end()

@@ -98,12 +98,15 @@ function checkHeader(path: string, name: string, value: unknown): void {
   )
 }
 
+/** Not a literal, because Node would load its Unicode tables at each cold start. */
+const NOT_IN_ATTRIBUTES = '[\\p{Cc}\\p{Noncharacter_Code_Point}]'
+
 /**
  * Returns whether CloudEvents allows this text in an attribute. Noncharacters are U+FDD0–U+FDEF, and all that end in
  * FFFE or FFFF.
  */
 export function isAttributeText(value: string): boolean {
-  return value.isWellFormed() && !/[\p{Cc}\p{Noncharacter_Code_Point}]/u.test(value)
+  return /^[ -~]*$/.test(value) || (value.isWellFormed() && !new RegExp(NOT_IN_ATTRIBUTES, 'u').test(value))
 }
 
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\d{2})$/

@@ -14,7 +14,7 @@ import { EMPTY_TABLE, type Stub, startStub } from './stub.ts'
 
 const run = promisify(execFile)
 const ROOT = `${import.meta.dirname}/../../..`
-const ROUNDS = 41
+const ROUNDS = 81
 
 const ofUser = (contents: string) => bundle({ stdin: { contents, resolveDir: ROOT } })
 const row = () => pendingRow({ source: SOURCE, key: 'order-1' })

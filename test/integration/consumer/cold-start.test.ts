@@ -1,0 +1,70 @@
+import { createServer } from 'node:http'
+import { json } from 'node:stream/consumers'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { type Clock, systemClock } from '../../../src/base/clock.ts'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { pendingRow, TYPE } from '../../lab/bench/events.ts'
+import { messageOf } from '../../lab/bench/steps.ts'
+
+afterEach(() => vi.unstubAllEnvs())
+
+/** Its sleeps never end, so a slow machine cannot end a wait. */
+const patient: Clock = { ...systemClock, sleep: (_, signal) => systemClock.sleep(3_600_000, signal) }
+
+/** A consumer with its own clients. `manifest` gives the HTTP status for a write of the manifest. */
+async function open(clock: Clock, manifest: (handled: Promise<void>) => Promise<number>) {
+  const connections = new Set<unknown>()
+  const seen = { manifests: 0, atHandler: [] as number[] }
+  let handled = Promise.withResolvers<void>()
+  const server = createServer(async (request, response) => {
+    const action = String(request.headers['x-amz-target'])
+    const { Statements } = Object(await json(request))
+    if (action.startsWith('DynamoDB')) connections.add(request.socket)
+    if (action.endsWith('UpdateItem')) {
+      seen.manifests += 1
+      response.statusCode = await manifest(handled.promise)
+    }
+    response.end(JSON.stringify({ Responses: Statements?.map(() => ({})) ?? {} }))
+  })
+  const endpoint = `http://127.0.0.1:${await listen(server)}`
+  onTestFinished(() => void server.close().closeAllConnections())
+  vi.stubEnv('AWS_ENDPOINT_URL', endpoint)
+  vi.stubEnv('LEDGER_TABLE', 'ledger')
+  vi.stubEnv('DEAD_LETTER_QUEUE_URL', `${endpoint}/000000000000/dead.fifo`)
+  const note = on(TYPE, 'note', () => {
+    seen.atHandler.push(seen.manifests)
+    handled.resolve()
+  })
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const consumer = createConsumer({ name: 'shop', handlers: [note], clock, logger })
+  const invoke = async (key: string) => {
+    handled = Promise.withResolvers()
+    const Records = [messageOf(pendingRow({ source: 'shop', key }), 0)]
+    expect(await consumer({ Records }, { getRemainingTimeInMillis: () => 60_000 })).toEqual({ batchItemFailures: [] })
+  }
+  return { invoke, connections, seen }
+}
+
+describe('the first invocation of a consumer', () => {
+  it('opens one connection to DynamoDB', async () => {
+    const { invoke, connections, seen } = await open(patient, async () => 200)
+    await invoke('a')
+    expect([connections.size, seen.atHandler]).toEqual([1, [1]])
+  })
+
+  it('runs its handler while the write of the manifest hangs', async () => {
+    const { invoke, seen } = await open(systemClock, (handled) => handled.then(() => 200))
+    await invoke('a')
+    expect(seen).toMatchObject({ manifests: 1, atHandler: { length: 1 } })
+  })
+
+  it('is the only one whose batch waits for the manifest', async () => {
+    const { invoke, seen } = await open(patient, async (handled) =>
+      seen.manifests === 1 ? 400 : handled.then(() => 200),
+    )
+    await invoke('a')
+    await invoke('b')
+    expect(seen).toMatchObject({ manifests: 2, atHandler: { length: 2 } })
+  })
+})
