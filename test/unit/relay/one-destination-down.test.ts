@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { HintQueues } from '../../../src/relay/index.ts'
+import type { RowImage } from '../../../src/table/read-row.ts'
 import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
@@ -122,15 +123,17 @@ describe('the receiver of a hand-over', () => {
   function receiving() {
     const sent: { body: string }[] = []
     const world = oneDown({ handOver: async (message) => sent.push(message) })
-    const write = async (...numbers: number[]) => {
-      await world.relay(numbers.map((n) => world.row(n)))
+    const writeRows = async (rows: RowImage[], beforeReceiver = () => {}) => {
+      await world.relay(rows)
+      beforeReceiver()
       await world.relayRecords(sent.splice(0))
     }
+    const write = (...numbers: number[]) => writeRows(numbers.map((n) => world.row(n)))
     const fallBehind = async (count: number) => {
       for (let n = 1; n < count; n += 50) await write(...range(n, n + 49))
       await world.clock.advance(60_000)
     }
-    return { ...world, write, fallBehind }
+    return { ...world, writeRows, write, fallBehind }
   }
 
   it('sends all that a destination has missed with the first event after the outage, each once', async () => {
@@ -162,6 +165,62 @@ describe('the receiver of a hand-over', () => {
     await world.clock.advance(25_000)
     await world.write(451)
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 451))
+  })
+
+  it('looks again when its wait is over, even if events never stop', async () => {
+    const world = receiving()
+    await world.fallBehind(150)
+    await world.write(151)
+    world.down.outage = undefined
+    for (const n of range(152, 270)) await world.clock.advance(100).then(() => world.write(n))
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 270))
+  })
+
+  it('does not wait after a look that worked, and only briefly after a short one in vain', async () => {
+    const world = receiving()
+    await world.fallBehind(300)
+    world.down.outage = undefined
+    await world.write(301)
+    world.down.outage = 'AccessDenied'
+    await world.write(...range(302, 320))
+    world.down.outage = undefined
+    await world.clock.advance(3000)
+    await world.write(321)
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 321))
+  })
+
+  it('waits only in the group in which it has looked in vain', async () => {
+    const world = receiving()
+    const other = (...numbers: number[]) => world.writeRows(numbers.map((n) => orderedRow('h', n, { type: 'both' })))
+    await other(...range(1, 40))
+    await world.fallBehind(300)
+    await world.write(301)
+    world.down.outage = undefined
+    await other(41)
+    expect(arrivals(world.down, 'shop/h')).toEqual(range(1, 41))
+  })
+
+  it('counts the rows that it could not read as left, and catches up with the next event', async () => {
+    const world = receiving()
+    await world.fallBehind(50)
+    world.down.outage = undefined
+    world.counts.clear()
+    await world.writeRows([world.row(51)], () => void world.store.fail('readGroup'))
+    expect([world.counts.get('leftToSweeper'), world.down.accepted.length]).toEqual([1, 0])
+    world.store.fix()
+    await world.write(52)
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 52))
+  })
+
+  it('looks back for a destination that works again, while another one is paused', async () => {
+    const world = receiving()
+    world.third.outage = 'AccessDenied'
+    await world.writeRows(range(1, 50).map((n) => world.row(n, 'all')))
+    await world.clock.advance(60_000)
+    world.down.outage = undefined
+    await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'all' })))
+    await world.writeRows([world.row(51, 'all')])
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 51))
   })
 
   it('does not look back for a destination that is paused', async () => {
