@@ -17,7 +17,7 @@ export type Thrown = ErrorFacts & { readonly causes: readonly ErrorFacts[] }
 const MAX_FRAMES = 5
 /** If the AWS SDK is bundled, its frames look like the user's, and fill most of the ten that Node keeps. */
 const MAX_SDK_FRAMES = 10
-const MAX_FRAME_LENGTH = 200
+export const MAX_FRAME_LENGTH = 200
 const MAX_CAUSES = 3
 
 /** Describes any thrown value. Of a long chain of causes, it keeps the first ones and the root. Never throws. */
@@ -43,8 +43,16 @@ export function thrownFields(error: unknown): Record<string, unknown> {
 }
 
 function factsOf(error: unknown, whole: readonly string[]): ErrorFacts {
-  const frames = whole.map((frame) => frame.slice(-MAX_FRAME_LENGTH).toWellFormed())
+  const frames = whole.map(shortenFrame)
   return { name: className(error), message: thrownMessage(error), ...given({ code: codeOf(error) }), frames }
+}
+
+/** Keeps the function and the end of the path, and puts `…` for the folders between them. */
+function shortenFrame(frame: string): string {
+  if (frame.length < MAX_FRAME_LENGTH) return frame.toWellFormed()
+  const name = /^[^(/\\]{1,100} \(/.exec(frame)?.[0] ?? (frame.endsWith(')') ? '(' : '')
+  const end = frame.slice(name.length + 2 - MAX_FRAME_LENGTH)
+  return `${name}…${end.slice(Math.max(0, end.search(/[/\\]/)))}`.toWellFormed()
 }
 
 const BUILT_IN = /^(Aggregate|Eval|Range|Reference|Syntax|Type|URI)?Error$/

@@ -54,19 +54,23 @@ type Run<Options> = (
   },
 ) => Promise<Report>
 
-type AboutSystem<Options> = About & {
+type SystemUse<Options> = {
   /** Whether it changes data, or shows what it would change. Then it gets only consumers that are tied to the outbox. */
   readonly changes?: true | ((options: Options) => boolean)
+  /** Whether it reads these functions of the outbox. */
+  readonly reads?: readonly ('--relay' | '--sweeper')[]
+  /** Flags about workers that make no difference to it. */
+  readonly ignores?: readonly ('--worker-source' | '--ledger-table')[]
 }
 
 /** Creates a command that works on a deployed system. */
 export function systemCommand<Options extends object>(
-  { changes, ...about }: AboutSystem<Options>,
+  use: About & SystemUse<Options>,
   io: Io,
   run: Run<Options>,
 ): Command {
   const work = async (typed: Options & CommonOptions, args: readonly string[]) => {
-    const purpose = changes === true || changes?.(typed) ? 'change' : 'read'
+    const purpose = use.changes === true || use.changes?.(typed) ? 'change' : 'read'
     const found = await withDevNames(await findSystem(typed, io, purpose), io)
     const { handler } = typed as { readonly handler?: unknown }
     const options = Array.isArray(handler)
@@ -79,7 +83,12 @@ export function systemCommand<Options extends object>(
     })
     return { ...report, systemFlags: found.systemFlags }
   }
-  return createCommand(about, io, work)
+  return addSystemOptions(createCommand(use, io, work), use)
+}
+
+/** Adds `--json` and the flags that name a system. */
+export function addSystemOptions(command: Command, { changes, reads = [], ignores = [] }: SystemUse<never>): Command {
+  command
     .option('--json', JSON_HELP)
     .option('--system <name>', 'which outbox, if there are several: <stack>/<construct>')
     .option('--with-consumer <name>', 'also change a consumer that may belong to another outbox', collect)
@@ -87,11 +96,19 @@ export function systemCommand<Options extends object>(
     .option('--profile <name>', PROFILE_HELP)
     .addOption(byName('--outbox-table <name>', 'the outbox table'))
     .addOption(byName('--consumer <spec...>', CONSUMER_SPEC))
-    .addOption(byName('--relay <function>', 'the relay, for doctor'))
-    .addOption(byName('--sweeper <function>', 'the sweeper, for doctor'))
+    .addOption(byName('--relay <function>', 'the function of the relay'))
+    .addOption(byName('--sweeper <function>', 'the function of the sweeper'))
     .addOption(new Option('--pull-source <source...>', 'deprecated: use --worker-source').hideHelp())
     .addOption(byName('--worker-source <source...>', 'also look at events of these sources, which workers handle'))
     .addOption(byName('--ledger-table <name...>', 'the ledger of your workers'))
+  // Every command accepts them all, because scripts and printed commands pass the same flags to each.
+  const unused: readonly string[] = [
+    ...(changes === undefined ? ['--with-consumer'] : []),
+    ...(['--relay', '--sweeper'] as const).filter((flag) => !reads.includes(flag)),
+    ...ignores,
+  ]
+  for (const option of command.options) if (unused.includes(option.long ?? '')) option.hideHelp()
+  return command
 }
 
 function byName(flags: string, description: string): Option {
@@ -103,9 +120,9 @@ export type ActFlags = { readonly yes?: boolean; readonly by?: string; readonly 
 /** Adds the options of a command that changes data. */
 export function addActOptions(command: Command): Command {
   return command
-    .option('--yes', 'do it')
-    .option('--by <name>', 'who does this; default: your user name. Recorded')
-    .option('--reason <text>', 'why. Recorded')
+    .option('--yes', 'do it; without this flag, it is a dry run')
+    .option('--by <name>', 'the name to record; default: your user name')
+    .option('--reason <text>', 'the reason to record')
 }
 
 async function guarded(io: Io, work: () => Promise<ExitCode>): Promise<ExitCode> {

@@ -3,6 +3,7 @@ import { GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SSMClient } from '@aws-sdk/client-ssm'
 import { readSystemParameters } from '../../functions/runtime/system-parameters.ts'
 import { given } from '../base/options.ts'
+import type { DeclaredTypes } from '../deployment/declared-types.ts'
 import { type DeployedOutbox, operatedNames, readDeployedOutboxes } from '../deployment/deployed-names.ts'
 import { CONSUMERS_VARIABLE } from '../deployment/settings.ts'
 import { asFlags } from '../ops/command-line.ts'
@@ -54,6 +55,11 @@ export type FoundSystem = {
   readonly systemFlags: string
   /** The same for another shell: it also names the Region, and an outbox that is the only one. */
   readonly wholeSystemFlags: string
+}
+
+/** The types that the deployment declares for each handler. */
+export function declaredTypesOf({ consumers }: DeployedOutbox): DeclaredTypes {
+  return Object.fromEntries(consumers.flatMap(({ takes = {} }) => Object.entries(takes)))
 }
 
 type DeployedConsumer = DeployedOutbox['consumers'][number]

@@ -5,6 +5,7 @@ import type { Chain, ChainEvent } from '../ops/find/chain.ts'
 import type { DeadItem, Names } from '../ops/letters/dead-item.ts'
 import { headwayText, nameOfRow, nextRunOf, plannedWait } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
+import { frameText } from '../ops/show/frame-text.ts'
 import type { EventView } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
 import { nameInCounts, nameInHandler, nameInOutbox } from '../ops/state-names.ts'
@@ -27,7 +28,7 @@ export function describeEvent(view: EventView): Block {
     ['type', type || row?.type],
     ...(row === undefined ? [] : rowFields(row)),
     ['sent', view.lost?.sentAt === undefined ? undefined : time(view.lost.sentAt)],
-    ['owed by', owedBy.map(({ name }) => name).join(', ') || undefined],
+    ['not finished by', owedBy.map(({ name }) => name).join(', ') || undefined],
     ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),
     ...pauses.map((pause): Field => ['pause', pauseText(pause)]),
   ]
@@ -108,16 +109,18 @@ function handlerFields(row: HandlerState): readonly Field[] {
   const state = nameOfRow(row)
   const next = time(nextRunOf(row) ?? changed)
   const isRetried = state === 'retrying' || state === 'waiting'
+  const last = errors.at(-1)
+  const isLastError = last !== undefined && [last.message, `${last.name}: ${last.message}`].includes(failure ?? '')
   return [
     ['handler', name],
     ['  status', `${state} since ${time(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
-    ['  runs', `${runs}, and ${attempts} of them used up an attempt`],
+    ['  runs', attempts === 0 ? String(runs) : `${runs}, and ${attempts} of them used up an attempt`],
     ['  pages', pages === undefined ? undefined : `${pages.toLocaleString('en')} written`],
     ['  cursor', cursor, 'exact'],
     turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', time(turn.at)],
     ['  lease ends', state === 'running' ? next : undefined],
     ['  moved to', state === 'moved' ? row.movedTo : undefined],
-    ['  reason', failure],
+    ['  reason', isLastError ? undefined : failure],
     ...errors.flatMap((error, n) => attemptFields(error, errors[n - 1])),
     ...history.map((act): Field => [`  ${act.action}`, actText(act)]),
   ]
@@ -127,7 +130,7 @@ function attemptFields(error: FailedAttempt, before: FailedAttempt | undefined):
   const linesOf = (one: FailedAttempt): readonly Field[] =>
     [one, ...one.causes].flatMap(({ name, message, code, frames }, n): Field[] => [
       ['', `${n === 0 ? '' : 'caused by '}${name}${code === undefined ? '' : ` [${code}]`}: ${message}`],
-      ...frames.map((frame): Field => ['', `  at ${frame}`, 'exact']),
+      ...frames.map((frame): Field => ['', `  at ${frameText(frame)}`, 'exact']),
     ])
   const isSame = before !== undefined && String(linesOf(before)) === String(linesOf(error))
   return [
@@ -167,7 +170,9 @@ function describeChain({ events, page, more, earlier }: Chain, own: string): Blo
     const states = handlers.map(
       (row): Field => [
         `${indent}  ${row.name}`,
-        headwayText(nameOfRow(row), row) + (isDone(row) || row.failure === undefined ? '' : `: ${row.failure}`),
+        // The failures of this event stand above the chain.
+        headwayText(nameOfRow(row), row) +
+          (id === own || isDone(row) || row.failure === undefined ? '' : `: ${row.failure}`),
       ],
     )
     const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''

@@ -4,18 +4,18 @@ import { count, groupText, shellWord, time } from '../ops/words.ts'
 import { type Field, renderEntries, renderFields } from './render.ts'
 import { type Block, exact, notChecked, toPaste } from './report.ts'
 
-const EXPIRY =
-  'Relayed rows expire, by default after 7 days. Then only events that have failed are listed, unless you add --scan.'
+const EXPIRY = 'To also list handled events whose rows have expired, add --scan.'
 /** The borders and padding of the table. */
 const FRAME = 4
 
 type Page = {
   readonly isFirst: boolean
+  readonly isScanned?: boolean | undefined
   /** The command for the next page. */
   readonly next: string | undefined
 }
 
-export function describeGroup(view: GroupView, { isFirst, next }: Page): Block {
+export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Page): Block {
   const { events } = view
   const listed = (width: number) =>
     events.map((event) => ({
@@ -28,12 +28,12 @@ export function describeGroup(view: GroupView, { isFirst, next }: Page): Block {
   const summary =
     events.length === 0
       ? emptyText(view, isFirst)
-      : `${count(events.length, 'event')} of ${groupText(view)}${where}.${owed === 0 ? '' : ` Handlers still owe ${owed.toLocaleString('en')}.`}`
+      : `${count(events.length, 'event')} of ${groupText(view)}${where}.${owed === 0 ? '' : ` ${count(owed, 'is', 'are')} not finished.`}`
   return [
     ({ width }) => renderEntries(['sequence', 'event', 'state'], listed(width), width),
     events.map(({ sequence, body }) => body !== undefined && exact(`${sequence} ${body}`)),
     summary,
-    isFirst && EXPIRY,
+    isFirst && !isScanned && EXPIRY,
     notChecked(view),
     next !== undefined && ['There are more. Next page:', toPaste(next)],
   ]

@@ -26,7 +26,7 @@ const MOST_LISTED = 50
 const MOST_GROUPS = 10
 
 export function describeVerified(result: VerifyResult, asked: Asked): Block {
-  const { unaccounted, events, noted, young, notes = [], warnings = [] } = result
+  const { unaccounted, events, noted, notes = [], warnings = [] } = result
   const all = noted?.count ?? unaccounted
   return [
     headline(result),
@@ -37,10 +37,7 @@ export function describeVerified(result: VerifyResult, asked: Asked): Block {
     asked.action === 'repair' && describeOvertaken(result.overtaken ?? []),
     warnings.map((warning) => `! ${warning}`),
     asked.action === 'repair' ? describeRepair(result, asked) : describeVerdict(result, asked),
-    young && [
-      'To look up the newest events too, as after a purge:',
-      toPaste(verifyLine(asked, { 'after-seconds': 0, repair: asked.action === 'repair' })),
-    ],
+    describePurge(result, asked),
     all > MOST_EVENTS && asked.action !== undefined && 'The numbers for each handler below cover only the first 1,000.',
   ]
 }
@@ -54,7 +51,7 @@ function describeEvents(events: readonly UnaccountedEvent[], all: number): Block
   const columns = [
     { head: 'event' },
     { head: 'consumer' },
-    { head: 'owed by', wide: true as const },
+    { head: 'not finished by', wide: true as const },
     ...(hasExpired ? [{ head: 'row has expired', wide: true as const }] : []),
   ]
   const rows = listed.map(({ id, consumer, handlers, expired }) =>
@@ -64,21 +61,15 @@ function describeEvents(events: readonly UnaccountedEvent[], all: number): Block
   return [table(columns, rows), all > rows.length && exact(more)]
 }
 
-const DOUBT = 'That is no proof of a loss: a long backlog looks the same. `status` shows the queues.'
+const DOUBT =
+  'Unaccounted means that a handler should have finished the event, and has not. It may only be late: `status` shows whether its queue has a backlog.'
 
 function describeVerdict(result: VerifyResult, asked: Asked): Block {
   const { unaccounted, noted } = result
   if (noted !== undefined && noted.count > 0)
     return `${deliveries(noted.count)} accepted. An event that is still in its queue runs as usual.`
   const repair = toPaste(verifyLine(asked, { repair: true }))
-  if (unaccounted === 0)
-    return [
-      withoutLoss(result),
-      excused(result) > 0 && [
-        'If a queue was purged, those on the way may be lost too. A dry run of their repair:',
-        repair,
-      ],
-    ]
+  if (unaccounted === 0) return withoutLoss(result)
   if (asked.action === 'accept')
     return [DOUBT, `${deliveries(unaccounted)} would be accepted, and never sent again. Add --yes to do it.`]
   return [
@@ -88,6 +79,16 @@ function describeVerdict(result: VerifyResult, asked: Asked): Block {
     'Or give them up, so that no repair sends them. This is a dry run too:',
     toPaste(verifyLine(asked, { accept: true, reason: 'not needed' })),
   ]
+}
+
+/** After a purge, the newest events and those on the way may be lost too. A healthy system has both, so this is one hint. */
+function describePurge(result: VerifyResult, asked: Asked): Block {
+  const { young, unaccounted, noted } = result
+  const all = young ? { 'after-seconds': 0 } : {}
+  if (asked.action !== 'repair' && unaccounted === 0 && !noted?.count && excused(result) > 0)
+    return ['If a queue was purged, start with this dry run:', toPaste(verifyLine(asked, { ...all, repair: true }))]
+  const next = verifyLine(asked, { ...all, repair: asked.action === 'repair' })
+  return young && ['To look up the newest events too, as after a purge:', toPaste(next)]
 }
 
 function withoutLoss({ ok, waiting, unknown }: VerifyResult): string {

@@ -4,10 +4,10 @@ import type { ScanEstimate } from '../ops/store/scan.ts'
 import { scanText } from '../ops/words.ts'
 import type { Io } from './io.ts'
 
-/** Breaks text into lines between words. Cuts only words that are longer than a line. */
+/** Breaks text into lines between words. A word that is longer than a line stays whole, so that you can copy it and search for it. */
 export function wrap(text: string, width: number): string {
   const lines: string[] = ['']
-  for (const word of text.split(/\s+/).flatMap((one) => one.match(new RegExp(`.{1,${width}}`, 'gu')) ?? [])) {
+  for (const word of text.match(/\S+/g) ?? []) {
     const line = lines.at(-1) ?? ''
     if (line === '') lines[lines.length - 1] = word
     else if (line.length + 1 + word.length <= width) lines[lines.length - 1] = `${line} ${word}`
@@ -35,7 +35,7 @@ export function createTable(head: readonly string[], options: Table.TableConstru
 
 export type Column = {
   readonly head: string
-  /** Wraps if the table is too wide. Only one column can do this. */
+  /** Wraps between words if the table is too wide. */
   readonly wide?: true
   readonly right?: true
 }
@@ -50,20 +50,22 @@ export function widthOf(head: Row, rows: readonly Row[]): number {
   return naturalWidths(head, rows).reduce((sum, size) => sum + size + CELL_FRAME, 1)
 }
 
-/** Prints a table that fits the terminal, without lines between its rows. */
+/** Prints a table without lines between its rows. If it cannot fit the terminal, each row becomes a list of fields. */
 export function renderTable(columns: readonly Column[], rows: readonly Row[], width: number): string {
   const head = columns.map((column) => column.head)
-  const wide = columns.findIndex((column) => column.wide)
   const draw = (page: readonly Row[]): string => {
     const table = createTable(head, { colAligns: columns.map(({ right }) => (right ? 'right' : 'left')) })
     table.push(...together(page))
     return `${table.toString()}\n`
   }
-  return rows.length === 0
-    ? draw([])
-    : pagesOf(fitted(head, rows, { wide, width }), ENTRIES_PER_TABLE)
-        .map(draw)
-        .join('')
+  if (rows.length === 0) return draw([])
+  const wrapped = columns.reduce((all, { wide }, n) => (wide ? fitted(head, all, n, width) : all), rows)
+  if (widthOf(head, wrapped) > width) return rows.map((row) => `${renderFields(asFields(head, row), width)}\n`).join('')
+  return pagesOf(wrapped, ENTRIES_PER_TABLE).map(draw).join('')
+}
+
+function asFields(head: Row, row: Row): readonly Field[] {
+  return head.map((name, n) => [name, row[n] || undefined])
 }
 
 /** `exact` follows the text, and is not wrapped. */
@@ -76,43 +78,56 @@ const ENTRIES_PER_TABLE = 100
 const FRAME = 4
 
 /**
- * Prints a table in which a text of any length follows each entry. Neighbors with the same text share it. The widest
- * column wraps if necessary, but never the ids in the column `event`.
+ * Prints a table in which a text of any length follows each entry. Neighbors with the same text share it. If the columns
+ * do not fit, the widest one moves into the text, but never the first one. If a single word does not fit, there is no frame.
  */
 export function renderEntries(head: Row, entries: readonly TextEntry[], width: number): string {
   return pagesOf(entries, ENTRIES_PER_TABLE)
-    .map((page) => renderEntryTable(head, page, width))
+    .map((page) => renderEntryTable(head, page, width) ?? page.map((one) => renderUnframed(head, one, width)).join(''))
     .join('')
 }
 
-function renderEntryTable(head: Row, entries: readonly TextEntry[], width: number): string {
-  const cells = entries.map((entry) => entry.cells)
-  const natural = naturalWidths(head, cells).map((size, n) => (head[n] === 'event' ? 0 : size))
-  const rows = fitted(head, cells, { wide: natural.indexOf(Math.max(...natural)), width })
-  const table = createTable(head)
+function textOf({ text, exact }: TextEntry, width: number): string {
+  return [wrap(text, width), exact].filter(Boolean).join('\n')
+}
+
+function renderUnframed(head: Row, entry: TextEntry, width: number): string {
+  return `${renderFields(asFields(head, entry.cells), width)}${textOf(entry, width)}\n\n`
+}
+
+/** Undefined if it is wider than the terminal. */
+function renderEntryTable(head: Row, entries: readonly TextEntry[], width: number): string | undefined {
+  const rows = entries.map(({ cells }) => cells)
+  const sizes = naturalWidths(head, rows)
+  const moved = widthOf(head, rows) > width ? sizes.indexOf(Math.max(...sizes.slice(1)), 1) : -1
+  const kept = (row: Row): Row => row.filter((_, n) => n !== moved)
+  const texts = entries.map((entry) =>
+    [moved > 0 && `${head[moved]} ${entry.cells[moved]}`, textOf(entry, width - FRAME)].filter(Boolean).join('\n'),
+  )
+  if (widthOf(kept(head), rows.map(kept)) > width || texts.some((text) => longestLine(text) > width - FRAME))
+    return undefined
+  const table = createTable(kept(head))
   for (let at = 0; at < entries.length; ) {
-    const { text = '', exact } = entries[at] ?? {}
-    const others = entries.slice(at).findIndex((entry) => entry.text !== text || entry.exact !== exact)
-    const end = others === -1 ? entries.length : at + others
-    const content = [wrap(text, width - FRAME), exact].filter(Boolean).join('\n')
-    table.push(...together(rows.slice(at, end)), [{ content, colSpan: head.length }])
+    const content = texts[at]
+    const others = texts.findIndex((text, n) => n > at && text !== content)
+    const end = others === -1 ? entries.length : others
+    table.push(...together(rows.slice(at, end).map(kept)), [{ content, colSpan: kept(head).length }])
     at = end
   }
   return `${table.toString()}\n`
 }
 
-function naturalWidths(head: Row, rows: readonly Row[]): number[] {
-  return head.map((name, n) => rows.reduce((widest, row) => Math.max(widest, (row[n] ?? '').length), name.length))
+function longestLine(text: string): number {
+  return text.split('\n').reduce((longest, { length }) => Math.max(longest, length), 0)
 }
 
-/** Wraps one column, so that the others fit. */
-function fitted(
-  head: Row,
-  rows: readonly Row[],
-  { wide, width }: { readonly wide: number; readonly width: number },
-): readonly Row[] {
-  const natural = naturalWidths(head, rows)
-  const others = natural.reduce((sum, size, n) => sum + CELL_FRAME + (n === wide ? 0 : size), 1)
+function naturalWidths(head: Row, rows: readonly Row[]): number[] {
+  return head.map((name, n) => rows.reduce((widest, row) => Math.max(widest, longestLine(row[n] ?? '')), name.length))
+}
+
+/** Wraps the column `wide`, so that the others fit. */
+function fitted(head: Row, rows: readonly Row[], wide: number, width: number): readonly Row[] {
+  const others = naturalWidths(head, rows).reduce((sum, size, n) => sum + CELL_FRAME + (n === wide ? 0 : size), 1)
   const room = Math.max(16, width - others)
   return rows.map((row) => row.map((cell, n) => (n === wide ? wrap(cell, room) : cell)))
 }

@@ -1,6 +1,6 @@
 import { pastable } from '../ops/command-line.ts'
 import type { Notice } from '../ops/notice.ts'
-import type { MaybeUnchecked } from '../ops/unchecked.ts'
+import { type MaybeUnchecked, mergeAlike } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Column, type Field, renderEntries, renderFields, renderTable, type TextEntry, wrap } from './render.ts'
 
@@ -81,7 +81,7 @@ export function entries(head: readonly string[], all: readonly TextEntry[]): Blo
 }
 
 export function notChecked({ unchecked = [] }: MaybeUnchecked): Block {
-  return unchecked.map((what) => `Not checked: ${what}.`)
+  return mergeAlike(unchecked).map((what) => `Not checked: ${what}.`)
 }
 
 export function nextPage(next: string | undefined): Block {

@@ -7,6 +7,7 @@ import { doctorCommand } from './commands/doctor.ts'
 import { forgetCommand } from './commands/forget.ts'
 import { installCommand } from './commands/install.ts'
 import { listCommand } from './commands/list.ts'
+import { mapCommand } from './commands/map.ts'
 import { pauseCommand, resumeCommand } from './commands/pause.ts'
 import { redriveCommand } from './commands/redrive.ts'
 import { replayCommand } from './commands/replay.ts'
@@ -56,6 +57,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     deadLettersCommand(io),
     showCommand(io),
     listCommand(io),
+    mapCommand(io),
     verifyCommand(io),
     redriveCommand(io, 'redrive'),
     redriveCommand(io, 'discard'),

@@ -55,6 +55,8 @@ export { type ForgetOptions, type ForgetReport, forget, type GroupRef } from './
 export type { Remnant } from './forget/remains.ts'
 export type { DeadItem } from './letters/dead-item.ts'
 export type { HeldGroup } from './letters/stored-letters.ts'
+export { type MapOptions, showMap } from './map/show-map.ts'
+export type { EventMap, Receiver } from './map/who-gets.ts'
 export type { Concern } from './notice.ts'
 export {
   type PauseOptions,

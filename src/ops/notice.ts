@@ -6,6 +6,8 @@ export type Notice<Kind extends string = string> = {
   readonly text: string
   /** A `commandLine`. The text leads up to it. */
   readonly command?: string
+  /** It names a possible fault of which there is no sign. Results have it, but people are not shown it. */
+  readonly isGuess?: boolean
 }
 
 /** For results that have their notices as strings. */

@@ -32,3 +32,30 @@ export function ifAny<Item>(items: Iterable<Item>): readonly Item[] | undefined 
   const list = [...items]
   return list.length === 0 ? undefined : list
 }
+
+/**
+ * For people: entries that differ only in one name become one entry with all these names. Otherwise each consumer, queue
+ * or table would repeat the same sentence. This also runs in the browser.
+ */
+export function mergeAlike(unchecked: readonly string[]): readonly string[] {
+  const merged: { readonly words: readonly string[]; at?: number; readonly names: string[] }[] = []
+  for (const entry of new Set(unchecked)) {
+    const words = entry.split(/(:? )/)
+    const differences = (other: readonly string[]): number[] => words.flatMap((word, n) => (word === other[n] ? [] : n))
+    const alike = merged.find((one) => {
+      const [at = 0, ...more] = differences(one.words)
+      const isName = !/^[\d,]+$|[,.]$/.test(words[at] ?? '')
+      return one.words.length === words.length && more.length === 0 && isName && (one.at ?? at) === at
+    })
+    if (alike === undefined) {
+      merged.push({ words, names: [] })
+      continue
+    }
+    const [at = 0] = differences(alike.words)
+    alike.at = at
+    alike.names.push(words[at] ?? '')
+  }
+  return merged.map(({ words, at, names }) =>
+    words.map((word, n) => (n === at ? [word, ...names].join(', ') : word)).join(''),
+  )
+}

@@ -3,6 +3,7 @@ import { systemCommand } from '../command.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { addEventName, type NameFlags, parseEventName } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
+import { declaredTypesOf } from '../find-system.ts'
 import type { Io } from '../io.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
@@ -11,6 +12,7 @@ export function consoleCommand(io: Io): Command {
     {
       name: 'console',
       summary: 'show a deployed outbox in your browser',
+      reads: ['--relay', '--sweeper'],
       examples: ['console', 'console 3fa9c1d2', 'console shop order/17', 'console shop --group customer-9'],
     },
     io,
@@ -27,7 +29,7 @@ export function consoleCommand(io: Io): Command {
         explain: explainError,
         deployment: () => readDeployment(system, entry),
         profile,
-        declared: Object.fromEntries(entry.consumers.flatMap(({ takes = {} }) => Object.entries(takes))),
+        declared: declaredTypesOf(entry),
       } as const
       const path = pathOf(args, options)
       const running = await serveConsole(shown, portOf(options)).catch(refusePort)

@@ -18,6 +18,7 @@ export function deadLettersCommand(io: Io): Command {
   const about = {
     name: 'dead-letters',
     summary: 'list the dead letters by cause',
+    ignores: ['--worker-source'] as const,
     examples: ['dead-letters', 'dead-letters --each --handler shop/send-mail', 'dead-letters --limit 20 --json'],
   }
   const command = systemCommand<Options>(about, io, async ({ system, options }) => {
@@ -89,7 +90,7 @@ function describeSummary(found: DeadLetters, { each, seen }: { readonly each: bo
     !each &&
       seen === 0 &&
       found.leftover && [
-        'A redrive deletes such copies, and sends all dead letters again. Add --yes to this dry run:',
+        'This redrive also sends every dead letter again. Read its dry run, then add --yes:',
         toPaste('redrive --all'),
       ],
     notChecked(found),
@@ -102,7 +103,7 @@ function describeSummary(found: DeadLetters, { each, seen }: { readonly each: bo
 export function queueNotes({ hidden, leftover = 0 }: Pick<DeadLetters, 'hidden' | 'leftover'>): Block {
   return [
     hidden > 0 &&
-      `! ${count(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten of each group, and none that somebody else is reading. Resolve those in front, or try again in 2 minutes.`,
+      `! ${count(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten messages of each group, and hides those that another process is reading. Redrive or discard the listed ones, or try again in 2 minutes.`,
     leftover > 0 &&
       `${count(leftover, 'copy', 'copies')} of resolved dead letters stayed in the dead-letter queues. The next redrive or discard that sees a copy deletes it.`,
   ]

@@ -25,6 +25,7 @@ export function doctorCommand(io: Io): Command {
       name: 'doctor',
       summary: 'compare the deployed resources with what this version needs',
       examples: ['doctor', 'doctor --strict', 'doctor --fix', 'doctor --fix --yes'],
+      reads: ['--relay', '--sweeper'],
       changes: ({ fix = false }) => fix,
     },
     io,

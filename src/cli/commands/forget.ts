@@ -61,8 +61,8 @@ export function forgetCommand(io: Io): Command {
     }
   })
   addEventName(command)
-    .option('--related', 'also the events that it caused, and theirs')
-    .option('--undelivered', 'even if it is not finished. That ends it')
+    .option('--related', 'also all events that follow from it: those that its handlers wrote, and so on')
+    .option('--undelivered', 'also events that are not finished. They are then never handled')
   return addActOptions(command)
 }
 
@@ -123,8 +123,14 @@ function remnantText({ where, name, id, text, until }: Remnant): string {
 function describeRelated({ related = [] }: ForgetReport): Block {
   const { cause = [], effect = [] } = Object.groupBy(related, ({ relation }) => relation)
   return [
-    describeEvents('These effects may have the same data. Add --related to delete it too:', effect),
-    describeEvents('These causes may have the same data. To delete it, forget each by its id:', cause),
+    describeEvents(
+      'Its handlers wrote these events, which may have the same data. Add --related to delete that too:',
+      effect,
+    ),
+    describeEvents(
+      'These events have led to it, and may have the same data. To delete that, forget each by its id:',
+      cause,
+    ),
   ]
 }
 

@@ -19,66 +19,80 @@ import { timeOption } from '../time-option.ts'
 
 type Options = ActFlags & { readonly handler?: readonly string[]; readonly until?: string }
 
+const CHANGES_PAUSE = { changes: true, ignores: ['--worker-source'] } as const
+
 export function pauseCommand(io: Io): Command {
   const about = {
     name: 'pause',
     summary: 'let the events of a handler or consumer wait (needs --yes)',
     examples: ['pause shop/charge --reason "provider is down" --yes', 'pause shop --until 2h --yes'],
   }
-  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
-    const { yes = false, reason } = options
-    const name = nameOf(io, system, args, options)
-    const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
-    const request = { name, by: whoActs(options.by, io), ...given({ reason, until }) }
-    const isKnown = consumerOf(system, { name }) !== undefined
-    // For a name that no ledger shows, `pause` would write to the ledgers of all other consumers.
-    if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
-      throw usageError(`${name} was not paused, because its consumer is left alone.`)
-    const report = await pause(system, { ...request, dryRun: !yes })
-    const { pauses, confirmed, handlers, warnings = [] } = report
-    const lines = [
-      ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseText(one)}.`),
-      ...warnings.map((warning) => `! ${warning}`),
-      yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
-    ]
-    const { tally, open } = await countOpen(system, name)
-    // Before a consumer's first event, nothing speaks against the name.
-    const isPlausible = confirmed || (handlers.length === 0 && isKnown)
-    return {
-      json: withTarget({ ...report, ...open }, target, tally),
-      text: [
-        describeTarget(target, tally),
-        notChecked(open),
-        lines,
-        yes && toPaste(commandLine('resume', [name], { yes })),
-      ],
-      ok: isPlausible,
-    }
-  })
-  return addActOptions(addName(command).option('--until <time>', 'end it then, such as 2h or 2027-03-01T09:00Z'))
+  const command = systemCommand<Options>(
+    { ...about, ...CHANGES_PAUSE },
+    io,
+    async ({ system, target, options, args }) => {
+      const { yes = false, reason } = options
+      const name = nameOf(io, system, args, options)
+      const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
+      const request = { name, by: whoActs(options.by, io), ...given({ reason, until }) }
+      const isKnown = consumerOf(system, { name }) !== undefined
+      // For a name that no ledger shows, `pause` would write to the ledgers of all other consumers.
+      if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
+        throw usageError(`${name} was not paused, because its consumer may belong to another outbox.`)
+      const report = await pause(system, { ...request, dryRun: !yes })
+      const { pauses, confirmed, handlers, warnings = [] } = report
+      const lines = [
+        ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseText(one)}.`),
+        ...warnings.map((warning) => `! ${warning}`),
+        yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
+      ]
+      const { tally, open } = await countOpen(system, name)
+      // Before a consumer's first event, nothing speaks against the name.
+      const isPlausible = confirmed || (handlers.length === 0 && isKnown)
+      return {
+        json: withTarget({ ...report, ...open }, target, tally),
+        text: [
+          describeTarget(target, tally),
+          notChecked(open),
+          lines,
+          yes && toPaste(commandLine('resume', [name], { yes })),
+        ],
+        ok: isPlausible,
+      }
+    },
+  )
+  return addActOptions(
+    addName(command).option('--until <time>', 'when the pause ends, such as 2h or 2027-03-01T09:00Z'),
+  )
 }
 
 export function resumeCommand(io: Io): Command {
   const about = { name: 'resume', summary: 'end a pause (needs --yes)', examples: ['resume shop/charge --yes'] }
-  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
-    const name = nameOf(io, system, args, options)
-    const report = await resume(system, { name, dryRun: !options.yes })
-    const wasPaused = report.ended.length > 0
-    const others = report.pauses.filter((one) => !wasPaused || covers(one.name, name) || covers(name, one.name))
-    const ended = options.yes
-      ? `The pause of ${name} has ended. Its events go on at their next delivery, usually within 5 minutes. One that asked for a longer wait keeps it, and so does its group.`
-      : `The pause of ${name} would end. Add --yes to do it.`
-    const isElsewhere = !wasPaused && (await isPausedElsewhere(system, target, name))
-    const none = isElsewhere ? `! ${name} is paused in a consumer that is left alone.` : `There is no pause of ${name}.`
-    const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one)}.`)]
-    const { tally, open } = await countOpen(system, name)
-    return {
-      json: withTarget({ ...report, ...open }, target, tally),
-      text: [describeTarget(target, tally), notChecked(open), lines],
-      ok: others.length === 0 && !isElsewhere,
-    }
-  })
-  return addName(command).option('--yes', 'do it')
+  const command = systemCommand<Options>(
+    { ...about, ...CHANGES_PAUSE },
+    io,
+    async ({ system, target, options, args }) => {
+      const name = nameOf(io, system, args, options)
+      const report = await resume(system, { name, dryRun: !options.yes })
+      const wasPaused = report.ended.length > 0
+      const others = report.pauses.filter((one) => !wasPaused || covers(one.name, name) || covers(name, one.name))
+      const ended = options.yes
+        ? `The pause of ${name} has ended. Its events usually run within 5 minutes. If the handler asked for a longer wait, that event and its group wait longer.`
+        : `The pause of ${name} would end. Add --yes to do it.`
+      const isElsewhere = !wasPaused && (await isPausedElsewhere(system, target, name))
+      const none = isElsewhere
+        ? `! ${name} is paused in a consumer that may belong to another outbox.`
+        : `There is no pause of ${name}.`
+      const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one)}.`)]
+      const { tally, open } = await countOpen(system, name)
+      return {
+        json: withTarget({ ...report, ...open }, target, tally),
+        text: [describeTarget(target, tally), notChecked(open), lines],
+        ok: others.length === 0 && !isElsewhere,
+      }
+    },
+  )
+  return addName(command).option('--yes', 'do it; without this flag, it is a dry run')
 }
 
 /** Counts the open events of a handler or consumer. The change is done by now, so a failure only leaves the counts out. */
@@ -95,7 +109,7 @@ async function countOpen(
       for (const state of ['retrying', 'waiting', 'dead', 'parked'] as const)
         tally.add(handler.name, state, handler[state])
   } catch (error) {
-    unchecked.add(`the open events of ${name}: ${errorName(error)}`)
+    unchecked.add(`the unfinished events of ${name}: ${errorName(error)}`)
   }
   return { tally, open: given({ unchecked: ifAny(unchecked) }) }
 }

@@ -188,7 +188,7 @@ async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Pr
   const pauses = await readPauses(checkSystem('redrive', system), new Set()).catch(() => [])
   return pauses
     .filter(({ name }) => handlers.some((handler) => covers(name, handler)))
-    .map(({ name }) => `! ${name} is paused. Redriven events wait until that ends.`)
+    .map(({ name }) => `! ${name} is paused. Redriven events wait until the pause ends.`)
 }
 
 /** What a printed repair takes over from this command. */
@@ -202,31 +202,43 @@ function describeOrder(outcomes: readonly RedriveOutcome[], repair: Repair): Blo
   const sent = new Set(outcomes.map(({ id }) => id))
   const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
   const stillParked = (id: string): string =>
-    `! Parked events do not run before ${shellWord(id)}. Redrive or discard that one.`
+    `! Parked events do not run before ${shellWord(id)}. Redrive or discard that dead letter.`
   const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
   const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
     `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
   return [
     firstOf([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
-    firstOf([...groups.values()], (first) => first.map((one) => describeOvertaken(one, repair)), NAMED_GROUPS),
+    firstOf([...groups.values()], (first) => describeOvertaken(first, repair), NAMED_GROUPS),
     firstOf([...heads], (first) => first.map(stillParked), NAMED_GROUPS),
   ]
 }
 
-function describeOvertaken(outcome: RedriveOutcome, { as, consumers }: Repair): Block {
-  const { source = '', group = '', overtaken } = outcome
-  const handler = as ?? outcome.handler
-  const what = `! Later events of ${groupText(outcome)} ${overtaken === 'yes' ? 'were handled or are on their way' : 'may have been handled'}, so this redrive can overwrite a newer state.`
+/** Names each group, and gives the advice once. */
+function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
+  if (outcomes.length === 0) return ''
+  const warning = (one: RedriveOutcome): string =>
+    `! Later events of ${groupText(one)} ${one.overtaken === 'yes' ? 'were handled or are on their way' : 'may have been handled'}, so this redrive can overwrite a newer state.`
   const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
-  if (overtaken === 'unknown' || handler === 'worker') return `${what} ${advice}, or write that state again afterwards.`
-  const replay = `${what} ${advice}, or replay the group afterwards. A replay runs finished events again, so a handler that adds would count twice.`
-  // A dead row, or a message that SQS moved, does not say which handler that is.
-  if (!HANDLER.test(handler)) return replay
+  const replayable = outcomes.filter((one) => one.overtaken !== 'unknown' && (repair.as ?? one.handler) !== 'worker')
+  if (replayable.length === 0) return [outcomes.map(warning), `${advice}, or write that state again afterwards.`]
+  const replays = replayable.flatMap((one) => replayOf(one, repair) ?? [])
+  const sentences = [
+    `${advice}, or replay the group afterwards. A replay runs finished events again, so a handler that adds would count twice.`,
+    replayable.length < outcomes.length &&
+      'For a worker, and for events that only may have been handled, do not replay: write that state again.',
+    replays.length > 0 && (replays.length === 1 ? 'Its dry run:' : 'The dry runs:'),
+  ]
+  return [outcomes.map(warning), sentences.filter(Boolean).join(' '), replays.map((replay) => toPaste(replay))]
+}
+
+/** Undefined for a dead row, or a message that SQS moved: they do not say which handler needs the replay. */
+function replayOf(outcome: RedriveOutcome, { as, consumers }: Repair): string | undefined {
+  const { source = '', group = '' } = outcome
+  const handler = as ?? outcome.handler
+  if (!HANDLER.test(handler)) return undefined
   const own = consumers.find(({ deadLetterQueueUrl }) => deadLetterQueueUrl === outcome.queueUrl)
   const into = matchConsumer(consumers, { name: handler }).status === 'unknown' ? own?.name : undefined
-  const flags = { source, group, handler, into }
-  const repair = commandLine('replay', [], { ...flags, again: true })
-  return [`${replay} Its dry run:`, toPaste(repair)]
+  return commandLine('replay', [], { source, group, handler, into, again: true })
 }
 
 function sentence(

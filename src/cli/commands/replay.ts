@@ -47,67 +47,73 @@ export function replayCommand(io: Io): Command {
       'replay --source shop --missing --handler a/b',
     ],
   }
-  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options }) => {
-    const { scan = false, yes = false } = options
-    const selection = selectionOf(io, options)
-    if (yes && exactTimes(selection) !== '') io.err(`If it is interrupted, continue${exactTimes(selection)}.\n`)
-    const consent = consentToScan(io)
-    let estimate: ScanEstimate | undefined
-    const progress = showProgress(io, 'rows read')
-    const tally = createTally()
-    const request: ReplayOptions = {
-      ...selection,
-      by: whoActs(options.by, io),
-      ...given({
-        reason: options.reason,
-        again: options.again,
-        missing: options.missing,
-        withEvents: options.withEvents,
-        withDiscarded: options.withDiscarded,
-      }),
-      dryRun: !yes,
-      onEstimate: (given) => {
-        estimate = given
-        return (scan || yes) && consent(given)
-      },
-      signal: io.signal,
-      onProgress: progress.seen,
-      // With --yes, you can still press Ctrl-C.
-      onWarning: (warning) => yes && tell(io, `! ${warning}`),
-      onCounted: (repeated) => tell(io, repeated > 0 && repeatWarning(repeated)),
-      onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
-    }
-    if (options.handler.some((name) => name.includes(',')))
-      throw usageError('A handler has no comma in its name. For several, repeat the flag: --handler a/b --handler a/c.')
-    checkReplay(checkSystem('replay', system), request)
-    if (yes) announce(io, target)
-    const summary = await replay(system, request).finally(progress.end)
-    const plan = scan || yes ? undefined : estimate
-    const { whole, ended, tooOld, leftBecause } = summary
-    const isDone = whole && ended === undefined && !tooOld && !leftBecause?.refused
-    return {
-      json: { ...withTarget(summary, target, tally), life: summary.life, before: summary.before, estimate: plan },
-      text: [
-        plan === undefined ? describeSummary(summary, { ...selection, yes }) : describePlan(plan, options),
-        summary.warnings?.map((warning) => `! ${warning}`),
-        describeTarget(target, tally),
-        notChecked(summary),
-      ],
-      hints: unmatchedHints(summary.unmatched ?? {}, 'repeat'),
-      ok: isDone || plan !== undefined,
-    }
-  })
+  const command = systemCommand<Options>(
+    { ...about, changes: true, ignores: ['--worker-source', '--ledger-table'] },
+    io,
+    async ({ system, target, options }) => {
+      const { scan = false, yes = false } = options
+      const selection = selectionOf(io, options)
+      if (yes && exactTimes(selection) !== '') io.err(`If it is interrupted, continue${exactTimes(selection)}.\n`)
+      const consent = consentToScan(io)
+      let estimate: ScanEstimate | undefined
+      const progress = showProgress(io, 'rows read')
+      const tally = createTally()
+      const request: ReplayOptions = {
+        ...selection,
+        by: whoActs(options.by, io),
+        ...given({
+          reason: options.reason,
+          again: options.again,
+          missing: options.missing,
+          withEvents: options.withEvents,
+          withDiscarded: options.withDiscarded,
+        }),
+        dryRun: !yes,
+        onEstimate: (given) => {
+          estimate = given
+          return (scan || yes) && consent(given)
+        },
+        signal: io.signal,
+        onProgress: progress.seen,
+        // With --yes, you can still press Ctrl-C.
+        onWarning: (warning) => yes && tell(io, `! ${warning}`),
+        onCounted: (repeated) => tell(io, repeated > 0 && repeatWarning(repeated)),
+        onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
+      }
+      if (options.handler.some((name) => name.includes(',')))
+        throw usageError(
+          'A handler has no comma in its name. For several, repeat the flag: --handler a/b --handler a/c.',
+        )
+      checkReplay(checkSystem('replay', system), request)
+      if (yes) announce(io, target)
+      const summary = await replay(system, request).finally(progress.end)
+      const plan = scan || yes ? undefined : estimate
+      const { whole, ended, tooOld, leftBecause } = summary
+      const isDone = whole && ended === undefined && !tooOld && !leftBecause?.refused
+      return {
+        json: { ...withTarget(summary, target, tally), life: summary.life, before: summary.before, estimate: plan },
+        text: [
+          plan === undefined ? describeSummary(summary, { ...selection, yes }) : describePlan(plan, options),
+          summary.warnings?.map((warning) => `! ${warning}`),
+          describeTarget(target, tally),
+          notChecked(summary),
+        ],
+        hints: unmatchedHints(summary.unmatched ?? {}, 'repeat'),
+        ok: isDone || plan !== undefined,
+      }
+    },
+  )
     .requiredOption('--source <source>', 'events of this source; can be repeated', collect)
     .requiredOption('--handler <consumer/handler...>', 'the handlers that run again', collect)
     .option('--into <consumer>', 'the consumer that gets them; default: the one with the handlers')
-    .option('--missing', 'only handlers that have not finished, after a queue was purged')
+    .option('--missing', 'skip events that the handlers have finished, as after a purge')
     .option('--type <type>', 'only events of this type; can be repeated', collect)
     .option('--group <group>', 'only this group, without a scan; can be repeated', collect)
     .option('--from <time>', 'only events created since then, such as 2026-01-31T12:00Z or 2h')
     .option('--to <time>', 'only events created before then; default: now')
     .option('--per-second <events>', 'at most this many events per second', '100')
     .option('--with-events', 'handlers write their follow-up events again')
-    .option('--with-discarded', 'also events that were discarded')
+    .option('--with-discarded', 'also events that you have discarded')
     .option('--again', 'repeat a replay that has ended')
     .option('--scan', 'read the table and count the events')
   return addActOptions(command)
@@ -127,7 +133,7 @@ function selectionOf(io: Io, { source, handler, into, type, group, from, to, per
 
 function describePlan(estimate: ScanEstimate, { missing }: Options): Block {
   const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
-  const what = `A replay reads the whole table, and then the selected events${missing ? '' : ', once to count and once to send'}: ${costs}. That is the price if all rows are selected. These figures can be six hours old.`
+  const what = `A replay reads the whole table, and then the selected events${missing ? '' : ', once to count and once to send'}: ${costs}. This assumes that all rows are selected. DynamoDB updates the size of a table only every six hours.`
   return [
     what,
     !missing && `! Events that a handler has finished will commit again. ${COUNTS_TWICE}`,
@@ -167,7 +173,8 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
     whole,
     ended,
   } = summary
-  if (ended !== undefined) return `The same replay ended at ${time(ended)}. Add --again to repeat it.`
+  if (ended !== undefined)
+    return `The same replay ended at ${time(ended)}. Add --again to repeat it: its events then run once more.`
   const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameInCounts('outbox', reason)}`)
   const parts = [
     `${count(replayed - notTaken, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
@@ -178,7 +185,7 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
     !asked.yes && repeated && repeatWarning(repeated),
     `${parts.join('; ')}.${asked.yes ? '' : ' Add --yes to do it.'}`,
     summary.resumed &&
-      `${count(summary.resumed, 'event has', 'events have')} unfinished pages. The handler goes on from its cursor, and does not write the earlier pages again.`,
+      `${count(summary.resumed, 'event has', 'events have')} unfinished pages. The handler continues with the next page, and does not write the earlier pages again.`,
     notTaken > 0 &&
       `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
     ...Object.entries(discarded).map(([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`),
@@ -186,11 +193,11 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
     leftBecause.expired &&
       'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
     leftBecause.dead && 'Send dead letters with `redrive`.',
-    leftBecause.pending && 'Pending events are not delivered yet. `status` shows why.',
+    leftBecause.pending && 'Pending events were left out, because they are not delivered yet. `status` shows why.',
     otherTypes &&
       `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
     mayRepeatEvents &&
-      `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again. Leave them out with --from.`,
+      `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again. To leave these events out, set a later --from.`,
     !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
   ]
 }

@@ -77,5 +77,6 @@ async function reportGroup(system: OutboxSystem, ref: GroupRef, flags: GroupFlag
   const { source, group, next } = view
   const kept = { limit: flags.limit !== LIMIT && flags.limit, data, scan: scanLedgers }
   const more = next && commandLine('show', [source], { group, after: next, ...kept })
-  return { json: view, text: describeGroup(view, { isFirst: page === 1 && after === undefined, next: more }), ok: true }
+  const isFirst = page === 1 && after === undefined
+  return { json: view, text: describeGroup(view, { isFirst, isScanned: scanLedgers, next: more }), ok: true }
 }

@@ -93,7 +93,7 @@ function rows({ count: amount, capped, oldestMs }: RowCount): string {
 }
 
 function lastPass({ at, checked, lookedUp, unaccounted, unknown }: Verified, now: number): string {
-  if (at === undefined) return 'has had no whole pass yet'
+  if (at === undefined) return 'has not finished a check yet'
   const rest = unknown > 0 ? `, ${unknown.toLocaleString('en')} cannot be followed` : ''
   const how = lookedUp === undefined ? 'counted' : `looked up ${lookedUp.toLocaleString('en')} of`
   return `${how} ${count(checked, 'delivery', 'deliveries')} ${duration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted${rest}`
@@ -120,7 +120,8 @@ function describeVerdict(status: NotedStatus): Block {
       : unchecked
         ? 'Nothing that was checked needs attention.'
         : 'Nothing needs attention.'
-  return [concerns.length === 0 ? calm : concerns.map(describeConcern), notes.map(notice), notChecked(status)]
+  const shown = notes.filter(({ isGuess }) => !isGuess)
+  return [concerns.length === 0 ? calm : concerns.map(describeConcern), shown.map(notice), notChecked(status)]
 }
 
 /** One line, if the command fits on it. */

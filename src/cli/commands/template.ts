@@ -154,7 +154,7 @@ function describeLostStores(before: string, after: string): readonly string[] {
   if (lost.length === 0) return []
   const wasBuilt = lost.some((id) => id.startsWith('OutboxConsumerQueue'))
   const advice = wasBuilt
-    ? 'To keep them, run this again with --keep and the name of their consumer.'
+    ? 'To keep these resources, run this again with --keep and the name of their consumer.'
     : 'Did you leave out a file?'
   return [`The new template lacks ${lost.join(', ')}. If you deploy it, nothing reads them any more. ${advice}`]
 }

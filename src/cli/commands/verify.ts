@@ -59,10 +59,13 @@ export function verifyCommand(io: Io): Command {
       ok: result.ok,
     }
   })
-    .option('--repair', 'send each event again that a handler still owes (needs --yes)')
-    .option('--accept', 'stop reporting the unaccounted events (needs --reason and --yes)')
-    .option('--after-seconds <seconds>', 'look up events that were sent this long ago; default: 21600, six hours')
-    .option('--except <consumer>', 'do not follow the events of this consumer; can be repeated', collect)
+    .option('--repair', 'send events again that a handler should have finished (needs --yes)')
+    .option('--accept', 'give up the unaccounted events: no repair sends them (needs --reason and --yes)')
+    .option(
+      '--after-seconds <seconds>',
+      'look up events that were sent at least this long ago; default: 21600, six hours',
+    )
+    .option('--except <consumer>', 'do not check this consumer; can be repeated', collect)
     .option('--per-second <events>', 'with --repair: at most this many events per second; default: 100')
   return addActOptions(command)
 }

@@ -21,11 +21,9 @@ export function describeVersions(versions: readonly PartVersion[], now: number):
   const limits = [
     consumers.some(({ unknown }) => unknown === 'no-record') &&
       `A consumer without a record is older than ${FIRST_RECORDED}, or has not had an event yet.`,
-    consumers.some(isOld) &&
-      'A consumer records its version only when it gets events. It may have been deployed or rolled back since it was seen.',
-    'Code that only writes events records no version.',
+    consumers.some(isOld) && 'Only events make a consumer record its version, so it may have changed since.',
   ]
-  return ['Versions of dynamodb-outbox:', fields(lines), limits.filter(Boolean).join(' ')]
+  return ['Versions of dynamodb-outbox, except in code that only writes events:', fields(lines), limits]
 }
 
 /** A mix is allowed, so it is a note and never a finding. */

@@ -4,10 +4,13 @@ import { devNull } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import {
   type ConsumerDeclaration,
+  type ConsumerOutline,
   checkDeclaration,
   longestTimeLimit,
   outlineOf,
 } from '../../deployment/declaration.ts'
+import { consumerEnvironment } from '../../deployment/settings.ts'
+import { REPORT } from '../../handler/local-report.ts'
 import { loaderOf } from '../../testing/lambda/loader.ts'
 import { usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'
@@ -17,10 +20,21 @@ const LOAD_MS = 60_000
 /** The code of the child process. It is text for `node -e`, because the command is one file. */
 const READER = `
 const answer = (message) => process.send(message, () => process.exit())
-import(process.argv[1]).then((module) => {
+const [, file, reportName] = process.argv
+import(file).then(async (module) => {
   // CommonJS has its exports in \`default\`.
   const exported = new Set([...Object.values(module), ...Object.values(Object(module.default))])
   const options = [...exported].filter((one) => typeof one === 'object' && Array.isArray(one?.handlers))
+  const handler = module.handler ?? module.default?.handler
+  if (reportName && options.length === 0 && typeof handler === 'function') {
+    // As under dev, a consumer reports its outline when it is invoked without messages.
+    let report
+    const reported = new Promise((resolve) => { report = resolve })
+    const context = { awsRequestId: 'map', functionName: 'map', getRemainingTimeInMillis: () => 30000, [Symbol.for(reportName)]: report }
+    const said = await Promise.race([reported, handler({ Records: [] }, context, () => {})])
+    if (!said?.outline) return answer({ hasOwnLoop: true })
+    options.push(said.outline)
+  }
   answer({ declarations: options.map(({ name, handlers, ignore, decodeFirst }) => ({
     name, ignore, decodeFirst,
     handlers: handlers.map((one) => ({ name: one?.name, types: one?.types, timeoutSeconds: one?.timeoutSeconds })),
@@ -28,32 +42,66 @@ import(process.argv[1]).then((module) => {
 }).catch((error) => answer({ error: String(error?.message ?? error) }))
 `
 
-type Answer = { readonly declarations?: readonly ConsumerDeclaration[]; readonly error?: string }
+type Answer = {
+  readonly declarations?: readonly ConsumerDeclaration[]
+  readonly hasOwnLoop?: true
+  readonly error?: string
+}
 
 /** The consumers whose options a file exports. Throws a usage error if it has none, or cannot be loaded. */
 export async function readConsumers(file: string, signal: AbortSignal): Promise<readonly DeclaredConsumer[]> {
+  const { declarations = [] } = await read(file, signal, 'options')
+  return declarations.map((one) => ({ outline: outlineOf(one), timeLimit: longestTimeLimit(one) }))
+}
+
+/**
+ * Like {@link readConsumers}, but the file may export only its Lambda `handler`, as for `dev`. Empty if that is not made
+ * by `createConsumer`, so that its types are not known.
+ */
+export async function readOutlines(file: string, signal: AbortSignal): Promise<readonly ConsumerOutline[]> {
+  const { declarations = [] } = await read(file, signal, 'options-or-handler')
+  return declarations.map(outlineOf)
+}
+
+type Exports = 'options' | 'options-or-handler'
+
+async function read(file: string, signal: AbortSignal, wanted: Exports): Promise<Answer> {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${file}. Name the modules that export the options of your consumers.`)
   const loader = loaderOf(file)
-  const { declarations = [], error } = await load(file, loader, signal)
+  const answer = await load(file, loader, signal, wanted)
+  const { declarations = [], hasOwnLoop, error } = answer
   if (error !== undefined) {
     const install = loader.length === 0 ? ' If Node cannot load your TypeScript: npm install --save-dev tsx' : ''
     throw usageError(
       `${file} could not be loaded: ${error.split('\n', 1)[0]}. If it has start-up code, export the options from a file of their own.${install}`,
     )
   }
-  if (declarations.length === 0)
+  if (declarations.length === 0 && !hasOwnLoop)
     throw usageError(
       `${file} does not export the options of createConsumer. Add: export const shipping = { name: 'shipping', handlers: [ship] }`,
     )
   for (const declaration of declarations) checkDeclaration(`${file}: consumer`, declaration)
-  return declarations.map((one) => ({ outline: outlineOf(one), timeLimit: longestTimeLimit(one) }))
+  return answer
+}
+
+/** A consumer reads these before it reports its outline. They lead nowhere. */
+const PLACEHOLDERS = {
+  AWS_REGION: 'us-east-1',
+  ...consumerEnvironment({
+    ledgerTable: 'ledger',
+    outboxTable: 'outbox',
+    queueUrl: 'http://127.0.0.1:9/000000000000/queue.fifo',
+    deadLetterQueueUrl: 'http://127.0.0.1:9/000000000000/dead.fifo',
+  }),
 }
 
 /** In a process of its own, so that the file's output and timers do not reach this one. */
-function load(file: string, loader: readonly string[], signal: AbortSignal): Promise<Answer> {
-  const child = spawn(process.execPath, [...loader, '--input-type=commonjs', '-e', READER, pathToFileURL(file).href], {
-    env: withoutCredentials(process.env),
+function load(file: string, loader: readonly string[], signal: AbortSignal, wanted: Exports): Promise<Answer> {
+  const mayInvoke = wanted === 'options-or-handler'
+  const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT] : [])]
+  const child = spawn(process.execPath, [...loader, '--input-type=commonjs', '-e', READER, ...args], {
+    env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     timeout: LOAD_MS,
     killSignal: 'SIGKILL',

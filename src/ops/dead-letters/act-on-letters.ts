@@ -179,7 +179,7 @@ function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Reso
   if (consumer === undefined && (action === 'redrive' || (select.ids ?? select.handler) === undefined))
     return { outcome: 'kept', note: 'it came from a queue that is not part of this system: name its consumer too' }
   if (action === 'redrive' && item.state === 'unknown' && select.ids === undefined)
-    return { outcome: 'kept', note: 'it may have been handled: check that, then redrive or discard it by its id' }
+    return { outcome: 'kept', note: 'it may have been handled: check your data, then redrive or discard it by its id' }
   return undefined
 }
 

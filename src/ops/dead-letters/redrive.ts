@@ -199,7 +199,7 @@ const SHARED: Result = {
   outcome: 'kept',
   note: 'other handlers may need this row too: to discard it for all, use only its id',
 }
-const CHANGED: Result = { outcome: 'kept', note: 'somebody else has changed it' }
+const CHANGED: Result = { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
 
 async function actOnRows(
   { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits }: Pass,

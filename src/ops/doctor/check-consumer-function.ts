@@ -14,7 +14,7 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
     findings.push(
       advise({
         wrong: `ends after ${handler.timeoutSeconds} s, but ${timeLimit?.handler} has timeoutSeconds: ${timeLimit?.seconds}`,
-        effect: 'That limit never applies. If the handler hangs, Lambda ends its whole batch.',
+        effect: 'The handler’s time limit never applies. If the handler hangs, Lambda ends its whole batch.',
         property: 'timeout of the function',
         command: 'give the function a longer timeout, or lower the limit',
       }),

@@ -101,7 +101,7 @@ function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError 
       property: 'filters of the EventSourceMapping: leave them out',
       ...inShell(
         `aws lambda update-event-source-mapping --uuid ${id} --filter-criteria '{}'`,
-        'remove it where you deploy the function, or',
+        'remove the filter where you deploy the function, or',
       ),
     },
   ]

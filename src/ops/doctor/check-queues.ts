@@ -70,7 +70,7 @@ function checkVisibility({ handler }: ConsumerFacts, { url, visibilitySeconds }:
       wrong: `has a visibility timeout of ${visibilitySeconds} s, and the function may run for ${handler?.timeoutSeconds} s`,
       effect: tooShort
         ? 'Messages are delivered again while they are being handled.'
-        : 'While the function cannot start, its messages use up their receives too soon.',
+        : 'While the function cannot start, SQS moves its messages to the dead-letter queue too soon.',
       property: 'OutboxConsumer.visibilityTimeout',
       attributes: { VisibilityTimeout: String(needed) },
     }),

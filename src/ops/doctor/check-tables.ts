@@ -110,7 +110,7 @@ function checkIndex(
   const needs = `it needs the keys ${wantedKeys(index).join(', ')} and the attributes ${index.include.join(', ')}`
   if (found === undefined) return [{ ...without, resource, wrong: `has no index \`${index.name}\`: ${needs}` }]
   if (!isRightIndex(found, index)) {
-    const command = `delete the wrong index, then: ${without.command}`
+    const command = `make sure that no code of yours reads this index, and delete it. Then: ${without.command}`
     return [{ ...without, resource, wrong: `has a wrong index \`${index.name}\`: ${needs}`, command }]
   }
   if (found.status !== 'CREATING') return []

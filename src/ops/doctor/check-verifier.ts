@@ -23,7 +23,7 @@ function checkSize({ name, load }: TableFacts, passDays: number | undefined): re
       ...ADVICE,
       resource: `outbox table ${name}`,
       wrong: `has ${load.rows.toLocaleString('en')} rows, more than the verifier reads in ${VERIFIER.lateDays} days with its default memory`,
-      effect: 'Its pass does not end in time, so you are told late or never about lost events.',
+      effect: 'Its check does not end in time, so you are told late or never about lost events.',
       property: 'keepRelayed and memorySize of TransactionalOutbox',
       command: 'keep relayed events for fewer days, or give the verifier more memory',
     },

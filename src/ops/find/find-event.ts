@@ -224,7 +224,7 @@ async function scanForRow(
   const rows = await searchOutbox(system, fits, search)
   if (rows?.length === 0 && sawOpaque && body === undefined && handlings.length > 0)
     search.unchecked.add(
-      'foreign rows that only `decode` can read: if the event came from one, use the id of that row too',
+      'rows of other programs, which only `decode` can read: if the event came from one, use the id of that row too',
     )
   return rows
 }

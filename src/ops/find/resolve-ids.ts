@@ -129,6 +129,6 @@ async function resolveId(system: CheckedSystem, text: string, search: Search, co
   if (beginning !== text) return uuid ?? text
   throw new OutboxError(
     'INVALID_SETTING',
-    `No open event has an id that starts with ${text}. For a finished event, use its whole id, or its source and key.`,
+    `No unfinished event has an id that starts with ${text}. For a finished event, use its whole id, or its source and key.`,
   )
 }

@@ -127,7 +127,7 @@ export async function eraseCopies(
       await remain(
         queueUrl,
         since,
-        'its copy is behind ten others of its group. It is deleted when you redrive or discard those',
+        'its copy is behind ten others of its group, and SQS shows only ten. It is deleted when you redrive or discard those',
         id,
       )
     if (hidden > 0)
@@ -267,7 +267,7 @@ function unhandledText(
   const shared = handlings.filter(({ ledger }) => ledger.tableName === consumer.ledgerTable)
   const unknown = shared.find((one) => ownerOf(one) === undefined)
   if (unknown === undefined || shared.some((one) => ownerOf(one) === consumer))
-    return `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has`
+    return `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has handled this one`
   return `the queue is not empty, and the shared ledger does not say whether ${unknown.name} is a handler of ${consumer.name}. Give each consumer the name that it has in \`createConsumer\`, with \`consumerName\` or --consumer. Then run \`forget\` again`
 }
 

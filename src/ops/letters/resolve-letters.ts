@@ -128,7 +128,9 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
       return { ...(await moving(message, found, hasOwnId)), ...(to.mark && { unsent: to.mark.undo }) }
     if (hasEnded && message.MessageAttributes?.[RERUN_ATTRIBUTE] === undefined) {
       await recordAct(found, act)
-      return (await reopen(ledger, row)) ? { message } : { outcome: 'kept', note: 'somebody else has changed it' }
+      return (await reopen(ledger, row))
+        ? { message }
+        : { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
     }
     const { last, undo } = await markRedriven(found, act)
     if (isDone(last?.row)) return { outcome: stateOf(last?.row) === 'handled' ? 'done' : 'left' }

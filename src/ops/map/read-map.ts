@@ -24,15 +24,39 @@ type Destination = RouteOutline['to'][number]
 /** The source of a route that takes all. No real source has this name. */
 const ANY_SOURCE = ''
 
+/** A consumer or worker, with what decides which events it gets. */
+export type MappedConsumer = MapConsumer & {
+  /** `unknown`: only rows of a ledger show that it exists. */
+  readonly kind: 'consumer' | 'worker' | 'unknown'
+  /** The routes that lead straight to its queue. */
+  readonly ways: readonly RouteOutline[]
+  /** Whether all its handlers and their types are known. */
+  readonly isWhole: boolean
+  readonly ignore?: readonly string[]
+  readonly decodeFirst?: true
+}
+
+/** What the console's picture and the command `map` are both made of. */
+export type MapFacts = {
+  /** Undefined if they are not known. */
+  readonly routes: readonly RouteOutline[] | undefined
+  readonly consumers: readonly MappedConsumer[]
+  /** The destinations that are not the queue of a known consumer. */
+  readonly foreign: readonly Destination[]
+  /** Some ledger rows were not read. */
+  readonly sampled: boolean
+  readonly unchecked: readonly string[]
+}
+
 /**
- * The map of a deployed system: its routes, and the handlers that are declared or have stored a manifest. A sample of
+ * Reads the routes of a deployed system, and the handlers that are declared or have stored a manifest. A sample of
  * each ledger adds what handlers write, and the handlers of versions without a manifest.
  */
-export async function readMap(
+export async function readMapFacts(
   system: CheckedSystem,
   deployment: ReadDeployment,
   declared: DeclaredTypes = {},
-): Promise<SystemMap> {
+): Promise<MapFacts & { readonly rows: readonly LedgerRow[] }> {
   const unchecked: Unchecked = new Set()
   const [stored, { rows, sampled }] = await Promise.all([
     readWiring(system, unchecked),
@@ -42,35 +66,51 @@ export async function readMap(
   const { routes = [] } = wiring
   const unrouted = findUnrouted(wiring)
   const rowsOf = Map.groupBy(rows, (row) => ownerOf(wiring, row))
-  const wired = wiring.consumers.map((consumer) => {
+  const wired = wiring.consumers.map((consumer): MappedConsumer => {
+    const { name, current } = consumer
     const ways = routes.filter(({ to }) => to.some((one) => isQueueOf(consumer, one)))
-    const { types: lacking = [] } = unrouted.find((one) => one.consumer === consumer.name) ?? {}
+    const { types: lacking = [] } = unrouted.find((one) => one.consumer === name) ?? {}
     const handlers = handlersOf(consumer, declared, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
       const types = handler.takes.filter((type) => lacking.includes(type))
       return types.length === 0 ? handler : { ...handler, unrouted: types }
     })
-    const note = given({ note: noteOn(consumer, handlers, wiring.routes !== undefined && ways.length === 0) })
-    const shown: MapConsumer = { name: consumer.name, detail: describeRoutes(ways), handlers, ...note }
-    return { shown, links: handlers.flatMap((handler) => linksTo(handler, ways, consumer)) }
+    const note = noteOn(consumer, handlers, wiring.routes !== undefined && ways.length === 0)
+    const recorded = (consumer.manifests ?? []).flatMap(handlerNames)
+    const isTyped = (handler: string): boolean => Object.hasOwn(declared, handler) || recorded.includes(handler)
+    const isWhole = consumer.handlers?.every(isTyped) ?? current !== undefined
+    const known = given({ note, ignore: current?.ignore, decodeFirst: current?.decodeFirst })
+    return { name, kind: 'consumer', detail: describeRoutes(ways), handlers, ways, isWhole, ...known }
   })
+  const consumers = [...wired, ...workersOf(wiring, rowsOf.get(undefined) ?? [])].map((one) => ({
+    ...one,
+    handlers: one.handlers.map((handler) => withWrites(rows, handler)),
+  }))
   const foreign = routes.flatMap(({ to }) => to).filter((to) => !wiring.consumers.some((one) => isQueueOf(one, to)))
-  const consumers = [...wired.map(({ shown }) => shown), ...workersOf(wiring, rowsOf.get(undefined) ?? [])].map(
-    (one) => ({ ...one, handlers: one.handlers.map((handler) => withWrites(rows, handler)) }),
-  )
+  return { routes: wiring.routes, consumers, foreign: distinct(foreign), rows, sampled, unchecked: [...unchecked] }
+}
+
+/** The map of a deployed system, as the console draws it. */
+export async function readMap(
+  system: CheckedSystem,
+  deployment: ReadDeployment,
+  declared: DeclaredTypes = {},
+): Promise<SystemMap> {
+  const { routes = [], consumers, foreign, rows, sampled, unchecked } = await readMapFacts(system, deployment, declared)
   const names = new Set(consumers.flatMap(({ handlers }) => handlers.map(({ name }) => name)))
   const taken = linksOf(rows.filter(({ name }) => names.has(name)))
   const routed = sourcesOf(routes)
   const further = taken.sources.filter(({ name }) => !routed.some((one) => one.name === name))
+  const links = consumers.flatMap((consumer) => consumer.handlers.flatMap((handler) => linksTo(handler, consumer)))
   return {
     sources: [...routed, ...further].sort((a, b) => a.name.localeCompare(b.name)),
-    consumers,
-    links: distinct([...wired.flatMap(({ links }) => links), ...taken.links]),
+    consumers: consumers.map(({ name, detail, handlers, note }) => ({ name, detail, handlers, ...given({ note }) })),
+    links: distinct([...links, ...taken.links]),
     others: distinct(foreign.map(({ name }) => name)).map((name) => ({
       name,
       detail: describeRoutes(routes.filter(({ to }) => to.some((one) => one.name === name))),
     })),
     sampled,
-    unchecked: [...unchecked],
+    unchecked,
   }
 }
 
@@ -127,6 +167,13 @@ export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
   })
 }
 
+/** A consumer of which only its outline is known. */
+export function outlined(outline: ConsumerOutline): MappedConsumer {
+  const { name, ignore, decodeFirst } = outline
+  const handlers = handlersIn(outline)
+  return { name, kind: 'consumer', detail: '', handlers, ways: [], isWhole: true, ignore, ...given({ decodeFirst }) }
+}
+
 /** The deployment decides which handlers there are, or else the manifest, or else the rows. */
 function handlersOf(consumer: WiredConsumer, types: DeclaredTypes, seen: readonly MapHandler[]): readonly MapHandler[] {
   const { current, manifests = [], handlers: declared } = consumer
@@ -156,9 +203,8 @@ function noteOn(
 }
 
 /** With `decodeFirst`, any event in the queue may become one of the handler's types. */
-function linksTo({ name, takes }: MapHandler, ways: readonly RouteOutline[], { current }: WiredConsumer) {
-  const feeds = ({ type }: RouteOutline): boolean =>
-    current?.decodeFirst || takes.some((one) => type?.includes(one) ?? true)
+function linksTo({ name, takes }: MapHandler, { ways, decodeFirst }: MappedConsumer) {
+  const feeds = ({ type }: RouteOutline): boolean => decodeFirst || takes.some((one) => type?.includes(one) ?? true)
   return ways
     .filter(feeds)
     .flatMap(({ source = [ANY_SOURCE] }) => source.map((from) => ({ kind: 'source' as const, from, to: name })))
@@ -178,14 +224,23 @@ function sourcesOf(routes: readonly RouteOutline[]): SystemMap['sources'] {
 }
 
 /** A worker is in no list of consumers, but it stores a manifest without a queue. An older one has only its rows. */
-function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly MapConsumer[] {
+function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly MappedConsumer[] {
   const newestFirst = others.filter(({ queueUrl }) => queueUrl === undefined).sort((a, b) => b.lastSeen - a.lastSeen)
   const known = newestFirst
     .filter((manifest) => newestFirst.find(({ name }) => name === manifest.name) === manifest)
-    .map((manifest) => ({ name: manifest.name, detail: 'a worker', handlers: handlersIn(manifest) }))
+    .map((manifest): MappedConsumer => ({ ...outlined(manifest), kind: 'worker', detail: 'a worker' }))
   const older = [...Map.groupBy(rows, ({ name }) => consumerPart(name))]
     .filter(([name]) => !others.some((one) => one.name === name))
-    .map(([name, own]) => ({ name, detail: '', handlers: handlersSeen(own) }))
+    .map(
+      ([name, own]): MappedConsumer => ({
+        name,
+        kind: 'unknown',
+        detail: '',
+        handlers: handlersSeen(own),
+        ways: [],
+        isWhole: false,
+      }),
+    )
   return [...known, ...older].sort((a, b) => a.name.localeCompare(b.name))
 }
 

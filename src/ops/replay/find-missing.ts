@@ -37,7 +37,7 @@ export async function chooseMissing(
   if (isForgotten === undefined)
     throw new OutboxError(
       'INVALID_USE',
-      `The ledger table ${consumer.ledgerTable} is empty, so it does not show which handlers have finished. Replay without \`missing\` (--missing) to run all of them.`,
+      `The ledger table ${consumer.ledgerTable} is empty, so it does not show which handlers have finished. Replay without \`missing\` (--missing) to run all of them. Finished events then run again, so a handler that adds counts twice.`,
     )
   const handlers = [...new Set(options.handlers)]
   const types = new Map(handlers.map((name) => [name, typesIn(lastWith(consumer, name), name)]))

@@ -151,7 +151,10 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
   checkSeveral('type', type, (name) => checkName('type', name, 'type'))
   checkSeveral('group', group, (name) => checkName('group', name))
   if (options.withDiscarded && options.missing)
-    throw invalidSetting('withDiscarded', 'cannot be combined with `missing`, which starts no new round')
+    throw invalidSetting(
+      'withDiscarded',
+      'cannot be combined with `missing`, which only sends events that are not finished',
+    )
   inRange('perSecond', options.perSecond, PER_SECOND)
   for (const [path, time] of Object.entries({ from, to })) {
     if (time !== undefined && !(Number.isSafeInteger(time) && time >= 0))

@@ -38,7 +38,7 @@ export async function readUnfinished(system: CheckedSystem): Promise<readonly Un
 
 export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay, now: number): Notice {
   const progress = changed === undefined ? '' : ` It last stored its position ${duration(now - changed)} ago.`
-  const how = command === undefined ? 'run it with the same options.' : 'add --yes to this dry run:'
+  const how = command === undefined ? 'run it with the same options.' : 'read this dry run, then add --yes:'
   const text = `The replay that ${shellWord(by)} began at ${time(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state. A replay can run finished events again. To continue it, ${how}`
   return { kind: 'unfinished-replay', text, ...given({ command: command?.replace(/ --yes$/, '') }) }
 }

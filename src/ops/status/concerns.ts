@@ -97,8 +97,10 @@ export function judgeStatus(
     notes: [
       ...planned.notes,
       ...aboutLeftovers(leftover),
-      ...unexplained.map(({ name, inFlight, visibilityMs }) => ({
+      ...unexplained.map(({ name, inFlight, visibilityMs, ageMs = 0 }) => ({
         kind: 'in-flight',
+        // A busy consumer always has messages in flight.
+        isGuess: ageMs <= OLD_MESSAGE_MS,
         text:
           `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
           `not start, as after a bad deployment, they and their groups wait for the queue's visibility timeout` +
@@ -151,7 +153,7 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
   if (leftover > 0)
     yield {
       kind: 'leftover',
-      text: `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. A redrive deletes such copies, and sends all dead letters again. Add --yes to this dry run:`,
+      text: `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. A redrive deletes such copies, and sends all dead letters again. Read its dry run, then add --yes:`,
       command: 'redrive --all',
     }
 }

@@ -41,7 +41,7 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   // This is no concern, because the verifier may have been turned off. If it has not, its alarm is on.
   if (late)
     unchecked.add(
-      `whether all events were handled: the verifier has had no whole pass since ${time(last?.ended ?? since)}`,
+      `whether all events were handled: the verifier has not finished a check since ${time(last?.ended ?? since)}`,
     )
   return {
     ...(last && { at: last.ended }),

@@ -187,6 +187,6 @@ function judgeInLane({ times, lane, key }: Counting, recipient: Recipient, event
 
 function withoutManifest({ name, current }: Recipient): string {
   return current === undefined
-    ? `which handlers of ${name} owe its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger`
-    : `which handlers of ${name} owe some of its events: the version that took them has not stored its handlers`
+    ? `which handlers of ${name} should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger`
+    : `which handlers of ${name} should get some of its events: the version that took them has not stored its handlers`
 }

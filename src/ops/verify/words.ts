@@ -86,7 +86,7 @@ export function repairTexts(
       ([why, amount]) =>
         `${number(amount)}${which} ${isDone ? 'not sent' : 'would not be sent'}: ${UNREPAIRED[why as UnrepairedReason]}.`,
     )
-  const alsoSent = `${number(resent ?? 0)} more ${sent} that may still be ${COUNT_NAMES.excused}. No handler runs an event twice for that.`
+  const alsoSent = `${number(resent ?? 0)} more ${sent} that may still be ${COUNT_NAMES.excused}. If one was only late, its handlers still run it only once.`
   return [
     `${deliveries(repaired)} ${sent} again.`,
     ...(resent === undefined ? [] : [alsoSent]),
@@ -119,7 +119,7 @@ export function groupNotice(overtaken: OvertakenGroup): Notice<'overtaken'> {
 
 function blockerText({ id, handler, state }: NonNullable<OvertakenGroup['blockedBy']>): string {
   return state === 'dead'
-    ? `It is parked last behind the dead letter ${shellWord(id)} of ${handler}.`
+    ? `It waits as the last event behind the dead letter ${shellWord(id)} of ${handler}.`
     : `It queues behind ${shellWord(id)}, which is ${state} in ${handler}. If that event waits for the repaired one, neither runs: see "A redrive waits behind a later event" in the runbook.`
 }
 

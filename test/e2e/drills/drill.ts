@@ -2,8 +2,10 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, onTestFinished } from 'vitest'
+import { deriveRoutes, outlineOf } from '../../../src/deployment/declaration.ts'
 import { shellWord } from '../../../src/ops/words.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { type RouteOutline, routesHash, routesUpdate } from '../../../src/table/stored-routes.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { openOnCall, type Service } from '../../support/on-call.ts'
 import { readBlocks, withYes } from '../../support/pages.ts'
@@ -38,9 +40,11 @@ export async function openDrill(services: Record<string, Service>, options?: { f
     DYNAMODB_OUTBOX_BY: 'ann',
   }
 
+  const swept: { routesHash?: string } = {}
+
   /** Types what follows `dynamodb-outbox`, and checks the exit code, and that `grantOperate` allows every request. */
   const type = async (line: string, code = 0): Promise<Typed> => {
-    const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0 }
+    const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0, ...swept }
     await engine.client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
     const script = `${COMMAND.map(shellWord).join(' ')} ${line} --outbox-table ${outboxTable} --consumer ${specs.join(' ')}`
     const options = { env: { ...env, DRILL_SKIPPED_MS: String(world.clock.now() - Date.now()) }, maxBuffer: 2 ** 26 }
@@ -69,6 +73,14 @@ export async function openDrill(services: Record<string, Service>, options?: { f
     ...world,
     env,
     type,
+    /** Stores the routes of the consumers, as the sweeper does. */
+    storeRoutes: async (): Promise<void> => {
+      const routes = consumers.flatMap(({ name, queueUrl }) =>
+        deriveRoutes(outlineOf({ handlers: [], ...services[name], name }), { name, queueUrl }),
+      ) as readonly RouteOutline[]
+      await engine.client.send(new UpdateItemCommand(routesUpdate(outboxTable, routes)))
+      swept.routesHash = routesHash(routes)
+    },
     json: async (line: string, code = 0) => JSON.parse((await type(`${line} --json`, code)).out),
     /** Opens a section of a page. The result types its next command that begins with `name`, with the drill's `names`. It adds --yes to a dry run that can do harm, unless `stays` is set. */
     read: async (section: string, names: Record<string, string> = {}) => {

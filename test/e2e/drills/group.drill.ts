@@ -28,7 +28,7 @@ it('a customer asks what became of her orders', async () => {
   expect((await drill.type('show shop --group customer-9')).words).toMatch(
     /order\/17.* payments\/charge handled .*order\/18.* payments\/charge dead: .*card has expired.*order\/19.* mail\/confirm not started: paused payments\/charge parked .*3 events/,
   )
-  expect((await drill.type('show shop order/19')).words).toContain('owed by mail/confirm, payments/charge')
+  expect((await drill.type('show shop order/19')).words).toContain('not finished by mail/confirm, payments/charge')
 
   const Key = itemKey(rowKey({ source: 'shop', group: 'customer-9', sequence: 2 }))
   await drill.system.dynamo.send(new DeleteItemCommand({ TableName: drill.system.outboxTable, Key }))

@@ -55,8 +55,8 @@ const SCENES: Record<string, Scene> = {
     await shop.run(5 * MINUTE)
     await next('status', 1)
     await next('show shop order/17')
-    await next('show shop --group')
-    await next('pause')
+    await shop.storeRoutes()
+    await next('map')
   },
   'docs/operate/dead-letters.md': async (shop, next) => {
     for (const n of [17, 18, 19]) {
@@ -67,7 +67,7 @@ const SCENES: Record<string, Scene> = {
     await next('dead-letters', 1)
     shop.refused.delete('order/18')
     shop.refused.delete('order/19')
-    await next('redrive')
+    await shop.type('redrive --handler shop/send-confirmation --yes')
     await shop.run(MINUTE)
     await shop.type(`discard ${ID} --reason test --yes`)
     await shop.type('dead-letters')
@@ -82,7 +82,7 @@ const SCENES: Record<string, Scene> = {
     await next('verify .* --repair', 1)
     await shop.type('verify --after-seconds 0 --repair --yes', 1)
     await shop.run(MINUTE)
-    await next('verify')
+    await shop.type('verify --after-seconds 0')
     expect(shop.runs).toEqual(['mail order/16', 'parcel order/16', 'mail order/17', 'parcel order/17'])
   },
   'docs/operate/replay.md': async (shop, next) => {

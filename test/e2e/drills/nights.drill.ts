@@ -94,7 +94,7 @@ it('a deployment throws at import, and is rolled back', async () => {
   await drill.run(10 * MINUTE)
   expect(provider.done).toEqual([])
   const explanation = /after a bad deployment.* visibility timeout \(30 min\)/
-  expect((await drill.type('status')).words).toMatch(new RegExp(`${explanation.source}.* Not checked: how long`))
+  expect((await drill.type('status')).words).toMatch(/needs attention\. Not checked: how long the messages of shop/)
 
   const cloudWatch = createServer(async (request, response) => {
     const { Namespace, MetricName, Dimensions } = (await json(request)) as Record<string, unknown>

@@ -266,7 +266,9 @@ it('shows the versions, and a mix of them is a note that changes no exit code', 
   const same = await beat({ packageVersion: PACKAGE_VERSION })
   expect(String(same.notes)).not.toContain('versions')
   expect((await doctor()).out).toMatch(
-    new RegExp(`^Versions of dynamodb-outbox:\\n +${PACKAGE_VERSION} +this command, sweeper`),
+    new RegExp(
+      `^Versions of dynamodb-outbox, except in code that only writes events:\\n +${PACKAGE_VERSION} +this command, sweeper`,
+    ),
   )
   const mixed = await beat({ packageVersion: '9.0.0' })
   expect(mixed).toMatchObject({ code: same.code, findings: same.findings })

@@ -36,21 +36,21 @@ it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
     expect(first.out).not.toMatch(new RegExp(`${ids[2]}|zoe|\u202e`))
     const second = await runCommand(nextArguments(first.out))
     expect(second.out).toMatch(
-      new RegExp(`${ids[2]}.*shop/pay +not started.*1 event of group.*still\\s+owe\\s+1\\.\n$`, 's'),
+      new RegExp(`${ids[2]}.*shop/pay +not started.*1 event of group.*1\\s+is\\s+not\\s+finished\\.\n$`, 's'),
     )
     expect((await shop.show('Web Shop', '--group', group, '--limit', '2', '--page', '2')).out).toBe(second.out)
     expect((await shop.show('Web Shop', '--group', group, '--data')).out.match(/zoe/g)).toHaveLength(3)
     const { events } = JSON.parse((await shop.show('Web Shop', '--group', group, '--json')).out)
     expect(events.map(({ id }: { id: string }) => id)).toEqual(ids)
     const one = await shop.show('Web Shop', '--group', group, '--sequence', String(events[2].sequence))
-    expect(one.out).toMatch(/owed by +shop\/pay\n.*handler +shop\/pay\n +status +not started\n/s)
+    expect(one.out).toMatch(/not finished by +shop\/pay\n.*handler +shop\/pay\n +status +not started\n/s)
   },
 )
 
 it('an unknown group is no error, and the answer says that rows expire', async () => {
   const { code, out } = await (await openShop()).show('shop', '--group', 'a\u001b[2Jb')
   expect(code).toBe(0)
-  expect(out).toMatch(/^Found no events of group \$'a\\x1B\[2Jb' of shop\..*Relayed rows expire/s)
+  expect(out).toMatch(/^Found no events of group \$'a\\x1B\[2Jb' of shop\..*rows have expired/s)
 })
 
 it('refuses a wrong page before it prints anything', async () => {

@@ -35,7 +35,7 @@ it('names a loss, repairs it only with --yes, and then exits with 0', async () =
   expect(young.out).toContain('  dynamodb-outbox verify --after-seconds 0 --outbox-table')
   const found = await type()
   expect(found).toMatchObject({ code: 1, words: expect.stringContaining(`${id} shop shop/pay`) })
-  expect(found.words).toContain('a long backlog looks the same')
+  expect(found.words).toContain('It may only be late')
   expect(JSON.parse((await type('--json')).out)).toMatchObject({ ok: false, checked: 2, events: [{ id }] })
 
   const plan = await type('--repair')

@@ -45,11 +45,11 @@ it('prints a text once below the entries that share it', () => {
   ])
 })
 
-it('wraps long names and texts, and cuts nothing', () => {
+it('wraps long texts, and leaves long names whole', () => {
   const cells = ['12', `${'c'.repeat(64)}/${'h'.repeat(64)}`, '2026-11-30 23:58:44Z', 'e4ad63f72504']
   const text = renderEntries(['count', 'handler', 'first seen', 'example'], [{ cells, text: 'long '.repeat(99) }], 80)
-  expect(widthOf(text)).toBeLessThanOrEqual(80)
-  expect(text.match(/h/g)?.length).toBeGreaterThanOrEqual(64)
+  expect(text).toContain(cells[1])
+  expect(widthOf(text.replace(cells[1] ?? '', ''))).toBeLessThanOrEqual(80)
 })
 
 it('lists each row in one line, or with its names below if they do not fit', () => {
@@ -64,7 +64,7 @@ it('lists each row in one line, or with its names below if they do not fit', () 
     width: 80,
     systemFlags: '',
   })
-  expect(widthOf(long)).toBeLessThanOrEqual(80)
+  expect(widthOf(long.replace(/k{128}|t{100}/g, ''))).toBeLessThanOrEqual(80)
   expect(long).toContain('type order.placed, source shop, key k1')
   expect(long).toContain('2 rows, and there are more.')
 })

@@ -128,7 +128,7 @@ describe('a pass', () => {
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: false, seen: 0 })
     world.skip(2 * DAY)
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: true })
-    expect((await world.status()).unchecked).toEqual([expect.stringContaining('no whole pass since')])
+    expect((await world.status()).unchecked).toEqual([expect.stringContaining('not finished a check since')])
     expect(await world.invoke()).toMatchObject({ isLate: false })
     expect(await world.status()).not.toHaveProperty('unchecked')
     world.skip(2 * DAY)

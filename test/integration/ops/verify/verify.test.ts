@@ -90,7 +90,7 @@ describe('what is owed', () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.lose({})
     world.skip(LATER)
-    const unchecked = [expect.stringContaining('shop owe its events: it has never stored its handlers')]
+    const unchecked = [expect.stringContaining('shop should get its events: it has never stored its handlers')]
     expect(await world.check()).toMatchObject({ ok: false, events: [lost(id)], unchecked })
   })
 

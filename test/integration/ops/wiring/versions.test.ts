@@ -89,7 +89,7 @@ it('shows both versions of a canary from one manifest, and only the remaining on
 
   skip(3 * DAY)
   expect(await of('consumer', 'shop')).toEqual([PACKAGE_VERSION])
-  expect(await text()).toMatch(/consumer shop \(seen 3 d ago\).*It may have been deployed or rolled back since/s)
+  expect(await text()).toMatch(/consumer shop \(seen 3 d ago\).*may have changed since/s)
   expect(mixNotes(await read())).toEqual([])
 })
 

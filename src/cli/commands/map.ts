@@ -1,0 +1,90 @@
+import { statSync } from 'node:fs'
+import { basename, resolve } from 'node:path'
+import { type Command, Option } from 'commander'
+import { given } from '../../base/options.ts'
+import { DEV_VARIABLE } from '../../deployment/settings.ts'
+import { deriveMap } from '../../ops/map/derived-map.ts'
+import { type MapFacts, type MappedConsumer, outlined, readMapFacts } from '../../ops/map/read-map.ts'
+import { whoGets } from '../../ops/map/who-gets.ts'
+import { checkSystem } from '../../ops/system.ts'
+import { addSystemOptions, createCommand } from '../command.ts'
+import { withDevNames } from '../dev-names.ts'
+import { readDeployment } from '../doctor/read-deployment.ts'
+import { declaredTypesOf, findSystem, type SystemOptions } from '../find-system.ts'
+import { collect, withoutLineEnd } from '../flags.ts'
+import { type Io, usageError } from '../io.ts'
+import { toMermaid } from '../map/mermaid.ts'
+import { describeGaps, describeMap } from '../map/render-map.ts'
+import { exact } from '../report.ts'
+import { readOutlines } from '../template/read-consumers.ts'
+
+type Options = SystemOptions & {
+  readonly type?: readonly string[]
+  readonly source?: string
+  readonly mermaid?: boolean
+}
+
+export function mapCommand(io: Io): Command {
+  const about = {
+    name: 'map',
+    summary: 'show which consumers and handlers get each type of event',
+    examples: ['map', 'map order.placed', "map 'order.*' --source shop", 'map payment.ts shipping.ts --mermaid'],
+  }
+  const command = createCommand<Options>(about, io, async (options, args) => {
+    const files = args.filter(isModule)
+    const types = [...args.filter((arg) => !isModule(arg)).map(withoutLineEnd), ...(options.type ?? [])]
+    if ([...types, options.source].includes('')) throw usageError('A type or source cannot be empty.')
+    if (files.length > 0 && (options.system ?? options.outboxTable ?? options.consumer) !== undefined)
+      throw usageError('Name the files of consumers, or a deployed system, but not both.')
+    const facts = await (files.length > 0 ? readFiles(files, io) : readSystem(options, io))
+    const map = whoGets(facts, { types, ...given({ source: options.source }) })
+    if (options.mermaid) return { text: exact(toMermaid(map)), remarks: describeGaps(map), ok: true }
+    return { json: map, text: describeMap(map), ok: true }
+  })
+    .argument(
+      '[type or file...]',
+      'types of events, and modules of consumers; default: all types, as they are deployed',
+    )
+    .option('--type <type>', 'only this type. * stands for any text; can be repeated', collect)
+    .option('--source <source>', 'only routes that take this source', withoutLineEnd)
+    .addOption(new Option('--mermaid', 'print a Mermaid flowchart').conflicts('json'))
+  return addSystemOptions(command, { reads: ['--relay'], ignores: ['--worker-source'] })
+}
+
+/** A type may have the name of a folder, such as `orders`. So only a path counts as one, and then gets an error. */
+function isModule(arg: string): boolean {
+  return (
+    /\.[cm]?[jt]sx?$|^\.\.?([/\\]|$)/.test(arg) ||
+    (/[/\\]$/.test(arg) && statSync(arg, { throwIfNoEntry: false }) !== undefined)
+  )
+}
+
+async function readFiles(files: readonly string[], { signal }: Io): Promise<MapFacts> {
+  const consumers = new Map<string, MappedConsumer>()
+  for (const file of new Map(files.map((one) => [resolve(one), one])).values()) {
+    const outlines = await readOutlines(file, signal)
+    for (const consumer of outlines.length === 0 ? [withOwnLoop(file)] : outlines.map(outlined)) {
+      // Two files may export the same options, as an index does.
+      if (JSON.stringify(consumers.get(consumer.name) ?? consumer) !== JSON.stringify(consumer))
+        throw usageError(`Two consumers have the name ${consumer.name}. Give each its own name.`)
+      consumers.set(consumer.name, consumer)
+    }
+  }
+  return deriveMap([...consumers.values()])
+}
+
+function withOwnLoop(file: string): MappedConsumer {
+  const name = basename(file).replace(/\.\w+$/, '')
+  const note = 'Its handler is not made by createConsumer, so its types are not known.'
+  return { ...outlined({ name, handlers: [], ignore: [] }), isWhole: false, note }
+}
+
+async function readSystem(options: Options, io: Io): Promise<MapFacts> {
+  const { system, entry } = await withDevNames(await findSystem(options, io, 'read'), io)
+  const deployment = entry.relay === undefined ? undefined : () => readDeployment(system, entry)
+  const facts = await readMapFacts(checkSystem('map', system), deployment, declaredTypesOf(entry))
+  if (!io.env[DEV_VARIABLE]) return facts
+  // The relay of `dev` has one destination, which passes each event on by its type.
+  const note = 'It has had no event yet, so its handlers are not known. To see them, give `map` its file.'
+  return deriveMap(facts.consumers.map(({ note: _, ...one }) => (one.isWhole ? one : { ...one, note })))
+}

@@ -1,0 +1,53 @@
+import type { EventMap, Receiver } from '../../ops/map/who-gets.ts'
+import { WITHOUT_HANDLER, wayText } from './render-map.ts'
+
+/** The map as a flowchart of Mermaid. A dotted arrow is a way that is missing or not known. */
+export function toMermaid(map: EventMap): string {
+  const ids = new Map<string, string>()
+  const nodes: string[] = []
+  const inConsumer = new Map<string, string[]>()
+  const arrows = new Set<string>()
+  /** Ids are numbers, so that no name can be a keyword such as `end`. */
+  const node = (shape: string, consumer?: string): string => {
+    const key = JSON.stringify([shape, consumer])
+    const id = ids.get(key) ?? `n${ids.size + 1}`
+    if (ids.has(key)) return id
+    ids.set(key, id)
+    if (consumer === undefined) nodes.push(id + shape)
+    else inConsumer.set(consumer, [...(inConsumer.get(consumer) ?? []), id + shape])
+    return id
+  }
+  const handler = (name: string): string =>
+    node(`["${label(name)}"]`, map.consumers.find(({ handlers }) => handlers.some((one) => one.name === name))?.name)
+  const link = (from: string, receiver: Receiver): void => {
+    const { name, status, handlers, routes } = receiver
+    const without = WITHOUT_HANDLER[status]
+    const consumer = status === 'destination' ? undefined : name
+    const targets = without === undefined ? handlers.map(handler) : [node(`[/"${label(name)}: ${without}"/]`, consumer)]
+    const isSure = status === 'worker' || (routes.length > 0 && status !== 'indirect')
+    const way = wayText(map, receiver)
+    const text = way === 'from any source' ? '' : `|"${label(way)}"|`
+    for (const to of targets) arrows.add(`${from} ${isSure ? '-->' : '-.->'}${text} ${to}`)
+  }
+  for (const { type, receivers, writtenBy } of map.types) {
+    const id = node(`(["${label(type)}"])`)
+    for (const writer of writtenBy) arrows.add(`${handler(writer)} -->|"writes"| ${id}`)
+    for (const receiver of receivers) link(id, receiver)
+  }
+  for (const receiver of map.otherTypes) link(node('(["(any other type)"])'), receiver)
+  const subgraphs = [...inConsumer].flatMap(([name, own], n) => [
+    `subgraph c${n + 1}["${label(name)}"]`,
+    ...own.map((line) => `  ${line}`),
+    'end',
+  ])
+  return ['flowchart LR', ...[...nodes, ...subgraphs, ...arrows].map((line) => `  ${line}`)].join('\n')
+}
+
+/**
+ * Mermaid reads a label as Markdown and HTML, also in quotes. So only letters and digits stay, and a space, `.`, `-` or `/`
+ * between them. Each other character becomes an entity code such as `#34;`. `www.` would start a link, and `direction ` a statement.
+ */
+function label(text: string): string {
+  const unsafe = /[^\p{L}\p{N} ./-]|(?<![\p{L}\p{N}])[ ./-]|[ ./-](?![\p{L}\p{N}])|(?<=www)\.|(?<=direction) /giu
+  return text.replace(unsafe, (character) => `#${character.codePointAt(0)};`)
+}

@@ -1,0 +1,85 @@
+import type { EventMap, Receiver } from '../../ops/map/who-gets.ts'
+import { shellWord } from '../../ops/words.ts'
+import { type Block, notChecked, table } from '../report.ts'
+
+type Entry = EventMap['types'][number]
+
+const COLUMNS = [{ head: 'type' }, { head: 'route', wide: true }, { head: 'consumer/handler', wide: true }] as const
+
+export function describeMap(map: EventMap): Block {
+  const rows = [
+    ...map.types.flatMap((entry) => rowsOf(map, shellWord(entry.type), entry)),
+    ...(map.otherTypes.length === 0 ? [] : rowsOf(map, '(any other)', { receivers: map.otherTypes, routes: [] })),
+  ]
+  const isEmpty = rows.length + map.unmatched.length === 0
+  return [rows.length > 0 && table(COLUMNS, rows), isEmpty && 'No route or handler is known.', describeGaps(map)]
+}
+
+/** Where events get lost, and what is not known. */
+export function describeGaps(map: EventMap): Block {
+  const gaps = Map.groupBy(
+    map.types.flatMap((entry) => gapsOf(entry).map((gap) => ({ gap, type: entry.type }))),
+    ({ gap }) => gap,
+  )
+  return [
+    Array.from(gaps, ([gap, same]) => gap.replace(TYPES, () => same.map(({ type }) => shellWord(type)).join(', '))),
+    map.unmatched.map((pattern) => `No known type fits ${shellWord(pattern)}.`),
+    map.notes,
+    notChecked(map),
+  ]
+}
+
+/** Stands for the types in a sentence, so that types with the same gap share it. No quoted name has this character. */
+const TYPES = '\0'
+
+function gapsOf({ handled, receivers, routes }: Entry): readonly string[] {
+  const gaps = receivers.flatMap(({ name, status }) => {
+    if (status === 'unrouted')
+      return `! ${shellWord(name)} handles ${TYPES}, but no route of this outbox sends such events to its queue.`
+    if (status === 'no-handler')
+      return `! ${shellWord(name)} gets ${TYPES}, but has no handler for such events. They become dead letters, unless it ignores them.`
+    return []
+  })
+  if (handled === 'unknown') return [...gaps, `It is not known whether a handler gets ${TYPES}.`]
+  if (handled === 'yes') return gaps
+  const fate = 'Without a route or a worker, such an event becomes a dead letter after an hour.'
+  return [routes.length === 0 ? `! No handler gets ${TYPES}. ${fate}` : `No handler gets ${TYPES}.`, ...gaps]
+}
+
+/** Each row has its type, so that `grep` finds all of them. */
+function rowsOf(map: EventMap, type: string, { receivers, routes }: Pick<Entry, 'receivers' | 'routes'>): string[][] {
+  if (receivers.length === 0 && map.routes === undefined) return [[type, 'not known', 'not known']]
+  if (receivers.length === 0)
+    return [[type, routeText(map, routes), routes.length === 0 ? 'none' : 'none: it is dropped']]
+  return receivers.flatMap((receiver) => targetsOf(receiver).map((target) => [type, wayText(map, receiver), target]))
+}
+
+/** How a type comes to a receiver. */
+export function wayText(map: EventMap, { status, routes }: Receiver): string {
+  if (status === 'ignored' && routes.length === 0) return map.routes === undefined ? 'not known' : 'not sent'
+  if (status === 'worker') return 'none: a worker'
+  if (status === 'route-unknown') return 'not known'
+  return status === 'indirect' ? 'perhaps through a bus' : routeText(map, routes)
+}
+
+function routeText({ routes = [] }: EventMap, positions: readonly number[]): string {
+  const own = positions.flatMap((n) => routes[n] ?? [])
+  if (own.length === 0) return 'no route'
+  const sources = own.some(({ source }) => source === undefined)
+    ? 'any source'
+    : [...new Set(own.flatMap(({ source = [] }) => source))].map(shellWord).join(', ')
+  return `${own.every(({ type }) => type === undefined) ? 'all types ' : ''}from ${sources}`
+}
+
+/** What a receiver does with a type, if it has no handler to show. */
+export const WITHOUT_HANDLER: Readonly<Partial<Record<Receiver['status'], string>>> = {
+  ignored: 'ignores it',
+  'no-handler': 'has no handler',
+  'handlers-unknown': 'handler not known',
+  destination: 'consumers not known',
+}
+
+function targetsOf({ name, status, handlers }: Receiver): readonly string[] {
+  const text = WITHOUT_HANDLER[status]
+  return text === undefined ? handlers.map(shellWord) : [`${shellWord(name)} (${text})`]
+}

@@ -1,0 +1,155 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, it } from 'vitest'
+import { toMermaid } from '../../../src/cli/map/mermaid.ts'
+import { describeMap } from '../../../src/cli/map/render-map.ts'
+import { render } from '../../../src/cli/report.ts'
+import { on } from '../../../src/handler/handler.ts'
+import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
+import { showMap } from '../../../src/ops/index.ts'
+import { deriveMap } from '../../../src/ops/map/derived-map.ts'
+import { outlined } from '../../../src/ops/map/read-map.ts'
+import { whoGets } from '../../../src/ops/map/who-gets.ts'
+import { createSweeper } from '../../../src/relay/index.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { openVerified } from '../../support/verified.ts'
+
+const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
+const rowsIn = (out: string) =>
+  Array.from(out.matchAll(/^│ (.*) │$/gm), ([, row = '']) => row.replace(/ *│ */g, ' | ').trim()).slice(1)
+const print = (map: ReturnType<typeof whoGets>) => render(describeMap(map), { width: 200, systemFlags: '' })
+
+/** `payment` and `shipping` have run, and `mail` has not. `shipping` has no route of its own. */
+async function openShop() {
+  const paid = { source: 'payment', type: 'order.paid', data: {} }
+  const charge = on('order.placed', 'charge', (_, ctx) => ctx.commit([], { events: [paid] }))
+  const world = await openVerified({
+    payment: { handlers: [charge, on('order.lost', 'refund', () => {})] },
+    shipping: { handlers: [on('order.paid', 'ship', () => {})] },
+    mail: { handlers: [on('order.shipped', 'notify', () => {})] },
+  })
+  await world.deliver({})
+  const { dynamo: client, sqs, outboxTable: tableName, consumers } = world.system
+  const [payment, , mail] = consumers.map(({ queueUrl }) => createSqsPublisher({ client: sqs, queueUrl }))
+  const { queueUrl: _, ...bus } = createSqsPublisher({ client: sqs, queueUrl: world.queue.url, name: 'Bus' })
+  const routes = [
+    { source: 'shop', type: ['order.placed', 'order.returned'], to: payment },
+    { type: 'order.shipped', to: mail },
+    { source: 'payment', to: bus },
+    { type: 'order.viewed', to: [] },
+  ] as never
+  const sweep = () =>
+    createSweeper({ client, tableName, routes, logger: QUIET })({}, { getRemainingTimeInMillis: () => 60_000 })
+  const outline = { name: 'jobs', handlers: [{ name: 'resize', types: ['photo.added'] }], ignore: [] }
+  await createManifests(world.ledger, 86_400)({ outline, version: 'v1' })
+  return { ...world, sweep }
+}
+
+it('the map of a deployed system says who gets each type, and what is not known', async () => {
+  const world = await openShop()
+  await world.sweep()
+  const system = { ...world.system, dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/)) }
+  const bus = 'all types from payment | Bus (consumers not known)'
+  const out = print(await showMap(system))
+  expect(rowsIn(out)).toEqual([
+    'order.lost | no route | payment/refund',
+    `order.lost | ${bus}`,
+    'order.paid | perhaps through a bus | shipping/ship',
+    `order.paid | ${bus}`,
+    'order.placed | from shop | payment/charge',
+    `order.placed | ${bus}`,
+    'order.returned | from shop | payment (has no handler)',
+    `order.returned | ${bus}`,
+    'order.shipped | from any source | mail (handler not known)',
+    `order.shipped | ${bus}`,
+    `order.viewed | ${bus}`,
+    'photo.added | none: a worker | jobs/resize',
+    `photo.added | ${bus}`,
+    `(any other) | ${bus}`,
+  ])
+  expect(out).toContain('! payment handles order.lost, but no route')
+  expect(out).toContain('! payment gets order.returned, but has no handler')
+  expect(out).toContain('mail: Its handlers are not known: it has had no event yet')
+
+  const ofShop = await showMap(system, { source: 'shop', types: ['order.*ed', 'order.paid', 'typo', 'cart.*'] })
+  expect(Object.fromEntries(ofShop.types.map(({ type, handled }) => [type, handled]))).toEqual({
+    'order.placed': 'yes',
+    'order.returned': 'no',
+    'order.shipped': 'unknown',
+    'order.viewed': 'no',
+    'order.paid': 'no',
+    typo: 'no',
+  })
+  expect(ofShop.types.find(({ type }) => type === 'order.paid')?.writtenBy).toEqual(['payment/charge'])
+  expect(print(ofShop)).toMatch(/! No handler gets order.paid, typo\. .* dead letter after an hour/)
+  expect(print(ofShop)).toContain("No known type fits 'cart.*'.")
+  expect(rowsIn(print(ofShop))).toContain('order.viewed | from any source | none: it is dropped')
+  await expect(showMap(system, { types: 'a' as never })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+})
+
+it('a role that may not scan still gets the map, and unknown routes are not guessed', async () => {
+  const world = await openShop()
+  const refusing = (...denied: string[]) => ({
+    ...world.system,
+    dynamo: world.dynamoWith((name) => {
+      if (denied.includes(name)) throw Object.assign(new Error('denied'), { name: 'AccessDeniedException' })
+    }),
+  })
+  const types = ['order.placed', 'typo']
+  const blind = await showMap(refusing('Query', 'Scan'), { types })
+  expect(blind.types.map(({ handled }) => handled)).toEqual(['unknown', 'unknown'])
+  expect(print(blind)).toContain('Not checked: the routes')
+  await world.sweep()
+  const map = await showMap(refusing('Scan'), { types, source: 'shop' })
+  expect(map.types.map(({ handled }) => handled)).toEqual(['yes', 'no'])
+  expect(map.sampled).toBe(true)
+})
+
+const folder = mkdtempSync(join(tmpdir(), 'outbox-map-'))
+afterAll(() => rmSync(folder, { recursive: true }))
+const file = (name: string, code: string): string => {
+  writeFileSync(join(folder, name), code)
+  return join(folder, name)
+}
+
+it('map reads files with options or with only a handler, without AWS', { timeout: 60_000 }, async () => {
+  const entry = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
+  const files = [
+    file('pay.mjs', "export const pay = { name: 'pay', ignore: ['b'], handlers: [{ name: 'charge', types: ['a'] }] }"),
+    file(
+      'ship.mjs',
+      `import { createConsumer, on } from ${entry}
+      export const handler = createConsumer({ name: 'shipping', handlers: [on(['a', 'c.*'], 'ship', () => {})] })`,
+    ),
+    file('own.cjs', 'exports.handler = async () => {}'),
+  ]
+  const { code, out, err } = await runCommand(['map', ...files])
+  expect([code, err]).toEqual([0, ''])
+  expect(rowsIn(out).filter((row) => !row.includes('own ('))).toEqual([
+    'a | from any source | pay/charge',
+    'a | from any source | shipping/ship',
+    'b | not sent | pay (ignores it)',
+    "'c.*' | from any source | shipping/ship",
+  ])
+  expect(rowsIn(out)).toContain('(any other) | all types from any source | own (handler not known)')
+  expect(out).toContain('"c.*" looks like a pattern')
+
+  const one = await runCommand(['map', 'typo', files[0] ?? '', '--json'])
+  expect(JSON.parse(one.out).types).toEqual([{ type: 'typo', handled: 'no', receivers: [], routes: [], writtenBy: [] }])
+  for (const wrong of [['missing.ts'], [''], ['--json', '--mermaid'], [files[0] ?? '', '--system', 'Shop']])
+    expect(await runCommand(['map', ...wrong])).toMatchObject({ code: 2, out: '' })
+})
+
+it('names stay text in Mermaid and in the terminal', () => {
+  const types = ['end', 'a"]) --> x', 'two\nlines', '<b>`*größe*`#1;', 'direction TB', '\u001b[2J']
+  const map = whoGets(deriveMap([outlined({ name: 'end', handlers: [{ name: 'run', types }], ignore: [] })]))
+  const lines = toMermaid(map).split('\n')
+  const labels = lines.flatMap((line) => /^ {2}n\d+\(\["([\p{L}\d#; ./-]*)"\]\)$/u.exec(line)?.[1] ?? [])
+  const decoded = labels.map((text) => text.replace(/#(\d+);/g, (_, code) => String.fromCodePoint(Number(code))))
+  expect(decoded).toEqual(types.toSorted())
+  expect(lines.slice(7, 11)).toEqual(['  subgraph c1["end"]', '    n2["end/run"]', '  end', '  n1 --> n2'])
+  expect(lines.join()).not.toContain('direction TB')
+  expect(rowsIn(print(map))).toContain("$'two\\x0Alines' | from any source | end/run")
+})

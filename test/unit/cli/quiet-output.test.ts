@@ -1,0 +1,98 @@
+import { expect, it } from 'vitest'
+import { describeThrown } from '../../../src/base/thrown.ts'
+import { describeStatus } from '../../../src/cli/commands/status.ts'
+import { renderEntries, renderFields, renderTable, wrap } from '../../../src/cli/render.ts'
+import { notChecked, render } from '../../../src/cli/report.ts'
+import { frameText } from '../../../src/ops/show/frame-text.ts'
+import { judgeStatus } from '../../../src/ops/status/concerns.ts'
+import { asResult } from '../../../src/ops/status/status.ts'
+import { runCommand } from '../../support/command-line.ts'
+
+const LAYOUT = { width: 80, systemFlags: '' }
+
+function busy(ageMs: number | undefined) {
+  const queue = { queueUrl: 'https://sqs/1/shop.fifo', visible: 40, inFlight: 10 }
+  const none = { count: 0, capped: false }
+  const consumers = [{ name: 'shop', queue, deadLetters: { queueUrl: 'https://sqs/1/dead', visible: 0, inFlight: 0 } }]
+  const empty = { sweepers: [], workers: [], handlers: [], holds: [], pauses: [] }
+  const facts = { at: 0, consumers, pending: none, waiting: none, dead: none, ...empty }
+  return { ...facts, ...judgeStatus(facts, [{ ...queue, name: 'shop', ageMs, isExplained: false }], {}) }
+}
+
+it.each([undefined, 5000, 120_000])(
+  'status gives a busy consumer no advice if its oldest message is %s ms old',
+  (age) => {
+    expect(render(describeStatus(busy(age), undefined), LAYOUT)).toMatch(/┘\nNothing needs attention\.\n$/)
+  },
+)
+
+it('status explains messages in flight when they are overdue, and JSON always has the note', () => {
+  expect(render(describeStatus(busy(600_000), undefined), LAYOUT)).toMatch(/! a message of shop.*bad\sdeployment/s)
+  expect(asResult(busy(undefined)).notes).toEqual([expect.stringContaining('bad deployment')])
+})
+
+it('says once what was not checked for several consumers or tables', () => {
+  const unchecked = [
+    ...['pay', 'ship', 'mail'].map(
+      (name) => `how long the messages of ${name} have waited: only CloudWatch knows that`,
+    ),
+    ...['a', 'b'].map((name) => `the handlers in table ${name}: that needs dynamodb:Query`),
+    ...[3, 4].map((n) => `${n} messages: SQS did not show them`),
+  ]
+  expect(notChecked({ unchecked })).toEqual([
+    'Not checked: how long the messages of pay, ship, mail have waited: only CloudWatch knows that.',
+    'Not checked: the handlers in table a, b: that needs dynamodb:Query.',
+    'Not checked: 3 messages: SQS did not show them.',
+    'Not checked: 4 messages: SQS did not show them.',
+  ])
+})
+
+it.each(['/', '\\'])('a long stack frame keeps its function and whole folders, with %s', (slash) => {
+  for (let length = 150; length < 200; length++) {
+    const path = `/${'home/'.repeat(30)}node_modules/${'x'.repeat(length - 30)}/index.js:1:2`.replaceAll('/', slash)
+    const stack = `Error: no\n    at async Mailer.send (${path})\n    at ${path}`
+    const { frames } = describeThrown(Object.assign(new Error('no'), { stack }))
+    expect(frames[0]).toMatch(/^async Mailer\.send \(…[/\\].*index\.js:1:2\)$/)
+    expect(frames[1]).toMatch(/^…[/\\].*index\.js:1:2$/)
+    expect(frames.map(frameText)).toEqual(frames)
+    // As an older version has stored it.
+    expect(frameText(`send (${path})`.slice(-200))).toMatch(/^…[/\\].*index\.js:1:2$/)
+  }
+})
+
+it.each([80, 120])('no name is broken in %i columns, and only a line with one name may be longer', (width) => {
+  for (const length of [20, 30, 45, 70, 129]) {
+    const [id, handler] = ['3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74', `shop/${'h'.repeat(length - 5)}`]
+    const cells = [id, handler, 'redriven']
+    const outputs = [
+      renderEntries(['event', 'handler', 'outcome'], [{ cells, text: `it failed in ${handler} again` }], width),
+      renderTable([{ head: 'event' }, { head: 'handler', wide: true }, { head: 'outcome' }], [cells], width),
+      renderFields([['owed by', cells.join(' ')]], width),
+      wrap(cells.join(' '), width),
+    ]
+    for (const out of outputs) {
+      expect(out.split(/\s+/)).toEqual(expect.arrayContaining(cells))
+      for (const line of out.split('\n').filter((one) => one.length > width))
+        expect(line.replace(/^\w*\s*/, '').replace(/^\//, 'shop/')).toBe(handler)
+    }
+  }
+})
+
+const SHOWN_IN = {
+  '--with-consumer': 'verify redrive discard pause resume replay forget doctor',
+  '--relay': 'map doctor console',
+  '--sweeper': 'doctor console',
+  '--worker-source': 'status show list verify redrive discard forget doctor console',
+}
+const ALL = 'status dead-letters show list map verify redrive discard pause resume replay forget doctor console'
+
+it.each(Object.entries(SHOWN_IN))('only commands that use %s offer it, and all accept it', async (flag, names) => {
+  const offering: string[] = []
+  for (const name of ALL.split(' ')) {
+    if ((await runCommand([name, '--help'])).out.includes(`  ${flag} <`)) offering.push(name)
+    const needed = { replay: ['--source', 'a', '--handler', 'a/b'], list: ['--state', 'dead'] }[name] ?? []
+    // Commander names the first flag that it does not know.
+    expect((await runCommand([name, ...needed, flag, 'x', '--nonsense'])).err).toContain("unknown option '--nonsense'")
+  }
+  expect(offering.join(' ')).toBe(names)
+})
