@@ -23,7 +23,7 @@ export async function readHealth(
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
   // The page names the system in each command that it shows, but a note is only text to it.
-  const named = status.notes.map((note) => noticeText(note, systemFlags))
+  const named = status.notes.filter(({ isGuess }) => !isGuess).map((note) => noticeText(note, systemFlags))
   if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses(status) }
   const broken = dev
     .files()
