@@ -62,6 +62,7 @@ const HEADERS = {
 
 /** Dead letters on a page. Their causes are counted among these. */
 const DEAD_LETTERS = 1000
+const RETRIES = 500
 const MAX_BODY_BYTES = 2_000_000
 
 /**
@@ -116,7 +117,7 @@ function addReads(
   const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
   answer('status', () => readHealth(checked, dev, runs.latest(), about.options))
   answer('map', () => (dev === undefined ? readMap(checked, deployment, declared) : readDevMap(checked, dev.files())))
-  answer('retries', (c) => listRetries(system, after(c)))
+  answer('retries', (c) => listRetries(system, { limit: RETRIES, ...after(c) }))
   answer('timers', () => listTimers(checked))
   answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
   answer('findings', async () => {

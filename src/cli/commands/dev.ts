@@ -31,6 +31,7 @@ export function devCommand(io: Io): Command {
       tables: parseTables(options),
       port: portOf(options),
       print: (text: string) => void process.stdout.write(text),
+      isTerminal: process.stdout.isTTY,
       page: PAGE,
       explain: explainError,
     }

@@ -18,6 +18,7 @@ import { AT_ONCE, isolateSuspects, PER_PROCESS } from './dev-function.ts'
 import { withHint } from './hints.ts'
 import { createJournal, type Journal } from './journal.ts'
 import { reloadingRunner } from './reloading-runner.ts'
+import type { Terminal } from './terminal.ts'
 
 export type DevConsumer = Pick<Journal, 'runs'> & {
   /** Its `name` is that of the file until the code is loaded, and then that of the consumer. */
@@ -46,13 +47,14 @@ export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
   { file, name, ledgerTable, isTaken, onLoad }: Entry,
-  print: (text: string) => void,
+  terminal: Terminal,
 ): Promise<DevConsumer> {
+  const { print } = terminal
   const queue = await aws.createQueue(name, { deadLetter: true })
   const resources = { name, ledgerTable, queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
   const env = environmentOf(aws, resources)
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
-  const journal = createJournal(ledger, print)
+  const journal = createJournal(ledger, terminal)
   const nodeArgs = loaderOf(file)
   const options = { module: resolve(file), env, nodeArgs, onOutput: journal.addOutput }
   const code = createProcessFunction(options, { perProcess: PER_PROCESS, onLoad })

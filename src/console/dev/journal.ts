@@ -8,8 +8,9 @@ import { readDeadLetter } from '../../ops/letters/read-copy.ts'
 import type { Run } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { HandlerRun } from '../views/api.ts'
-import { describeState, stackOf } from '../views/describe-state.ts'
+import { describeState } from '../views/describe-state.ts'
 import { withHint } from './hints.ts'
+import type { Terminal } from './terminal.ts'
 
 const MAX_REQUESTS = 2000
 const MAX_OUTPUT = 50_000
@@ -45,7 +46,7 @@ export type Journal = {
  * Records what the handlers of one consumer did with each event. Each invocation has only one event, so all its output
  * belongs to that event.
  */
-export function createJournal(ledger: LedgerTable, print: (text: string) => void): Journal {
+export function createJournal(ledger: LedgerTable, terminal: Terminal): Journal {
   const requests = new Map<string, Request>()
   const versions = new Set<string>()
 
@@ -93,15 +94,7 @@ export function createJournal(ledger: LedgerTable, print: (text: string) => void
         return { ...result, ...given({ failure, committed: commits.get(row.name) }) }
       })
       change(requestId, { ms, handlers })
-      for (const { name, text, failure, thrown } of handlers) {
-        // Scripts wait for `: done`, which earlier releases print here.
-        const end = text.replace(/^handled/, 'done')
-        print(`${eventId.slice(0, 8)} ${name} (${ms} ms): ${end}${failure === undefined ? '' : `: ${failure}`}\n`)
-        // The stored reason does not name a class that only extends `Error`.
-        const { name: kind = 'Error' } = thrown ?? {}
-        if (!/^(Outbox)?Error$/.test(kind) && !failure?.startsWith(kind)) print(`  thrown as ${kind}\n`)
-        for (const line of stackOf(thrown)) print(`  ${line}\n`)
-      }
+      for (const result of handlers) terminal.result(eventId, ms, result)
     }
   }
 
@@ -110,7 +103,7 @@ export function createJournal(ledger: LedgerTable, print: (text: string) => void
     addOutput: (text, requestId = '') => {
       change(requestId, { output: `${requests.get(requestId)?.output}${text}`.slice(-MAX_OUTPUT) })
       const lines = text.split(/(?<=\n)/).filter((line) => !isResult(line, requests.get(requestId)?.eventId))
-      if (lines.length > 0) print(lines.join(''))
+      if (lines.length > 0) terminal.print(lines.join(''))
     },
     runs: (id) => requestsOf(id).filter(({ handlers, error }) => handlers.length > 0 || error !== undefined),
     receiptHandle: (id) => requestsOf(id)[0]?.receiptHandle,

@@ -1,4 +1,5 @@
 import { parse, resolve } from 'node:path'
+import { systemClock } from '../../base/clock.ts'
 import { CONSUMERS_VARIABLE } from '../../deployment/settings.ts'
 import { readDeadLetter } from '../../ops/letters/read-copy.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
@@ -11,6 +12,7 @@ import { type RunningConsole, serveConsole } from '../serve.ts'
 import { type DevConsumer, startDevConsumer } from './dev-consumer.ts'
 import { withHint } from './hints.ts'
 import { startApp } from './start-app.ts'
+import { createTerminal } from './terminal.ts'
 import { watchSources } from './watch-sources.ts'
 
 type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
@@ -23,6 +25,8 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   readonly command: readonly string[]
   /** Gets everything that the handlers print. */
   readonly print: (text: string) => void
+  /** Whether a person reads that. Then lines that repeat are counted. Default: false. */
+  readonly isTerminal?: boolean
 }
 
 const LOAD_MS = 10_000
@@ -35,10 +39,8 @@ const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 export async function startDev(options: DevOptions): Promise<Pick<RunningConsole, 'url' | 'stop'>> {
   const { files, tables, port, command, explain, page } = options
   const ending: (() => unknown)[] = []
-  /** `stop` ends handlers that are running. That is not an error. */
-  const print = (text: string): void => {
-    if (ending.length > 0) options.print(text)
-  }
+  const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
+  const { print } = terminal
   const consumers: DevConsumer[] = []
   /** The kit knows a function by the name of its queue. */
   const shownName = (name: string): string =>
@@ -50,6 +52,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   })
   ending.push(() => aws.stop())
   const stop = async (): Promise<void> => {
+    terminal.stop()
     for (const end of ending.splice(0).reverse()) await end()
   }
   try {
@@ -73,7 +76,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
           aws,
           router,
           { file, name: nameOf(file, files), ledgerTable, isTaken, onLoad: watcher.add },
-          print,
+          terminal,
         ),
       )
     }

@@ -1,11 +1,12 @@
 import { useSignal } from '@preact/signals'
-import { type ComponentChildren, createContext } from 'preact'
+import { type ComponentChildren, createContext, Fragment } from 'preact'
 import { useContext } from 'preact/hooks'
 import { pastable } from '../../ops/command-line.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { Names } from '../../ops/letters/dead-item.ts'
 import { shellWord } from '../../ops/words.ts'
 import type { About } from '../views/api.ts'
+import { Bounded, type Bounds } from './folds.tsx'
 
 export const AboutContext = createContext<About>({ mode: 'console', title: '', options: '' })
 
@@ -31,6 +32,58 @@ export function Time({ at }: { readonly at: number | undefined }) {
     <time dateTime={date.toISOString()} title={EXACT.format(date)}>
       {ago(at - Date.now())}
     </time>
+  )
+}
+
+/** When a handler runs next. A time in the past means that the event is in line for a free function. */
+export function Due({ at }: { readonly at: number | undefined }) {
+  if (at === undefined) return null
+  return (
+    <small>
+      {at > Date.now() ? 'runs' : 'was due'} <Time at={at} />
+    </small>
+  )
+}
+
+/** A name that breaks only between its words: after `/`, `.`, `_` or `:`. */
+export function Name({ text }: { readonly text: string }) {
+  return (
+    <span class="name">
+      {text.split(/(?<=[/._:])/).map((part, n) => (
+        <Fragment key={n}>
+          {n > 0 && <wbr />}
+          {part}
+        </Fragment>
+      ))}
+    </span>
+  )
+}
+
+const MOST_NAMES = 6
+
+/** A list of names in a sentence. A long one has a button for the rest. */
+export function NameList({ names }: { readonly names: readonly string[] }) {
+  const isOpen = useSignal(false)
+  const isLong = names.length > MOST_NAMES
+  const toggle = (): void => {
+    isOpen.value = !isOpen.value
+  }
+  const shown = isLong && !isOpen.value ? names.slice(0, MOST_NAMES - 1) : names
+  return (
+    <>
+      {shown.map((name, n) => (
+        <Fragment key={n}>
+          {n > 0 && ', '}
+          <Name text={name} />
+        </Fragment>
+      ))}
+      {isLong && ' '}
+      {isLong && (
+        <button type="button" class="small" aria-expanded={isOpen.value} onClick={toggle}>
+          {isOpen.value ? 'Show fewer' : `and ${names.length - shown.length} more`}
+        </button>
+      )}
+    </>
   )
 }
 
@@ -81,7 +134,18 @@ export function Command({ args }: { readonly args: readonly string[] | string })
   }
   return (
     <div class="command">
-      <code>{line}</code>
+      <code>
+        {line.split(/( --[a-z-]+)/).map((part, n) =>
+          n % 2 === 0 ? (
+            part
+          ) : (
+            <Fragment key={n}>
+              {' '}
+              <span class="flag">{part.slice(1)}</span>
+            </Fragment>
+          ),
+        )}
+      </code>
       <button type="button" onClick={copy}>
         {copied.value ? 'Copied' : 'Copy'}
       </button>
@@ -95,7 +159,11 @@ export function eventAddress(id: string, more: Readonly<Record<string, string>> 
 }
 
 export function EventLink({ id, type }: { readonly id: string; readonly type?: string | undefined }) {
-  return <a href={eventAddress(id)}>{type ?? id}</a>
+  return (
+    <a href={eventAddress(id)}>
+      <Name text={type ?? id} />
+    </a>
+  )
 }
 
 export function groupAddress({ source, group }: GroupRef, more: Readonly<Record<string, string>> = {}): string {
@@ -110,18 +178,24 @@ export function nameOf({ id, key, group, sequence }: Names & { readonly id: stri
 
 /** What a view could not look at. */
 export function Unchecked({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
+  return <Notes notes={parts.map((part) => `Not checked: ${part}.`)} />
+}
+
+export function Notes({ notes }: { readonly notes: readonly string[] }) {
   return (
-    <>
-      {parts.map((part) => (
-        <p key={part} class="note">
-          Not checked: {part}.
-        </p>
-      ))}
-    </>
+    <Bounded items={notes} noun="notes">
+      {(shown) =>
+        shown.map((note, n) => (
+          <p key={n} class="note">
+            {note}
+          </p>
+        ))
+      }
+    </Bounded>
   )
 }
 
-type TableProps<Row> = {
+type TableProps<Row> = Bounds<Row> & {
   /** Undefined while they are read. */
   readonly rows: readonly Row[] | undefined
   readonly columns: Readonly<Record<string, (row: Row) => ComponentChildren>>
@@ -129,30 +203,36 @@ type TableProps<Row> = {
   readonly empty: string
 }
 
-export function Table<Row>({ rows, columns, empty }: TableProps<Row>) {
+export function Table<Row>({ rows, columns, empty, ...bounds }: TableProps<Row>) {
   if (rows === undefined) return null
   if (rows.length === 0) return <p class="empty">{empty}</p>
   return (
-    <table>
-      <thead>
-        <tr>
-          {Object.keys(columns).map((head) => (
-            <th key={head}>{head}</th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>
-        {rows.map((row, n) => (
-          <tr key={n}>
-            {Object.entries(columns).map(([head, cell]) => (
-              <td key={head} data-head={head}>
-                {cell(row)}
-              </td>
-            ))}
-          </tr>
-        ))}
-      </tbody>
-    </table>
+    <Bounded items={rows} noun="rows" {...bounds}>
+      {(shown) => (
+        <div class="table">
+          <table>
+            <thead>
+              <tr>
+                {Object.keys(columns).map((head) => (
+                  <th key={head}>{head}</th>
+                ))}
+              </tr>
+            </thead>
+            <tbody>
+              {shown.map((row, n) => (
+                <tr key={n}>
+                  {Object.entries(columns).map(([head, cell]) => (
+                    <td key={head} data-head={head}>
+                      <div>{cell(row)}</div>
+                    </td>
+                  ))}
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </Bounded>
   )
 }
 

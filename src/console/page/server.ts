@@ -67,8 +67,11 @@ export function useAnswer<Name extends keyof Answers>(
     let ended = false
     const read = async (): Promise<void> => {
       clearTimeout(timer)
+      const begun = performance.now()
       await again()
-      if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, every)
+      // A slow answer means that the server is busy. In `dev`, it shares the processor with the handlers.
+      const rest = Math.max(every ?? 0, performance.now() - begun)
+      if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, rest)
     }
     const look = (): void => {
       clearTimeout(timer)

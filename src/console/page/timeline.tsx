@@ -1,11 +1,14 @@
 import { count } from '../../ops/words.ts'
 import type { EventStory, HandlerStory, Step } from '../views/api.ts'
-import { Act, EventLink, nameOf, State, Time, useAbout } from './parts.tsx'
+import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
+import { Bounded, Folded, Lines } from './folds.tsx'
+import { Act, Due, EventLink, Name, nameOf, State, Time, useAbout } from './parts.tsx'
 import { Resolve } from './resolve.tsx'
 import { act } from './server.ts'
 
 /** A long chain would leave no room for its text. */
 const MAX_INDENT = 4
+const MOST_STEPS = 5
 
 /** Shows each event of a chain below its cause, with its handlers and their attempts. */
 export function Timeline({ events, current }: { readonly events: readonly EventStory[]; readonly current: string }) {
@@ -18,7 +21,8 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
           <li key={id} class={stateName} style={{ '--indent': Math.min(depth - top, MAX_INDENT) }}>
             <div class="line">
               <h3>
-                {id === current ? (type ?? id) : <EventLink id={id} type={type} />} <small>{nameOf(event)}</small>
+                {id === current ? <Name text={type ?? id} /> : <EventLink id={id} type={type} />}{' '}
+                <small>{nameOf(event)}</small>
               </h3>
               <small>
                 {(writtenBy ?? source) && `from ${writtenBy ?? source}`} <Time at={created} />
@@ -32,9 +36,9 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
             )}
             <Steps steps={steps} />
             {(state === 'dead' || steps.some((step) => step.state === 'dead')) && <Resolve select={{ ids: [id] }} />}
-            {handlers.map((handler) => (
-              <Handling key={handler.name} id={id} handler={handler} />
-            ))}
+            <Bounded items={handlers} noun="handlers" most={4} isUrgent={(one) => needsAttention(one.stateName)}>
+              {(shown) => shown.map((handler) => <Handling key={handler.name} id={id} handler={handler} />)}
+            </Bounded>
           </li>
         )
       })}
@@ -44,60 +48,120 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
 
 function Handling({ id, handler }: { readonly id: string; readonly handler: HandlerStory }) {
   const { isDev } = useAbout()
-  const { name, state, stateName, text, nextAt, turn, cursor, steps } = handler
+  const { name, state, stateName, text, nextAt, planned, cursor, runs, steps } = handler
   return (
     <div class="handling">
       <div class="line">
         <span>
-          {name} <State name={stateName} text={text} /> <Time at={nextAt} />
+          <Name text={name} /> <State name={stateName} text={text} /> <Due at={nextAt} />
         </span>
-        {isDev && nextAt !== undefined && !turn && <Act run={() => act('retry', { id })}>Try now</Act>}
+        {isDev && nextAt !== undefined && !planned && <Act run={() => act('retry', { id })}>Try now</Act>}
       </div>
       {cursor !== undefined && (
         <p>
-          Its next page begins at <code>{cursor}</code>
+          Its next run gets this <code>ctx.cursor</code>: <code>{cursor}</code>
         </p>
       )}
+      {runs !== undefined && <p class="note">It has run {count(runs, 'time')}. Not all runs are listed.</p>}
       <Steps steps={steps} />
       {state === 'dead' && <Resolve select={{ ids: [id], handler: name }} />}
     </div>
   )
 }
 
-/** Only the last step shows its stack at once. */
+/** Steps that say the same are one. Only the last shows its stack at once. */
 function Steps({ steps }: { readonly steps: readonly Step[] }) {
   if (steps.length === 0) return null
+  const folded = foldSteps(steps)
+  const recent = folded.slice(-MOST_STEPS)
+  const older = folded.slice(0, -MOST_STEPS)
   return (
-    <ol class="steps">
-      {steps.map(({ at, ms, text, failure, stack = [], output, committed }, n) => (
-        <li key={`${at} ${n}`}>
-          <small>
-            <Time at={at} /> · {text}
-            {ms !== undefined && ` · ${ms} ms`}
-          </small>
-          {failure !== undefined && <p class="failure">{failure}</p>}
-          {stack.length > 0 && (
-            <details open={n === steps.length - 1}>
-              <summary>Stack</summary>
-              <pre>{stack.join('\n')}</pre>
-            </details>
+    <>
+      {older.length > 0 && (
+        <Folded
+          summary={count(
+            older.reduce((sum, { earlier }) => sum + 1 + earlier.length, 0),
+            'earlier step',
           )}
-          {output && (
-            <details>
-              <summary>Output</summary>
-              <pre>{output}</pre>
-            </details>
-          )}
-          {committed && (
-            <details>
-              <summary>
-                Committed {count(committed.items.length, 'item')} and {count(committed.events.length, 'event')}
-              </summary>
-              <pre>{JSON.stringify(committed, undefined, 2)}</pre>
-            </details>
-          )}
-        </li>
-      ))}
-    </ol>
+        >
+          <OlderSteps steps={older} />
+        </Folded>
+      )}
+      <ol class="steps">
+        {recent.map((step) => (
+          <OneStep
+            key={`${(step.earlier[0] ?? step).at} ${(step.earlier[0] ?? step).text}`}
+            step={step}
+            isLast={step === recent.at(-1)}
+          />
+        ))}
+      </ol>
+    </>
+  )
+}
+
+function OlderSteps({ steps }: { readonly steps: readonly (Step | FoldedStep)[] }) {
+  return (
+    <Bounded items={steps} noun="steps">
+      {(shown) => (
+        <ol class="steps older">
+          {shown.map((step, n) => (
+            <OneStep key={n} step={step} />
+          ))}
+        </ol>
+      )}
+    </Bounded>
+  )
+}
+
+function OneStep({ step, isLast = false }: { readonly step: Step & Partial<FoldedStep>; readonly isLast?: boolean }) {
+  const { at, ms, text, failure, stack = [], output, committed, earlier = [] } = step
+  const isSame = earlier.every((one) => one.failure === failure)
+  const how =
+    failure === undefined
+      ? 'like this'
+      : `with ${isSame ? 'the same' : 'a similar'} ${step.state === 'waits' ? 'reason' : 'error'}`
+  return (
+    <li>
+      <small>
+        <Time at={at} /> · {text}
+        {ms !== undefined && ` · ${ms} ms`}
+      </small>
+      {failure !== undefined && <p class="failure">{failure}</p>}
+      {stack.length > 0 && (
+        <details open={isLast}>
+          <summary>Stack</summary>
+          <pre>
+            <Name text={stack.join('\n')} />
+          </pre>
+        </details>
+      )}
+      {output && (
+        <Folded summary="Output">
+          <Lines lines={foldLines(output)} />
+        </Folded>
+      )}
+      {committed && (
+        <Folded
+          summary={`${step.hasPages ? 'The last page of this run committed' : 'Committed'} ${count(committed.items.length, 'item')} and ${count(committed.events.length, 'event')}`}
+        >
+          <Lines lines={JSON.stringify(committed, undefined, 2).split('\n')} />
+        </Folded>
+      )}
+      {earlier.length > 0 && (
+        <Folded
+          summary={
+            <>
+              <b>
+                {count(earlier.length, 'earlier run')} {how}
+              </b>
+              , from <Time at={earlier[0]?.at} />
+            </>
+          }
+        >
+          <OlderSteps steps={earlier} />
+        </Folded>
+      )}
+    </li>
   )
 }

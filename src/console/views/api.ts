@@ -73,15 +73,61 @@ export type EventLine = Names & {
   readonly timer?: string
   /** The worst state of its handlers, if it is known. */
   readonly handled?: string
+  /** Why it is dead or retrying, if that is known. */
+  readonly failure?: string
 }
 
-export type EventList = MaybeUnchecked & { readonly events: readonly EventLine[]; readonly more: boolean }
+export type CountedEvent = Names & Pick<EventLine, 'id' | 'stateName' | 'failure'>
+
+/** Events with the same type and state. */
+export type EventKind = {
+  readonly type?: string
+  readonly stateName: string
+  readonly count: number
+  /** The most frequent errors, each with an event that has it. `differs`: the others have other ids or numbers in it. */
+  readonly failures: readonly {
+    readonly text: string
+    readonly count: number
+    readonly example: string
+    readonly differs: boolean
+  }[]
+  /** How many events have other errors. */
+  readonly otherFailures: number
+  /** The first 50. */
+  readonly examples: readonly (Names & { readonly id: string })[]
+}
+
+export type EventList = MaybeUnchecked & {
+  readonly events: readonly EventLine[]
+  readonly more: boolean
+  /** Of a search: counts all that it has found, also the events that are not listed. */
+  readonly kinds?: readonly EventKind[]
+  /** Of a search: there are events that it has not looked at. */
+  readonly isCut?: boolean
+}
+
+/** The events of a chain that its timeline leaves out. */
+export type ChainSummary = {
+  readonly kinds: readonly EventKind[]
+  /** So many were not read, so their own effects are not known. */
+  readonly unread: number
+  /** The chain has more events than were counted. */
+  readonly isCut: boolean
+  /** Events that were not read may be dead or retrying. */
+  readonly mayHideFailures: boolean
+  /** The cause of the first event of the timeline. */
+  readonly earlier?: string
+}
 
 /** An attempt of a handler, or an act of an operator. */
 export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly at: number
   readonly state: string
   readonly text: string
+  /** One invocation can write several pages. Then `committed` is the last of them. */
+  readonly hasPages?: true
+  /** An operator did it. */
+  readonly isAct?: true
   readonly ms?: number
   readonly stack?: readonly string[]
   readonly output?: string
@@ -91,6 +137,10 @@ export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 
   readonly nextAt?: number
   /** The rate limit that it waits for. */
   readonly turn?: Rate
+  /** It waits without a failure: for a rate limit, or between two pages. */
+  readonly planned?: 'turn' | 'page'
+  /** How often it has run. Only if `steps` lacks some runs. */
+  readonly runs?: number
   /** Where its next page begins. Only with the event's data. */
   readonly cursor?: string
   /** The oldest first. */
@@ -108,8 +158,9 @@ export type EventStory = EventLine & {
 
 export type EventDetails = EventView & {
   readonly runs: readonly HandlerRun[]
-  /** One page of its chain, or the event alone. */
+  /** Its chain without what `summary` counts, or one page of `chain`, or the event alone. */
   readonly timeline: readonly EventStory[]
+  readonly summary?: ChainSummary
   /** The pauses that it may wait for, as sentences. */
   readonly notes: readonly string[]
 }
@@ -132,6 +183,11 @@ export type Answers = {
   readonly findings: { readonly findings?: readonly Finding[] }
   readonly verify: { readonly run?: VerifyRun }
   readonly 'verify-estimate': { readonly estimate?: ScanEstimate }
-  /** Only in `dev`: the latest event of a type, to start a new one from. Empty if there is none. */
-  readonly 'last-event': { readonly source?: string; readonly group?: string; readonly data?: unknown }
+  /** Only in `dev`: the latest event of a type, or else the latest that the app has sent. Empty if there is none. */
+  readonly 'last-event': {
+    readonly type?: string
+    readonly source?: string
+    readonly group?: string
+    readonly data?: unknown
+  }
 }

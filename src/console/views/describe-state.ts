@@ -4,9 +4,10 @@ import type { Thrown } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/local-report.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { headwayOf, nameOfRow, plannedWait, rateText } from '../../ops/planned-waits.ts'
+import { headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
+import { limitText } from './limit-text.ts'
 
 /** What happened to an event in a handler, and what follows. The terminal and the page use the same words. */
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
@@ -73,15 +74,15 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
     case 'parked':
       return result(' behind a dead letter of its group')
     case 'waiting':
-      if (turn !== undefined) return result(` for its turn under the rate limit ${turn.name} (${rateText(turn)})`)
-      if (plannedWait(row) === 'page') return result(' for its next page')
+      if (turn !== undefined) return result(` for its turn: ${limitText(turn)}`)
+      if (plannedWait(row) === 'page') return result(' to run again for its next page')
       return { ...result(', no attempt used up'), ...given({ failure: failure?.replace(/^waits because of /, '') }) }
     case 'retrying':
       return { ...result(', the last attempt failed'), ...why }
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
-      if (ending.timedOut) return result(', the last run timed out', 'retrying')
+      if (ending.timedOut) return result(', the function ran out of time', 'retrying')
       return { ...result(' after a minute, its process crashed', 'retrying'), state: 'crashed' }
   }
 }
@@ -109,12 +110,22 @@ export function worstState(results: readonly States[]): States | undefined {
   return state && stateName && { state, stateName }
 }
 
+export function isFailed(stateName: string): boolean {
+  return stateName === 'dead' || stateName === 'retrying'
+}
+
+/** The error that has put an event into this state. */
+export function failureOf(results: readonly HandlerResult[], stateName: string): string | undefined {
+  return isFailed(stateName) ? results.find((one) => one.stateName === stateName)?.failure : undefined
+}
+
 /** The frame of this package that calls a handler, if it is not bundled. */
 const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.handler\.ts)/
 
 /** The handler's own frames and the causes of an error, line by line. Paths are relative to the working folder. */
 export function stackOf(thrown: Thrown | undefined): readonly string[] {
-  if (thrown === undefined) return []
+  // The error of a time limit comes from a timer, so its frames say nothing about the handler.
+  if (thrown === undefined || thrown.message.endsWith('(timeoutSeconds)')) return []
   const here = pathToFileURL('./').href
   const at = (frame: string): string => `at ${frame.replace(here, '')}`
   const causes = thrown.causes.flatMap(({ name, message, frames }) => [

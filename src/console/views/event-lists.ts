@@ -8,22 +8,20 @@ import { spellingsOf } from '../../ops/find/pasted-id.ts'
 import { type Names, namesOf } from '../../ops/letters/dead-item.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
 import { listRetries } from '../../ops/show/list-retries.ts'
-import { listRows, type RowList } from '../../ops/show/list-rows.ts'
+import { listRows } from '../../ops/show/list-rows.ts'
 import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
-import { readRow, scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
-import { scanTable } from '../../ops/store/scan.ts'
+import { readRow } from '../../ops/store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { Answers, DevTools, EventLine, EventList } from './api.ts'
-import { describeState, statesOf, worstState } from './describe-state.ts'
-import { awaitedHandlers, UNHANDLED } from './event-details.ts'
-import { readLocalLedgers } from './local-ledgers.ts'
+import { isFailed } from './describe-state.ts'
+import { countKinds } from './fold.ts'
+import { lineOf, localLines, readLocalTables } from './local-events.ts'
 
 const MAX_LINES = 200
 /** The name of a timer is in the body, so each costs one more read. */
 const MAX_TIMERS = 100
 /** So many events of each open state are searched. */
 const MAX_SEARCHED = 1000
-const MAX_SCANNED = 10_000
 
 /**
  * Finds events by a part of their id, type, source, key or group, the newest first. If there are none, finds one by its
@@ -39,7 +37,8 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   }
   let found = await search(text)
   for (const spelling of spellingsOf(text).slice(1)) if (found.length === 0) found = await search(spelling)
-  return { ...searched, events: found.slice(0, MAX_LINES), more: searched.more || found.length > MAX_LINES }
+  const more = searched.more || found.length > MAX_LINES
+  return { ...searched, events: found.slice(0, MAX_LINES), more, isCut: searched.more, kinds: countKinds(found) }
 }
 
 /** Scheduled events, the next one first. */
@@ -57,42 +56,24 @@ async function eventIn(system: CheckedSystem, row: RowSummary): Promise<Event | 
   return decoded.ok ? decoded.event : undefined
 }
 
-export async function readLastEvent(system: CheckedSystem, type: string): Promise<Answers['last-event']> {
-  const [last] = (await scanLocalRows(system)).rows.filter((row) => row.type === type).sort(newestFirst)
+/** The latest event of a type. Without a type, the latest that no handler has written. */
+export async function readLastEvent(system: CheckedSystem, wanted: string): Promise<Answers['last-event']> {
+  const { rows, ledgerRows } = await readLocalTables(system)
+  const effects = new Set(ledgerRows.flatMap(({ wrote = [] }) => wrote.map(({ id }) => id)))
+  const [last] = rows.filter((row) => (wanted === '' ? !effects.has(row.id) : row.type === wanted)).sort(newestFirst)
   const event = last && (await eventIn(system, last))
   if (event === undefined) return {}
-  const { source, group, data } = event
-  return { source, data, ...given({ group }) }
+  const { type, source, group, data } = event
+  return { type, source, data, ...given({ group }) }
 }
 
 function newestFirst(a: Pick<EventLine, 'created'>, b: Pick<EventLine, 'created'>): number {
   return (b.created ?? 0) - (a.created ?? 0)
 }
 
-function lineOf(row: RowSummary): EventLine {
-  const { id, state, type, source, key, group, created, due } = row
-  const facts = given({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
-  return { id, state, stateName: nameInOutbox(row), ...facts }
-}
-
-/** A scan costs nothing on this machine. */
-function scanLocalRows(system: CheckedSystem): Promise<RowList> {
-  return scanTable(system, { read: scanRows, pick: (rows) => rows, limit: MAX_SCANNED })
-}
-
 async function listLocalEvents(system: CheckedSystem, dev: DevTools): Promise<EventList> {
-  const [{ rows, more }, ledger] = await Promise.all([scanLocalRows(system), readLocalLedgers(system)])
-  const handlings = Map.groupBy(ledger, ({ id }) => id)
-  const unhandled = new Set(dev.unhandled().map(({ id }) => id))
-  const events = rows.map((row) => {
-    const own = handlings.get(row.id) ?? []
-    const results = own.map((one) => describeState(one))
-    const isAwaited = own.length > 0 && awaitedHandlers(dev.files(), row.type, own).length > 0
-    const awaited = isAwaited ? [{ ...statesOf('not started'), state: 'running' as const }] : []
-    const worst = unhandled.has(row.id) ? UNHANDLED : worstState([...results, ...awaited])
-    return { ...lineOf(row), ...given({ handled: worst?.state, stateName: worst?.stateName, key: own[0]?.event?.key }) }
-  })
-  return { events, more }
+  const tables = await readLocalTables(system)
+  return { events: localLines(tables, dev), more: tables.more }
 }
 
 async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
@@ -110,6 +91,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       handled: item.state ?? 'dead',
       stateName: nameInListing(item),
       created: item.since,
+      ...(isFailed(nameInListing(item)) && { failure: item.reason }),
     }),
   )
   const lines = [...failed, ...lists.flatMap(({ rows }) => rows.map(lineOf))]

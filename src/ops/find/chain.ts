@@ -142,17 +142,20 @@ export async function readChain(
     if (skip > 0) skip -= 1
     else steps.push(step)
   }
-  const describe = async ({ names: known, ...step }: Step): Promise<ChainEvent> => {
-    const found = step.id === event.id ? event : await readKnown(system, step.id, known)
-    const { names, row, handlings, forgotten } = found
-    const facts = given({ state: row?.summary.state, created: row?.summary.created, forgotten: forgotten || undefined })
-    return {
-      ...step,
-      ...namesOf(names),
-      ...facts,
-      ...findProgress(found),
-      handlers: handlings.flatMap(({ row }) => (row === undefined ? [] : shownRow(row))),
-    }
-  }
+  const describe = async ({ names, ...step }: Step): Promise<ChainEvent> =>
+    describeInChain(step, step.id === event.id ? event : await readKnown(system, step.id, names), findProgress)
   return { events: await Promise.all(steps.map(describe)), page, more, ...given({ earlier: top.names?.cause }) }
+}
+
+/** Joins the place of an event in a tree with what the tables have about it. */
+export function describeInChain(step: Omit<Step, 'names'>, found: FoundEvent, findProgress: FindProgress): ChainEvent {
+  const { names, row, handlings, forgotten } = found
+  const facts = given({ state: row?.summary.state, created: row?.summary.created, forgotten: forgotten || undefined })
+  return {
+    ...step,
+    ...namesOf(names),
+    ...facts,
+    ...findProgress(found),
+    handlers: handlings.flatMap(({ row }) => (row === undefined ? [] : shownRow(row))),
+  }
 }

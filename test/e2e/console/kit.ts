@@ -56,6 +56,15 @@ export async function send(page: Page, fields: Readonly<Record<string, string>>)
   await shows(page, 'Sent.')
 }
 
+/** Waits until the form for sending has these values. */
+export async function holds(page: Page, fields: Readonly<Record<string, string>>): Promise<void> {
+  for (const [name, value] of Object.entries(fields))
+    await page.waitForFunction(
+      (one) => Object(document.querySelector(`.send [name=${one.name}]`)).value === one.value,
+      { name, value },
+    )
+}
+
 /** Runs `verify` for events of any age, and waits for this text. */
 export async function checkAll(page: Page, text: string): Promise<void> {
   await page.getByRole('combobox').selectOption('0')

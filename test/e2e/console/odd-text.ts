@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Page } from 'playwright-core'
-import { examine, open, ROOT, SAVE_ENV, savedEnv, say, send, shows, start, stop } from './kit.ts'
+import { examine, open, press, ROOT, SAVE_ENV, savedEnv, say, send, shows, start, stop } from './kit.ts'
 
 const TEXT = `<img src=x> zoë's 100% #1 /../ ?a=b&c`
 const SOURCE = '<img src=y> Billing/Service'
@@ -57,12 +57,18 @@ export async function showOddText(page: Page, folder: string): Promise<void> {
     )
 
     await page.getByRole('link', { name: 'Follow it' }).click()
+    await shows(page, '60 events scheduled')
+    await page.getByText('60 × <img later>').press('Enter')
+    await page.getByRole('button', { name: 'Show more events' }).press('Enter')
+    await showsAsText('odd-effects', `${TEXT}49`, '10 more are only counted')
+    await page.getByRole('link', { name: 'List the chain' }).click()
     await shows(page, '49 events scheduled on this page')
     await open(page, 'Next page')
     await showsAsText('odd-chain', '11 events scheduled on this page', `${TEXT}59`)
     await open(page, 'Retries')
     await showsAsText('retries', '<img waits>', `(${TEXT}). SQS deletes its oldest event`)
     await open(page, 'Scheduled')
+    await press(page, 'Show more rows')
     await showsAsText('timers', `${TEXT}7`)
     await open(page, 'Dead letters')
     await showsAsText('held', 'Held groups', '1 × odd/hold')
@@ -73,7 +79,7 @@ export async function showOddText(page: Page, folder: string): Promise<void> {
     await writeFile(join(folder, 'odd.js'), code('on('))
     await shows(page, 'odd.js does not load')
     await writeFile(join(folder, 'odd.js'), code(`on('<img new>', 'new', () => {})`))
-    await page.getByRole('row', { name: '<img new>' }).locator('.handled').waitFor()
+    await page.locator('.kinds > li', { hasText: '<img new>' }).locator('.handled').waitFor()
     say('text stays text in every view, and an event without a handler reaches the one that is added')
   } finally {
     await stop(dev)

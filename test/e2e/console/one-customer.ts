@@ -31,7 +31,7 @@ export async function findOneCustomer(page: Page, folder: string): Promise<void>
   try {
     await page.goto(dev.url)
     await send(page, { source: 'shop', type: 'cart.sent', data: JSON.stringify(GROUP) })
-    await page.locator('td .retrying').first().waitFor()
+    await page.locator('.kinds .retrying').first().waitFor()
     await page.getByRole('searchbox').fill(GROUP)
     await press(page, 'Search')
     await page.getByRole('link', { name: `All events of group ${GROUP} of shop` }).click()

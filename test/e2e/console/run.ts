@@ -11,6 +11,7 @@ import { showManyConsumers } from './many-consumers.ts'
 import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
 import { findOneCustomer } from './one-customer.ts'
+import { foldRepeats } from './repeats.ts'
 import { followOneOrder } from './three-services.ts'
 
 /**
@@ -21,7 +22,7 @@ import { followOneOrder } from './three-services.ts'
 
 const BROWSER = process.env['CHROMIUM'] ?? '/usr/bin/chromium'
 const MAX_PAGE_BYTES = 40_000
-const SCENES = [followOneOrder, fixOneConsumer, showOddText, showManyConsumers, findOneCustomer]
+const SCENES = [followOneOrder, fixOneConsumer, showOddText, showManyConsumers, findOneCustomer, foldRepeats]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shop-'))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { checkAll, examine, open, press, ROOT, say, send, shows, start, stop } from './kit.ts'
+import { checkAll, examine, holds, open, press, ROOT, say, send, shows, start, stop } from './kit.ts'
 
 const ORDER = JSON.stringify({ orderId: '17', email: 'customer@example.org', total: 12 }, undefined, 2)
 
@@ -20,7 +20,8 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     // An event that comes before all consumers have loaded is kept for them, and `verify` cannot follow it.
     for (const types of [/takes order\.placed(?!,)/, /takes order\.paid/, /takes order\.placed, order\.shipped/])
       await shows(page, types)
-    await send(page, { type: 'order.placed', key: 'placed/17', data: ORDER })
+    await holds(page, { type: 'order.placed', source: 'app', data: '{}' })
+    await send(page, { source: 'shop', type: 'order.placed', key: 'placed/17', data: ORDER })
     await page.locator('.verdict').getByText("reading 'zip'").waitFor()
     await shows(page, 'takes order.paid · fed by payment/charge')
     await examine(page, 'overview')
@@ -41,11 +42,14 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     await shows(page, 'Nothing needs attention')
     await shows(page, 'takes order.placed, order.shipped · fed by shipping/ship, shop')
     assert.equal(await page.locator('.lanes path').count(), 4, 'one arrow for each way that an event has taken')
+    await holds(page, { type: 'order.placed', source: 'shop', key: '', data: ORDER })
     await press(page, 'order.paid')
-    await page.waitForFunction(
-      () => Object(Reflect.get(globalThis, 'document').querySelector('[name=source]')).value === 'payment',
-    )
-    assert.equal(await page.locator('[name=data]').inputValue(), ORDER)
+    await holds(page, { source: 'payment', data: ORDER })
+    await page.locator('[name=data]').fill('"typed"')
+    await press(page, 'order.placed')
+    await holds(page, { source: 'shop', data: '"typed"' })
+    await press(page, 'Replace')
+    await holds(page, { data: ORDER })
     await examine(page, 'finished')
     await open(page, 'Verify')
     await checkAll(page, 'Every event is accounted for')

@@ -150,7 +150,7 @@ describe('a backlog under a rate limit', () => {
     )
     const details = await readEventDetails(checkSystem('test', shop.system), { id }, undefined)
     expect(details?.timeline[0]?.handlers[0]?.text).toBe(
-      'waiting for its turn under the rate limit provider (1 run in 1 min)',
+      'waiting for its turn: the rate limit provider allows 1 run in 1 min',
     )
 
     await shop.run(HOUR)

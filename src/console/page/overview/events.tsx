@@ -1,6 +1,10 @@
 import { useSignal } from '@preact/signals'
+import { Kinds } from '../kinds.tsx'
 import { EventLink, Failure, groupAddress, nameOf, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
+
+/** More events than a table shows at first are counted by type and state. */
+const MANY = 12
 
 export function Events() {
   const { isDev } = useAbout()
@@ -53,10 +57,17 @@ function Groups({ find }: { readonly find: string }) {
 function Found({ find }: { readonly find: string }) {
   const { isDev } = useAbout()
   const { data, error } = useAnswer('events', { every: isDev ? 1500 : undefined, query: { find } })
-  const { events, more, unchecked } = data.value ?? {}
+  const { events, kinds = [], isCut, unchecked } = data.value ?? {}
+  const found = kinds.reduce((sum, kind) => sum + kind.count, 0)
   return (
     <>
       <Failure text={error.value} />
+      {found > MANY && (
+        <>
+          <Kinds kinds={kinds} />
+          <h3 class="after">The newest{found > (events?.length ?? 0) && ` of ${found.toLocaleString('en')}`}</h3>
+        </>
+      )}
       <Table
         rows={events}
         empty={find === '' && isDev ? 'No events yet.' : 'No events found.'}
@@ -68,7 +79,7 @@ function Found({ find }: { readonly find: string }) {
           Since: ({ created }) => <Time at={created} />,
         }}
       />
-      {more && <p class="note">There are more events than were searched or shown. Enter a source and a whole key.</p>}
+      {isCut && <p class="note">There are more events than were searched. Enter a source and a whole key.</p>}
       <Unchecked parts={unchecked} />
     </>
   )

@@ -1,4 +1,5 @@
 import { sentenceOf } from '../../../ops/doctor/deployment.ts'
+import { Bounded } from '../folds.tsx'
 import { Failure, State } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
@@ -12,20 +13,24 @@ export function Findings() {
       <h2>Deployment</h2>
       <Failure text={error.value} />
       {findings?.length === 0 && <p>No problems found.</p>}
-      {findings?.map(({ severity, resource, wrong, effect, property, ...fix }) => (
-        <details key={`${resource} ${wrong}`}>
-          <summary>
-            <State name={severity} /> {resource} {wrong}
-          </summary>
-          <p>{effect}</p>
-          <p>
-            In CDK: <code>{property}</code>
-          </p>
-          <p>
-            Fix: {sentenceOf(fix)} {fix.shell !== undefined && <code>{fix.shell}</code>}
-          </p>
-        </details>
-      ))}
+      <Bounded items={findings ?? []} noun="findings" isUrgent={({ severity }) => severity === 'error'}>
+        {(shown) =>
+          shown.map(({ severity, resource, wrong, effect, property, ...fix }) => (
+            <details key={`${resource} ${wrong}`}>
+              <summary>
+                <State name={severity} /> {resource} {wrong}
+              </summary>
+              <p>{effect}</p>
+              <p>
+                In CDK: <code>{property}</code>
+              </p>
+              <p>
+                Fix: {sentenceOf(fix)} {fix.shell !== undefined && <code>{fix.shell}</code>}
+              </p>
+            </details>
+          ))
+        }
+      </Bounded>
     </section>
   )
 }

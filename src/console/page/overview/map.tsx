@@ -1,7 +1,9 @@
+import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
+import { count } from '../../../ops/words.ts'
 import type { Answers, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'
-import { State, Unchecked, useAbout } from '../parts.tsx'
+import { Name, NameList, State, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 import { Lanes, placeLines } from './lanes.tsx'
@@ -9,8 +11,14 @@ import { Lanes, placeLines } from './lanes.tsx'
 type Row = {
   readonly kind: 'source' | 'consumer' | 'handler' | 'other'
   readonly name: string
+  /** The handlers that a folded row stands for. */
+  readonly folded?: readonly string[]
   readonly content: ComponentChildren
 }
+
+/** So many handlers without trouble are shown for each consumer. In a large map, none are. */
+const MOST_QUIET = 6
+const LARGE_MAP = 40
 
 /** Shows sources, consumers and handlers, with an arrow for each route, and wherever events have gone. */
 export function MapView({ map }: { readonly map: SystemMap }) {
@@ -18,6 +26,32 @@ export function MapView({ map }: { readonly map: SystemMap }) {
   const pulse = useAnswer('pulse', { every: isDev ? 2000 : 5000 }).data.value
   const { sources, consumers, others, links, unchecked } = map
   const { status } = useContext(StatusContext)
+  const opened = useSignal<readonly string[]>([])
+  const isLarge = consumers.flatMap(({ handlers }) => handlers).length > LARGE_MAP
+  const handlerRows = (consumer: MapConsumer): readonly Row[] => {
+    const all = [...consumer.handlers, ...onlyFailing(consumer, status)]
+    const quiet = all.filter((handler) => isQuiet(handler, status)).slice(isLarge ? 0 : MOST_QUIET)
+    const rowOf = (handler: MapHandler): Row => ({
+      kind: 'handler',
+      name: handler.name,
+      content: <HandlerRow handler={handler} links={links} />,
+    })
+    if (quiet.length < 2) return all.map(rowOf)
+    const isOpen = opened.value.includes(consumer.name)
+    const toggle = (): void => {
+      opened.value = isOpen ? opened.value.filter((name) => name !== consumer.name) : [...opened.value, consumer.name]
+    }
+    const content = (
+      <button type="button" class="small" aria-expanded={isOpen} onClick={toggle}>
+        {count(quiet.length, quiet.length < all.length ? 'more handler' : 'handler')} of {consumer.name}
+      </button>
+    )
+    return [
+      ...all.filter((handler) => !quiet.includes(handler)).map(rowOf),
+      { kind: 'handler', name: `${consumer.name} …`, folded: isOpen ? [] : quiet.map(({ name }) => name), content },
+      ...(isOpen ? quiet.map(rowOf) : []),
+    ]
+  }
   const rows: readonly Row[] = [
     ...sources.map(
       ({ name, types }): Row => ({
@@ -35,13 +69,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
     ),
     ...consumers.flatMap((consumer): Row[] => [
       { kind: 'consumer', name: consumer.name, content: <ConsumerRow consumer={consumer} pulse={pulse} /> },
-      ...[...consumer.handlers, ...onlyFailing(consumer, status)].map(
-        (handler): Row => ({
-          kind: 'handler',
-          name: handler.name,
-          content: <HandlerRow handler={handler} links={links} />,
-        }),
-      ),
+      ...handlerRows(consumer),
     ]),
     ...others.map(
       ({ name, detail }): Row => ({
@@ -55,9 +83,11 @@ export function MapView({ map }: { readonly map: SystemMap }) {
       }),
     ),
   ]
-  const targetsOf = ({ kind, name }: Row): readonly number[] => {
-    const names = links.filter((link) => link.kind === kind && link.from === name).map(({ to }) => to)
-    return rows.flatMap((row, n) => (row.kind === 'handler' && names.includes(row.name) ? [n] : []))
+  const targetsOf = ({ kind, name, folded: own = [name] }: Row): readonly number[] => {
+    const names = links.filter((link) => link.kind === kind && own.includes(link.from)).map(({ to }) => to)
+    return rows.flatMap((row, n) =>
+      row.kind === 'handler' && (row.folded ?? [row.name]).some((one) => names.includes(one)) ? [n] : [],
+    )
   }
   const lines = placeLines(rows.map((row, from) => ({ from, to: targetsOf(row) })).filter(({ to }) => to.length > 0))
   return (
@@ -80,8 +110,19 @@ export function MapView({ map }: { readonly map: SystemMap }) {
   )
 }
 
+type Status = Answers['status'] | undefined
+
+function isPaused(name: string, status: Status): boolean {
+  return status?.pauses.some((pause) => `${name}/`.startsWith(`${pause.name}/`)) === true
+}
+
+function isQuiet({ name, unrouted }: MapHandler, status: Status): boolean {
+  const open = [...(status?.handlers ?? []), ...(status?.planned ?? [])]
+  return unrouted === undefined && !isPaused(name, status) && !open.some((one) => one.name === name)
+}
+
 /** Handlers that the wiring does not have, but whose events are open: those of an older or a former version. */
-function onlyFailing({ name, handlers }: MapConsumer, status: Answers['status'] | undefined): readonly MapHandler[] {
+function onlyFailing({ name, handlers }: MapConsumer, status: Status): readonly MapHandler[] {
   const isOwn = (handler: string): boolean => handler.toLowerCase().startsWith(`${name.toLowerCase()}/`)
   return (status?.handlers ?? [])
     .filter((open) => isOwn(open.name) && !handlers.some((known) => known.name === open.name))
@@ -114,7 +155,9 @@ function typesText(types: readonly string[]): string {
 function queueText(pulse: Answers['pulse'] | undefined, consumer: string): string {
   const queue = pulse?.consumers.find(({ name }) => name === consumer)?.queue
   if (queue === undefined) return ''
-  return queue.unread ? 'its queue cannot be read' : `${queue.visible} queued, ${queue.inFlight} in flight`
+  return queue.unread
+    ? 'its queue cannot be read'
+    : `${queue.visible.toLocaleString('en')} queued, ${queue.inFlight.toLocaleString('en')} in flight`
 }
 
 function HandlerRow({
@@ -130,18 +173,43 @@ function HandlerRow({
   return (
     <>
       <div>
-        {name} {status?.pauses.some((pause) => `${name}/`.startsWith(`${pause.name}/`)) && <State name="paused" />}
+        <Name text={name} /> {isPaused(name, status) && <State name="paused" />}
         {(['retrying', 'waiting', 'dead', 'parked'] as const).map(
           (state) =>
             open !== undefined &&
-            open[state] > 0 && <State key={state} name={state} text={`${open[state]} ${state}`} />,
+            open[state] > 0 && <State key={state} name={state} text={`${open[state].toLocaleString('en')} ${state}`} />,
         )}
+        {status?.planned
+          ?.filter((waits) => waits.name === name)
+          .map(({ limit, count: events, capped }) => (
+            <State
+              key={limit?.name ?? ''}
+              name="waiting"
+              text={`${events.toLocaleString('en')}${capped ? '+' : ''} ${limit ? 'waiting for the rate limit' : 'waiting between pages'}`}
+            />
+          ))}
         {unrouted && <State name="warning" text={`no route sends ${unrouted.join(', ')}`} />}
       </div>
       <small>
-        {takes.length > 0 ? `takes ${takes.join(', ')}` : 'its types are not known'}
-        {from.length > 0 && ` · fed by ${from.join(', ')}`}
-        {writes.length > 0 && ` · writes ${writes.join(', ')}`}
+        {takes.length > 0 ? (
+          <>
+            takes <NameList names={takes} />
+          </>
+        ) : (
+          'its types are not known'
+        )}
+        {from.length > 0 && (
+          <>
+            {' '}
+            · fed by <NameList names={from} />
+          </>
+        )}
+        {writes.length > 0 && (
+          <>
+            {' '}
+            · writes <NameList names={writes} />
+          </>
+        )}
       </small>
     </>
   )

@@ -1,55 +1,119 @@
 import { useSignal } from '@preact/signals'
-import { useRef } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import type { CommitResult } from '../../../outbox/commit.ts'
+import type { Answers } from '../../views/api.ts'
+import { Bounded } from '../folds.tsx'
 import { Act, eventAddress } from '../parts.tsx'
-import { act, read } from '../server.ts'
+import { act, read, useAnswer } from '../server.ts'
+import { type Draft, draftOf, typedFields } from './draft.ts'
 
 const FIELDS = ['type', 'source', 'key', 'group'] as const
 
-/** `types`: those that the handlers take. Picking one fills the form from its last event. */
+/**
+ * `types`: those that the handlers take. Until it is used, the form shows the latest event of the app. Another type fills
+ * it from the latest event of that type. What the user has typed stays.
+ */
 export function SendEvent({ types }: { readonly types: readonly string[] }) {
   const form = useRef<HTMLFormElement>(null)
   const sent = useSignal<CommitResult['events'][number] | undefined>(undefined)
+  const isUsed = useSignal(false)
+  const origin = useSignal<
+    { readonly draft: Draft; readonly isFound: boolean | undefined; readonly kept: readonly string[] } | undefined
+  >(undefined)
+  const lastSent = useRef<Draft | undefined>(undefined)
+  const latest = useAnswer('last-event', { every: isUsed.value ? undefined : 2000 }).data.value
   const field = (name: string): HTMLInputElement => form.current?.elements.namedItem(name) as HTMLInputElement
-  const pick = async (type: string): Promise<void> => {
-    const { source = field('source').value, group = '', data = {} } = await read('last-event', { type })
-    const values = { type, source, group, key: '', data: JSON.stringify(data, undefined, 2) }
-    for (const [name, value] of Object.entries(values)) field(name).value = value
+  const current = (): Draft => ({
+    type: field('type').value,
+    source: field('source').value,
+    group: field('group').value,
+    data: field('data').value,
+  })
+  /** `replaces`: values that may go, besides those that the form has filled in. */
+  const fill = (type: string, earlier: Answers['last-event'], replaces?: Draft): void => {
+    const now = current()
+    const draft = draftOf(type, earlier, now.source || undefined)
+    const typed = typedFields(now, [draft, origin.value?.draft ?? [], replaces ?? []].flat())
+    for (const name of ['type', 'source', 'group', 'data'] as const)
+      if (!typed.includes(name) && now[name] !== draft[name]) field(name).value = draft[name]
+    origin.value = { draft, isFound: earlier.type !== undefined, kept: typed }
+  }
+  const first = latest && (latest.type ?? types[0] ?? '')
+  useEffect(() => {
+    if (!isUsed.value && latest !== undefined) fill(first ?? '', latest)
+  }, [JSON.stringify(latest), first])
+  const use = (): void => {
+    isUsed.value = true
+  }
+  const choose = async (type: string, replaces?: Draft): Promise<void> => {
+    use()
+    const earlier = type === '' ? {} : await read('last-event', { type })
+    // The user may have chosen another type in the meantime.
+    if (field('type').value === type) fill(type, earlier, replaces)
+  }
+  const pick = (type: string, replaces = lastSent.current): Promise<void> => {
+    field('type').value = type
+    return choose(type, replaces)
+  }
+  const leaveType = (): void => {
+    if (field('type').value !== origin.value?.draft.type) choose(field('type').value).catch(() => {})
   }
   const send = async (): Promise<void> => {
+    use()
     sent.value = undefined
     if (form.current?.reportValidity() !== true) return
+    const draft = current()
     const named = FIELDS.map((name) => [name, field(name).value]).filter(([, value]) => value !== '')
     const { events } = await act<CommitResult>('send', {
       ...Object.fromEntries(named),
-      data: parseData(field('data').value),
+      data: parseData(draft.data.trim() || '{}'),
     })
     sent.value = events[0]
+    lastSent.current = draft
+    if (origin.value?.isFound === false) origin.value = { ...origin.value, isFound: undefined }
   }
   return (
     <section>
       <h2>Send an event</h2>
-      <fieldset class="types" aria-label="Start from the last event of a type">
-        {types.map((type) => (
-          <Act key={type} run={() => pick(type)}>
-            {type}
-          </Act>
-        ))}
-      </fieldset>
-      <form ref={form} class="send" onSubmit={(event) => event.preventDefault()}>
-        {FIELDS.map((name) => (
+      <Bounded items={types} noun="types">
+        {(shown) => (
+          <fieldset class="types" aria-label="Start from the last event of a type">
+            {shown.map((type) => (
+              <Act key={type} run={() => pick(type)}>
+                {type}
+              </Act>
+            ))}
+          </fieldset>
+        )}
+      </Bounded>
+      <form ref={form} class="send" onFocusIn={use} onSubmit={(event) => event.preventDefault()}>
+        <label>
+          type <input name="type" required list="types" onChange={leaveType} />
+        </label>
+        {FIELDS.slice(1).map((name) => (
           <label key={name}>
             {name}
-            <input
-              name={name}
-              required={name === 'source' || name === 'type'}
-              defaultValue={name === 'source' ? 'shop' : ''}
-            />
+            <input name={name} required={name === 'source'} />
           </label>
         ))}
+        <datalist id="types">
+          {types.map((type) => (
+            <option key={type} value={type} />
+          ))}
+        </datalist>
         <label class="whole">
-          data, as JSON <textarea name="data" rows={5} defaultValue="{}" />
+          data, as JSON <textarea name="data" rows={5} />
         </label>
+        <div class="whole note" aria-live={isUsed.value ? 'polite' : 'off'}>
+          {origin.value?.isFound === false && 'No event of this type has been sent yet.'}
+          {origin.value?.isFound && `Filled from the last ${origin.value.draft.type}.`}
+          {origin.value?.isFound && origin.value.kept.length > 0 && (
+            <>
+              {` Your own ${origin.value.kept.join(' and ')} stayed. `}
+              <Act run={() => pick(field('type').value, current())}>Replace</Act>
+            </>
+          )}
+        </div>
         <div class="whole primary">
           <Act run={send}>Send</Act>{' '}
           <output>

@@ -1,9 +1,9 @@
-import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
 import { count, duration } from '../../../ops/words.ts'
 import type { Answers } from '../../views/api.ts'
 import type { Cause, Screen } from '../../views/causes.ts'
-import { Command, eventAddress, Failure, Time } from '../parts.tsx'
+import { Bounded, Folded } from '../folds.tsx'
+import { Command, eventAddress, Failure, Notes, Time } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'
 
 const STEPS = {
@@ -36,14 +36,11 @@ export function Verdict() {
           checked <Time at={at} />
         </small>
       </div>
-      <Causes causes={causes.slice(0, MOST_CAUSES)} />
-      {causes.length > MOST_CAUSES && (
-        <Folded summary={count(causes.length - MOST_CAUSES, 'more cause')}>
-          <Causes causes={causes.slice(MOST_CAUSES)} />
-        </Folded>
-      )}
-      <Notes notes={notes} summary={count(notes.length, 'note')} />
-      <Notes
+      <Bounded items={causes} noun="causes" most={MOST_CAUSES} isUrgent={({ mood }) => mood === 'bad'}>
+        {(shown) => <Causes causes={shown} />}
+      </Bounded>
+      <Remarks notes={notes} summary={count(notes.length, 'note')} />
+      <Remarks
         notes={unchecked.map((part) => `Not checked: ${part}.`)}
         summary={`Not checked: ${count(unchecked.length, 'thing')}`}
       />
@@ -71,7 +68,7 @@ function Causes({ causes }: { readonly causes: readonly Cause[] }) {
             )}{' '}
             {details.length > 0 && (
               <Folded summary={count(details.length, 'detail')}>
-                <Lines lines={details} />
+                <Notes notes={details} />
               </Folded>
             )}
           </div>
@@ -86,30 +83,9 @@ function Causes({ causes }: { readonly causes: readonly Cause[] }) {
   )
 }
 
-function Notes({ notes, summary }: { readonly notes: readonly string[]; readonly summary: string }) {
-  const lines = <Lines lines={notes} />
+function Remarks({ notes, summary }: { readonly notes: readonly string[]; readonly summary: string }) {
+  const lines = <Notes notes={notes} />
   return notes.length > MOST_NOTES ? <Folded summary={summary}>{lines}</Folded> : lines
-}
-
-function Lines({ lines }: { readonly lines: readonly string[] }) {
-  return (
-    <>
-      {lines.map((line, n) => (
-        <p key={n} class="note">
-          {line}
-        </p>
-      ))}
-    </>
-  )
-}
-
-function Folded({ summary, children }: { readonly summary: string; readonly children: ComponentChildren }) {
-  return (
-    <details>
-      <summary>{summary}</summary>
-      {children}
-    </details>
-  )
 }
 
 function judge(status: Answers['status']): readonly [mood: string, headline: string] {

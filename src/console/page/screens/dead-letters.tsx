@@ -3,13 +3,31 @@ import { useLocation } from 'preact-iso/router'
 import type { DeadGroup } from '../../../ops/dead-letters/list-dead-letters.ts'
 import { nameInListing } from '../../../ops/state-names.ts'
 import { count } from '../../../ops/words.ts'
-import { Act, EventLink, eventAddress, Failure, NextPage, nameOf, State, Table, Time, Unchecked } from '../parts.tsx'
+import { Bounded } from '../folds.tsx'
+import {
+  Act,
+  EventLink,
+  eventAddress,
+  Failure,
+  Name,
+  NextPage,
+  nameOf,
+  State,
+  Table,
+  Time,
+  Unchecked,
+} from '../parts.tsx'
 import { Resolve } from '../resolve.tsx'
 import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 
 /** Reads again only if the numbers change, because reading a dead-letter queue hides its messages from the alarm. */
 export function DeadLettersScreen() {
+  const { status, error } = useContext(StatusContext)
+  return (status ?? error) === undefined ? <h1>Dead letters</h1> : <DeadLetters />
+}
+
+function DeadLetters() {
   const { status } = useContext(StatusContext)
   const numbers = [status?.dead.count, status?.handlers.map(({ dead, parked }) => [dead, parked])].join()
   const { after } = useLocation().query
@@ -23,9 +41,17 @@ export function DeadLettersScreen() {
       </div>
       <Failure text={error.value} />
       {(after ?? next) !== undefined && <p class="note">There are several pages. The numbers count this one.</p>}
-      {groups?.map((group) => (
-        <Cause key={`${group.handler} ${group.failure}`} group={group} />
-      ))}
+      <Bounded items={groups ?? []} noun="causes" most={6} isUrgent={() => true}>
+        {(shown) =>
+          shown.map((group) => (
+            <Cause
+              key={`${group.handler} ${group.failure}`}
+              group={group}
+              reason={items?.find(({ id, handler }) => id === group.example && handler === group.handler)?.reason}
+            />
+          ))
+        }
+      </Bounded>
       {status !== undefined && status.holds.length > 0 && (
         <section>
           <h2>Held groups</h2>
@@ -34,7 +60,7 @@ export function DeadLettersScreen() {
             empty=""
             columns={{
               Group: ({ id, group }) => <a href={eventAddress(id)}>{group ?? id}</a>,
-              Handler: ({ handler }) => handler,
+              Handler: ({ handler }) => <Name text={handler} />,
               Parked: ({ parked }) => count(parked, 'event'),
               Since: ({ since }) => <Time at={since} />,
             }}
@@ -49,7 +75,7 @@ export function DeadLettersScreen() {
           columns={{
             Type: EventLink,
             Key: nameOf,
-            Handler: ({ handler }) => handler,
+            Handler: ({ handler }) => <Name text={handler} />,
             State: (item) => <State name={nameInListing(item)} />,
             Since: ({ since }) => <Time at={since} />,
           }}
@@ -62,16 +88,18 @@ export function DeadLettersScreen() {
   )
 }
 
-function Cause({ group }: { readonly group: DeadGroup }) {
+/** `reason`: the error of its first event. The group's own `failure` has no ids and numbers. */
+function Cause({ group, reason }: { readonly group: DeadGroup; readonly reason: string | undefined }) {
   const { handler, failure, firstSince, lastSince, example } = group
   return (
     <section>
       <h2>
-        {group.count} × {handler}
+        {group.count.toLocaleString('en')} × <Name text={handler} />
       </h2>
-      <p class="failure">{failure}</p>
+      <p class="failure">{reason ?? failure}</p>
       <p>
         First <Time at={firstSince} />, last <Time at={lastSince} />.{' '}
+        {group.count > 1 && reason !== failure && 'The other errors differ at most in ids, numbers and names. '}
         <a href={eventAddress(example)}>Show the first event</a>
       </p>
       <Resolve select={{ handler, ...(failure === '' ? {} : { failure }) }} />

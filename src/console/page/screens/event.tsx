@@ -5,7 +5,23 @@ import { nameInOutbox } from '../../../ops/state-names.ts'
 import { LOST_TEXT } from '../../../ops/verify/words.ts'
 import { count } from '../../../ops/words.ts'
 import type { EventDetails } from '../../views/api.ts'
-import { Act, Command, EventLink, eventAddress, Failure, groupAddress, State, Unchecked, useAbout } from '../parts.tsx'
+import { byAttention, NOT_READ } from '../../views/fold.ts'
+import { Lines } from '../folds.tsx'
+import { Kinds } from '../kinds.tsx'
+import {
+  Act,
+  Command,
+  EventLink,
+  eventAddress,
+  Failure,
+  groupAddress,
+  Name,
+  NameList,
+  Notes,
+  State,
+  Unchecked,
+  useAbout,
+} from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 import { Timeline } from '../timeline.tsx'
 
@@ -20,22 +36,29 @@ function EventOf() {
   const { params, query } = useRoute()
   const isShown = useSignal(isDev)
   const { data, error, again } = useAnswer('event', {
-    query: { ...query, ...params, data: isShown.value ? 'yes' : undefined },
+    query: {
+      ...query,
+      ...params,
+      fold: query['page'] === undefined ? 'yes' : undefined,
+      data: isShown.value ? 'yes' : undefined,
+    },
     every: isDev ? 1000 : undefined,
   })
   const showData = (): void => {
     isShown.value = true
   }
   const event = data.value
+  const earlier = (event?.summary ?? event?.chain)?.earlier
   return (
     <>
       <div class="line">
         <h1>
-          {event?.event?.type ?? event?.row?.type ?? 'Event'} {event && <ChainState event={event} />}
+          <Name text={event?.event?.type ?? event?.row?.type ?? 'Event'} /> {event && <ChainState event={event} />}
         </h1>
         {!isDev && <Act run={again}>Refresh</Act>}
       </div>
       <Failure text={error.value} />
+      {event === undefined && error.value === undefined && <p class="empty">Loading …</p>}
       {event !== undefined && (
         <div class="columns">
           <section>
@@ -49,12 +72,13 @@ function EventOf() {
             {event.notes.map((note) => (
               <p key={note}>{note}.</p>
             ))}
-            {event.chain?.earlier && (
+            {earlier && (
               <p>
-                <a href={eventAddress(event.chain.earlier)}>Earlier causes</a>
+                <a href={eventAddress(earlier)}>Earlier causes</a>
               </p>
             )}
             <Timeline events={event.timeline} current={event.id} />
+            <Others event={event} />
             <Pages event={event} />
             <Unchecked parts={event.unchecked} />
           </section>
@@ -62,7 +86,7 @@ function EventOf() {
             <h2>Event</h2>
             <Facts event={event} />
             {isShown.value ? (
-              <pre>{pretty(event.body)}</pre>
+              <Lines lines={pretty(event.body).split('\n')} />
             ) : (
               <button type="button" onClick={showData}>
                 Show the data
@@ -76,17 +100,47 @@ function EventOf() {
   )
 }
 
-/** Sums up the events on the page, so that a finished event does not hide a failed effect. */
-function ChainState({ event: { timeline, chain } }: { readonly event: EventDetails }) {
-  const states = timeline.map(({ stateName }) => stateName)
+/** Sums up the chain, so that a finished event does not hide a failed effect. */
+function ChainState({ event: { timeline, chain, summary } }: { readonly event: EventDetails }) {
+  const all = [...timeline.map(({ stateName }) => ({ stateName, count: 1 })), ...(summary?.kinds ?? [])]
   const where = chain !== undefined && (chain.more || chain.page > 1) ? ' on this page' : ''
-  const text = (state: string): string =>
-    chain === undefined ? state : `${count(states.filter((one) => one === state).length, 'event')} ${state}${where}`
+  const least = summary !== undefined && (summary.isCut || summary.unread > 0) ? 'at least ' : ''
+  const text = (state: string): string => {
+    const events = all.reduce((sum, one) => sum + (one.stateName === state ? one.count : 0), 0)
+    if ((chain ?? summary) === undefined) return state
+    return `${state === NOT_READ ? '' : least}${count(events, 'event')} ${state}${where}`
+  }
   return (
     <>
-      {[...new Set(states)].map((state) => (
+      {[...new Set(all.map(({ stateName }) => stateName))].sort(byAttention).map((state) => (
         <State key={state} name={state} text={text(state)} />
       ))}
+    </>
+  )
+}
+
+/** The events of the chain that the timeline leaves out. */
+function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
+  if (summary === undefined || summary.kinds.length === 0) return null
+  const { kinds, unread, isCut, mayHideFailures } = summary
+  const events = kinds.reduce((sum, one) => sum + one.count, 0)
+  const notes = [
+    isCut &&
+      'The chain has more events than were counted. Of the others, only those that have failed or wait are included.',
+    unread > 0 && 'To save requests, only some events were read. The effects of the others are missing here.',
+    (isCut || unread > 0) &&
+      (mayHideFailures
+        ? 'More events may have failed. Open Dead letters and Retries.'
+        : 'An event that is “not read” is not dead, retrying or waiting in any handler.'),
+  ].filter((note) => note !== false)
+  return (
+    <>
+      <h2>{count(events, 'more event')} in this chain</h2>
+      <Kinds kinds={kinds} />
+      <Notes notes={notes.length === 0 ? [] : [notes.join(' ')]} />
+      <p>
+        <a href={eventAddress(id, { page: '1' })}>List the chain, 50 events on a page</a>
+      </p>
     </>
   )
 }
@@ -98,6 +152,7 @@ function Pages({ event: { id, chain } }: { readonly event: EventDetails }) {
     <nav class="line" aria-label="Pages of the chain">
       {chain.page > 1 && <a href={address(chain.page - 1)}>Previous page</a>}
       <span>Page {chain.page}</span>
+      <a href={eventAddress(id)}>Count the whole chain</a>
       {chain.more && <a href={address(chain.page + 1)}>Next page</a>}
     </nav>
   )
@@ -112,7 +167,7 @@ function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly even
     group: group && source ? <a href={groupAddress({ source, group })}>{group}</a> : group,
     sequence: event?.sequence,
     row: row && nameInOutbox(row),
-    'owed by': owedBy.map(({ name }) => name).join(', ') || undefined,
+    'owed by': owedBy.length === 0 ? undefined : <NameList names={owedBy.map(({ name }) => name)} />,
     data: forgotten && 'deleted on request',
   }
   return (

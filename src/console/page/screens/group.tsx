@@ -1,6 +1,8 @@
 import { useLocation } from 'preact-iso/router'
 import type { GroupEvent } from '../../../ops/show/show-group.ts'
-import { Act, EventLink, Failure, groupAddress, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
+import { needsAttention } from '../../views/fold.ts'
+import { Bounded } from '../folds.tsx'
+import { Act, EventLink, Failure, groupAddress, Name, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
 export function GroupScreen() {
@@ -29,6 +31,7 @@ function GroupOf() {
       <section>
         <Table
           rows={events}
+          isUrgent={({ state, handlers }) => state === 'dead' || handlers.some(isFailing)}
           empty={
             after === undefined
               ? 'No events found. Source and group must match exactly.'
@@ -60,14 +63,18 @@ function GroupOf() {
   )
 }
 
+const isFailing = ({ state }: GroupEvent['handlers'][number]): boolean => needsAttention(state)
+
 function Handlers({ handlers }: GroupEvent) {
   return (
-    <div>
-      {handlers.map(({ name, ledgerTable, state, reason }) => (
-        <div key={`${name} ${ledgerTable}`}>
-          {name} <State name={state} /> {reason !== undefined && <small>{reason}</small>}
-        </div>
-      ))}
-    </div>
+    <Bounded items={handlers} noun="handlers" most={3} isUrgent={isFailing}>
+      {(shown) =>
+        shown.map(({ name, ledgerTable, state, reason }) => (
+          <div key={`${name} ${ledgerTable}`}>
+            <Name text={name} /> <State name={state} /> {reason !== undefined && <small>{reason}</small>}
+          </div>
+        ))
+      }
+    </Bounded>
   )
 }

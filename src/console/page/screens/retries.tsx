@@ -1,12 +1,18 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
-import { nameInListing } from '../../../ops/state-names.ts'
+import type { Retry } from '../../../ops/show/list-retries.ts'
 import { count } from '../../../ops/words.ts'
+import { foldRetries } from '../../views/fold.ts'
+import { limitText } from '../../views/limit-text.ts'
+import { Bounded } from '../folds.tsx'
 import {
   Act,
   Command,
+  Due,
   EventLink,
+  eventAddress,
   Failure,
+  Name,
   NextPage,
   nameOf,
   State,
@@ -22,50 +28,125 @@ export function RetriesScreen() {
   const { isDev } = useAbout()
   const { query } = useLocation()
   const { data, error } = useAnswer('retries', { every: isDev ? 1500 : 30_000, query })
+  const { items, next, unchecked } = data.value ?? {}
   const pauses = useContext(StatusContext).status?.concerns.filter(({ kind }) => kind === 'paused') ?? []
   return (
     <>
       <h1>Retries</h1>
       <Failure text={error.value} />
-      {pauses.map(({ text, command }) => (
-        <section key={text}>
-          <p>
-            <State name="paused" /> {text}.
-          </p>
-          {command !== undefined && <Command args={command} />}
+      <Bounded items={pauses} noun="pauses" most={3} isUrgent={() => true}>
+        {(shown) =>
+          shown.map(({ text, command }) => (
+            <section key={text}>
+              <p>
+                <State name="paused" /> {text}.
+              </p>
+              {command !== undefined && <Command args={command} />}
+            </section>
+          ))
+        }
+      </Bounded>
+      {(query['after'] ?? next) !== undefined && <Totals />}
+      {items?.length === 0 && (
+        <section>
+          <p class="empty">No event is retrying or waiting.</p>
         </section>
-      ))}
-      <section>
-        <Table
-          rows={data.value?.items}
-          empty="No event is retrying or waiting."
-          columns={{
-            Event: (retry) => (
-              <>
-                {EventLink(retry)} <small>{nameOf(retry)}</small>
-              </>
-            ),
-            Handler: ({ handler }) => handler,
-            State: (retry) => <State name={nameInListing(retry)} />,
-            Why: ({ reason, pages, turn, state }) => (
-              <>
-                <span class={turn || (pages && state !== 'retrying') ? undefined : 'failure'}>{reason}</span>{' '}
-                {pages !== undefined && <small>{count(pages, 'page')} written</small>}
-              </>
-            ),
-            Attempts: ({ attempts }) => attempts,
-            Since: ({ since }) => <Time at={since} />,
-            Next: ({ id, state, nextAt, turn }) =>
-              state !== 'running' && (
-                <>
-                  <Time at={nextAt} /> {isDev && !turn && <Act run={() => act('retry', { id })}>Try now</Act>}
-                </>
-              ),
-          }}
-        />
-        <Unchecked parts={data.value?.unchecked} />
-        <NextPage path="/retries" after={data.value?.next} />
-      </section>
+      )}
+      <Bounded
+        items={foldRetries(items ?? [])}
+        noun="causes"
+        most={6}
+        isUrgent={({ first }) => first.state === 'retrying'}
+      >
+        {(shown) => shown.map(({ key, first, all }) => <Cause key={key} first={first} all={all} />)}
+      </Bounded>
+      <Unchecked parts={unchecked} />
+      <NextPage path="/retries" after={next} />
     </>
+  )
+}
+
+/** A failure must not hide on a later page, behind thousands of events that wait for a rate limit. */
+function Totals() {
+  const { handlers = [], planned = [] } = useContext(StatusContext).status ?? {}
+  const rows = [
+    ...(['retrying', 'waiting'] as const).flatMap((state) =>
+      handlers.flatMap(({ name, example, failure, ...events }) =>
+        events[state] === 0 ? [] : [{ name, example, state, events: events[state].toLocaleString('en'), why: failure }],
+      ),
+    ),
+    ...planned.map(({ name, example, limit, count: events, capped }) => ({
+      name,
+      example,
+      state: 'waiting',
+      events: `${capped ? 'at least ' : ''}${events.toLocaleString('en')}`,
+      why: limit === undefined ? 'more pages follow' : limitText(limit),
+    })),
+  ]
+  return (
+    <section>
+      <h2>All pages</h2>
+      <Table
+        rows={rows}
+        empty="Loading …"
+        isUrgent={({ state }) => state === 'retrying'}
+        columns={{
+          Handler: ({ name }) => <Name text={name} />,
+          Events: ({ state, events }) => <State name={state} text={`${events} ${state}`} />,
+          'Main cause': ({ example, why }) => <a href={eventAddress(example)}>{why || 'unknown'}</a>,
+        }}
+      />
+      <p class="note">The numbers below count only this page.</p>
+    </section>
+  )
+}
+
+/** The events that wait in one handler for the same reason. */
+function Cause({ first, all }: { readonly first: Retry; readonly all: readonly Retry[] }) {
+  const { isDev } = useAbout()
+  const { handler, state, reason, turn } = first
+  const isPlanned =
+    turn !== undefined || (first.pages !== undefined && state === 'waiting' && reason === 'more pages follow')
+  const isSame = isPlanned || all.every((one) => one.reason === reason)
+  return (
+    <section>
+      <h2>
+        {all.length.toLocaleString('en')} × <Name text={handler} /> <State name={state} />
+      </h2>
+      {isPlanned ? (
+        <p>
+          {all.every(({ attempts }) => attempts === 0) && 'Nothing has failed. '}
+          {turn === undefined
+            ? 'The handler works in pages, and runs again for the next one.'
+            : `Each event waits for its turn, because ${limitText(turn)}.`}
+        </p>
+      ) : (
+        <p class="failure">{reason}</p>
+      )}
+      <Table
+        rows={all}
+        empty=""
+        most={3}
+        columns={{
+          Event: (retry) => (
+            <>
+              {EventLink(retry)} <small>{nameOf(retry)}</small>
+            </>
+          ),
+          ...(!isSame && { Why: (retry: Retry) => retry.reason }),
+          ...(all.some(({ pages }) => pages) && { Written: ({ pages = 0 }: Retry) => count(pages, 'page') }),
+          ...(all.some(({ attempts }) => attempts > 0) && { Attempts: ({ attempts }: Retry) => attempts }),
+          Since: ({ since }) => <Time at={since} />,
+          Next: ({ id, nextAt }) =>
+            state === 'running' ? (
+              <small>runs now</small>
+            ) : (
+              <>
+                <Due at={nextAt} /> {isDev && !isPlanned && <Act run={() => act('retry', { id })}>Try now</Act>}
+              </>
+            ),
+        }}
+      />
+    </section>
   )
 }

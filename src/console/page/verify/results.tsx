@@ -3,10 +3,8 @@ import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import { countTexts, deliveries, excused, expiredText, headline, repairTexts } from '../../../ops/verify/words.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
-import { eventAddress, Failure, Table, Time, Unchecked } from '../parts.tsx'
+import { eventAddress, Failure, NameList, Table, Time, Unchecked } from '../parts.tsx'
 import { Overtaken, Settle } from './settle.tsx'
-
-const MOST_LISTED = 10
 
 export function RunResult({ run, again }: { readonly run: VerifyRun; readonly again: () => Promise<void> }) {
   const { result, error, ended, afterSeconds } = run
@@ -107,19 +105,12 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
 
 function Losses({ unaccounted, events }: Pick<Verified, 'unaccounted' | 'events'>) {
   if (unaccounted === 0) return null
-  const rest = events.slice(MOST_LISTED)
   return (
     <>
       <p>
         That is no proof of a loss: a long backlog looks the same. <a href="/">The overview</a> shows the queues.
       </p>
-      <LossTable events={events.slice(0, MOST_LISTED)} />
-      {rest.length > 0 && (
-        <details>
-          <summary>{rest.length.toLocaleString('en')} more</summary>
-          <LossTable events={rest} />
-        </details>
-      )}
+      <LossTable events={events} />
       {unaccounted > events.length && (
         <p class="note">{(unaccounted - events.length).toLocaleString('en')} more are counted, but not listed.</p>
       )}
@@ -135,7 +126,7 @@ function LossTable({ events }: { readonly events: readonly UnaccountedEvent[] })
       columns={{
         Event: ({ id }) => <a href={eventAddress(id)}>{id}</a>,
         Consumer: ({ consumer }) => consumer,
-        'Owed by': ({ handlers }) => handlers.join(', ') || 'no known handler',
+        'Owed by': ({ handlers }) => (handlers.length === 0 ? 'no known handler' : <NameList names={handlers} />),
         ...(events.some(({ expired }) => expired) && {
           'Row has expired': ({ expired }: UnaccountedEvent) => expired && expiredText(expired),
         }),

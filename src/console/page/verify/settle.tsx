@@ -10,6 +10,7 @@ import {
   repairTexts,
   worstFirst,
 } from '../../../ops/verify/words.ts'
+import { Bounded } from '../folds.tsx'
 import { Act, Command, useAbout } from '../parts.tsx'
 import { act } from '../server.ts'
 
@@ -129,13 +130,9 @@ export function Overtaken({ groups = [] }: { readonly groups: VerifyResult['over
     <>
       <p class="failure">{orderWarning(groups.length)}</p>
       <p class="failure">{REPLAY_WARNING}</p>
-      {lines.slice(0, MOST_GROUPS)}
-      {lines.length > MOST_GROUPS && (
-        <details>
-          <summary>{(lines.length - MOST_GROUPS).toLocaleString('en')} more</summary>
-          {lines.slice(MOST_GROUPS)}
-        </details>
-      )}
+      <Bounded items={lines} noun="groups" most={MOST_GROUPS}>
+        {(shown) => shown}
+      </Bounded>
     </>
   )
 }

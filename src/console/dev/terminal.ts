@@ -1,0 +1,63 @@
+import type { Clock } from '../../base/clock.ts'
+import { failureKind } from '../../ops/failure-kind.ts'
+import { type HandlerResult, stackOf } from '../views/describe-state.ts'
+import { createRepeats } from './repeats.ts'
+
+/** What `dev` prints. After `stop`, it prints nothing: `dev` then ends handlers that are running, which is no error. */
+export type Terminal = {
+  readonly print: (text: string) => void
+  /** Prints how a handler has ended. */
+  readonly result: (eventId: string, ms: number, result: HandlerResult) => void
+  readonly stop: () => void
+}
+
+/** A stack is printed again after this time, in ms. By then, the first one may have scrolled away. */
+const STACK_MS = 60_000
+
+/**
+ * `folds`: a person reads it, so lines that repeat are counted. Scripts wait for the line of an event, so without
+ * `folds`, only the waits for a rate limit and between pages are counted.
+ */
+export function createTerminal(clock: Clock, write: (text: string) => void, folds: boolean): Terminal {
+  let isStopped = false
+  const print = (text: string): void => {
+    if (!isStopped) write(text)
+  }
+  const repeats = createRepeats(clock, print)
+  const stacks = new Map<string, number>()
+  const isNew = (stack: string): boolean => {
+    for (const [known, at] of stacks) if (clock.now() - at >= STACK_MS) stacks.delete(known)
+    if (stacks.has(stack)) return false
+    stacks.set(stack, clock.now())
+    return true
+  }
+  return {
+    // The stream of a program's output may end in the middle of a line.
+    print: (text) => (folds && /^.*\S.*\n$/.test(text) ? repeats.print(text.trimEnd(), text) : print(text)),
+    result: (eventId, ms, { name, text, failure, thrown, stateName }) => {
+      // Scripts wait for `: done`, which earlier releases print here.
+      const end = text.replace(/^handled/, 'done')
+      const why = failure === undefined ? '' : `: ${failure}`
+      // The stored reason does not name a class that only extends `Error`.
+      const { name: kind = 'Error' } = thrown ?? {}
+      const thrownAs = /^(Outbox)?Error$/.test(kind) || failure?.startsWith(kind) ? '' : `  thrown as ${kind}\n`
+      const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${end}${why}\n${thrownAs}`
+      const cause = failure === undefined ? '' : `: ${failureKind(failure.split('\n')[0] ?? '')}`
+      const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
+      const isPlanned = stateName === 'waiting' && failure === undefined
+      if (stack.length > 0 && isNew(`${name}${cause}${stack.map(withoutMessage)}`)) print(line + stack.join(''))
+      else if (folds || isPlanned)
+        repeats.print(`${name}: ${end.replace(/,? [\d,]+ pages? written/, '')}${cause}`, line)
+      else print(line)
+    },
+    stop: () => {
+      repeats.stop()
+      isStopped = true
+    },
+  }
+}
+
+/** The message of a cause may differ in its ids, as that of the error. */
+function withoutMessage(frame: string): string {
+  return frame.startsWith('  at ') ? frame : failureKind(frame)
+}

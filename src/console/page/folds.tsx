@@ -1,0 +1,85 @@
+import { useSignal } from '@preact/signals'
+import type { ComponentChildren } from 'preact'
+import { firstAndUrgent } from '../views/fold.ts'
+
+/* The two ways in which the page keeps long things short. */
+
+/** Renders its content only while it is open. */
+export function Folded({
+  summary,
+  children,
+}: {
+  readonly summary: ComponentChildren
+  readonly children: ComponentChildren
+}) {
+  const isOpen = useSignal(false)
+  const toggle = ({ currentTarget }: { readonly currentTarget: HTMLDetailsElement }): void => {
+    isOpen.value = currentTarget.open
+  }
+  return (
+    <details onToggle={toggle}>
+      <summary>{summary}</summary>
+      {isOpen.value && children}
+    </details>
+  )
+}
+
+export type Bounds<Item> = {
+  /** How many are shown at first. Default: 10. */
+  readonly most?: number
+  /** As many urgent items are shown too, wherever they stand. */
+  readonly isUrgent?: (item: Item) => boolean
+}
+
+type BoundedProps<Item> = Bounds<Item> & {
+  readonly items: readonly Item[]
+  /** What the items are, in the plural. */
+  readonly noun: string
+  readonly children: (shown: readonly Item[]) => ComponentChildren
+}
+
+const STEP = 50
+/** A button takes as much room as so many items. */
+const SLACK = 2
+
+/** Shows the first items of a list, says how many are left, and has a button for more. */
+export function Bounded<Item>({ items, noun, most = 10, isUrgent = () => false, children }: BoundedProps<Item>) {
+  const added = useSignal(0)
+  const isShort = items.length <= most + SLACK
+  const shown = isShort ? items : firstAndUrgent(items, most + added.value, isUrgent)
+  const isAll = shown.length === items.length
+  const urgent = items.filter(isUrgent).length - shown.filter(isUrgent).length
+  const step = (): void => {
+    added.value = isAll ? 0 : added.value + STEP
+  }
+  return (
+    <>
+      {children(shown)}
+      {!isShort && (!isAll || added.value > 0) && (
+        <p class="note more">
+          {/* It stays one button, so that it keeps the focus. */}
+          <button type="button" onClick={step}>
+            Show {isAll ? 'fewer' : 'more'} {noun}
+          </button>{' '}
+          <span aria-live={added.value > 0 ? 'polite' : 'off'}>
+            {shown.length.toLocaleString('en')} of {items.length.toLocaleString('en')} shown.
+            {urgent > 0 && (
+              <b class="failure">
+                {' '}
+                Of the others, {urgent.toLocaleString('en')} need{urgent === 1 && 's'} attention.
+              </b>
+            )}
+          </span>
+        </p>
+      )}
+    </>
+  )
+}
+
+export function Lines({ lines }: { readonly lines: readonly string[] }) {
+  return (
+    <Bounded items={lines} noun="lines" most={30}>
+      {(shown) => <pre>{shown.join('\n')}</pre>}
+    </Bounded>
+  )
+}

@@ -1,0 +1,58 @@
+import { count } from '../../ops/words.ts'
+import type { EventKind } from '../views/api.ts'
+import { needsAttention } from '../views/fold.ts'
+import { Bounded, Folded } from './folds.tsx'
+import { eventAddress, Name, nameOf, State } from './parts.tsx'
+
+/** One line for all events of a type and state. Their errors are always in sight. */
+export function Kinds({ kinds }: { readonly kinds: readonly EventKind[] }) {
+  return (
+    <Bounded items={kinds} noun="types and states" isUrgent={({ stateName }) => needsAttention(stateName)}>
+      {(shown) => (
+        <ul class="kinds">
+          {shown.map((kind) => (
+            <Kind key={`${kind.stateName} ${kind.type}`} {...kind} />
+          ))}
+        </ul>
+      )}
+    </Bounded>
+  )
+}
+
+function Kind({ type = 'unknown type', stateName, count: events, failures, otherFailures, examples }: EventKind) {
+  const summary = (
+    <>
+      <b>{events.toLocaleString('en')} ×</b> <Name text={type} /> <State name={stateName} />
+    </>
+  )
+  return (
+    <li class="kind">
+      <Folded summary={summary}>
+        <Bounded items={examples} noun="events">
+          {(shown) => (
+            <ul>
+              {shown.map((event) => (
+                <li key={event.id}>
+                  <a href={eventAddress(event.id)}>{nameOf(event)}</a>
+                </li>
+              ))}
+            </ul>
+          )}
+        </Bounded>
+        {events > examples.length && (
+          <p class="note">{count(events - examples.length, 'more is', 'more are')} only counted.</p>
+        )}
+      </Folded>
+      {failures.map(({ text, count: same, example, differs }) => (
+        <p key={example}>
+          {same < events && `${same.toLocaleString('en')} × `}
+          {differs && 'errors such as '}
+          <a class="failure" href={eventAddress(example)}>
+            {text || 'An error without a message'}
+          </a>
+        </p>
+      ))}
+      {otherFailures > 0 && <p class="failure">{count(otherFailures, 'event has', 'events have')} other errors.</p>}
+    </li>
+  )
+}

@@ -1,0 +1,138 @@
+import { given } from '../../base/options.ts'
+import type { HandlerState } from '../../ledger/handlings.ts'
+import type { ChainEvent } from '../../ops/find/chain.ts'
+import { nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
+import type { HistoryEntry } from '../../ops/row-summary.ts'
+import type { EventView } from '../../ops/show/show-event.ts'
+import { nameInOutbox } from '../../ops/state-names.ts'
+import { progressText, withoutRow } from '../../ops/wiring/owed.ts'
+import type { DevFile, DevTools, EventStory, HandlerRun, HandlerStory, Step } from './api.ts'
+import { describeState, stackOf, statesOf, worstState } from './describe-state.ts'
+
+/** In `dev`: no consumer has got the event. */
+export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
+
+/** The handlers in `dev` that take this type, and have not started. */
+export function awaitedHandlers(
+  files: readonly DevFile[],
+  type: string | undefined,
+  started: readonly { readonly name: string }[],
+): readonly string[] {
+  return files
+    .flatMap(({ outline }) => outline ?? [])
+    .flatMap(({ name, handlers }) =>
+      handlers.filter(({ types }) => types.includes(type ?? '')).map((one) => `${name}/${one.name}`),
+    )
+    .filter((name) => !started.some((one) => one.name === name))
+}
+
+/** Tells all that happened to one event. `own`: its steps outside of handlers. */
+export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefined): EventStory {
+  const runs = dev?.runs(event.id).toReversed() ?? []
+  const isUntouched = event.handlers.length === 0
+  // `dev` keeps an event until the code takes it. So the current code says who gets one that no handler has started.
+  const awaited =
+    dev !== undefined && isUntouched && event.state === 'relayed'
+      ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
+      : withoutRow(event).map((one) => ({ name: one.name, text: progressText(one) }))
+  const handlers = [
+    ...event.handlers.map((row) => handlerStory(row, runs)),
+    ...awaited.map((one): HandlerStory => ({ ...one, ...statesOf('not started'), steps: [] })),
+  ]
+  const crashes = runs
+    .filter((run) => run.handlers.length === 0)
+    .map(({ at, error, output }) => ({
+      at,
+      state: 'failed',
+      text: 'the function failed',
+      output,
+      ...given({ failure: error }),
+    }))
+  const isDead = own.some(({ state }) => state === 'dead')
+  const worst = dev?.unhandled().some(({ id }) => id === event.id)
+    ? UNHANDLED
+    : isDead
+      ? statesOf('dead')
+      : worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
+  return {
+    ...event,
+    state: event.state ?? 'unknown',
+    stateName: worst?.stateName ?? (event.state === undefined ? 'unknown' : nameInOutbox({ state: event.state })),
+    ...given({ handled: worst?.state }),
+    handlers,
+    steps: inOrder([...own, ...crashes]),
+  }
+}
+
+/** What happened to the row of an event, and to messages that no ledger row accounts for. */
+export function ownSteps({ row, deadLetters, handlers }: EventView): readonly Step[] {
+  const steps = deadLetters
+    .filter(({ handler }) => !handlers.some(({ name }) => name === handler))
+    .map(
+      ({ since, handler, reason }): Step => ({ at: since, state: 'dead', text: `${handler} gave up`, failure: reason }),
+    )
+  if (row === undefined) return steps
+  const { state, created = 0, due = 0, failure, history } = row
+  if (state === 'dead') steps.push({ at: created, state, text: 'dead in the outbox table', ...given({ failure }) })
+  if (state === 'waiting') steps.push({ at: due, state, text: 'will be sent' })
+  return [...steps, ...history.map(actStep)]
+}
+
+function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerStory {
+  const seen = runs.flatMap(({ at, ms, output, handlers }) =>
+    // The handlers of one invocation share its output.
+    handlers.flatMap((result, n) =>
+      result.name === row.name ? [{ ...result, at, ms, output: n === 0 ? output : '' }] : [],
+    ),
+  )
+  const stored = describeState(row)
+  // A run that has ended knows more than the ledger, for example that its process crashed.
+  const { name, state, stateName, text } =
+    (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
+  const attempts =
+    seen.length > 0
+      ? seen.map(({ thrown, ...step }) => ({
+          ...step,
+          stack: stackOf(thrown),
+          ...(row.paged && { hasPages: true as const }),
+        }))
+      : storedSteps(row)
+  const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
+  // `dev` keeps only its latest invocations, and the ledger only the latest errors.
+  const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < row.runs
+  return {
+    name,
+    state,
+    stateName,
+    text,
+    ...given({
+      nextAt,
+      turn: row.turn,
+      cursor: row.cursor,
+      planned: plannedWait(row),
+      runs: isCut ? row.runs : undefined,
+    }),
+    steps: inOrder([...attempts, ...row.history.map(actStep)]),
+  }
+}
+
+/** The ledger keeps the last failed attempts, and the last change. */
+function storedSteps(row: HandlerState): readonly Step[] {
+  const failed = (row.errors ?? []).map((error) => ({
+    at: error.at,
+    state: 'failed',
+    text: `attempt ${error.attempt} failed`,
+    failure: `${error.name}: ${error.message}`,
+    stack: stackOf(error),
+  }))
+  const { state, text, failure, thrown } = describeState(row)
+  return thrown === undefined ? [...failed, { at: row.changed, state, text, ...given({ failure }) }] : failed
+}
+
+function actStep({ at, action, by, reason }: HistoryEntry): Step {
+  return { at, state: action, isAct: true, text: `${action} by ${by}${reason === undefined ? '' : `: ${reason}`}` }
+}
+
+function inOrder(steps: readonly Step[]): readonly Step[] {
+  return steps.toSorted((a, b) => a.at - b.at)
+}

@@ -1,0 +1,121 @@
+import { given } from '../../base/options.ts'
+import { failureKind } from '../../ops/failure-kind.ts'
+import type { Retry } from '../../ops/show/list-retries.ts'
+import { count } from '../../ops/words.ts'
+import type { CountedEvent, EventKind, Step } from './api.ts'
+
+/* Folds what repeats. These functions are pure, and also run in the browser. */
+
+/** The state of an event that was counted, but not read. */
+export const NOT_READ = 'not read'
+
+/** The worst first. */
+const NEED_ATTENTION = ['dead', 'unhandled', 'retrying', 'parked']
+const FINISHED = ['handled', NOT_READ]
+
+export function needsAttention(stateName: string): boolean {
+  return NEED_ATTENTION.includes(stateName)
+}
+
+/** Sorts states: first those that need attention, then other unfinished ones. */
+export function byAttention(one: string, other: string): number {
+  const rank = (name: string): number =>
+    needsAttention(name) ? NEED_ATTENTION.indexOf(name) : NEED_ATTENTION.length + FINISHED.indexOf(name) + 1
+  return rank(one) - rank(other)
+}
+
+/** The first `most` items, and the first `most` urgent ones, in their order. */
+export function firstAndUrgent<Item>(
+  items: readonly Item[],
+  most: number,
+  isUrgent: (item: Item) => boolean,
+): readonly Item[] {
+  let urgent = 0
+  return items.filter((item, n) => (isUrgent(item) && ++urgent <= most) || n < most)
+}
+
+const MOST_EXAMPLES = 50
+const MOST_FAILURES = 3
+
+/** Counts events by type and state. What needs attention comes first, and then the largest. */
+export function countKinds(events: readonly CountedEvent[]): readonly EventKind[] {
+  const kinds = Map.groupBy(events, ({ type, stateName }) => JSON.stringify([type, stateName]))
+  return Array.from(kinds.values(), (some): EventKind => {
+    const { type, stateName = '' } = some[0] ?? {}
+    const causes = Map.groupBy(
+      some.flatMap(({ id, failure }) => (failure === undefined ? [] : [{ example: id, text: failure }])),
+      ({ text }) => failureKind(text),
+    )
+    const failures = [...causes.values()]
+      .flatMap((same) =>
+        same
+          .slice(0, 1)
+          .map((first) => ({ ...first, count: same.length, differs: same.some(({ text }) => text !== first.text) })),
+      )
+      .sort((a, b) => b.count - a.count)
+    return {
+      ...given({ type }),
+      stateName,
+      count: some.length,
+      failures: failures.slice(0, MOST_FAILURES),
+      otherFailures: failures.slice(MOST_FAILURES).reduce((sum, one) => sum + one.count, 0),
+      examples: some.slice(0, MOST_EXAMPLES).map(({ id, key, group, sequence }) => ({
+        id,
+        ...given({ key, group, sequence }),
+      })),
+    }
+  }).sort((a, b) => byAttention(a.stateName, b.stateName) || b.count - a.count)
+}
+
+/** Events with the same handler, state and cause. The next one to run is the `first`. */
+export type FoldedRetries = { readonly key: string; readonly first: Retry; readonly all: readonly Retry[] }
+
+/** Failures come before waits, and then the largest first. */
+export function foldRetries(retries: readonly Retry[]): readonly FoldedRetries[] {
+  const causes = Map.groupBy(
+    retries.toSorted((a, b) => a.nextAt - b.nextAt),
+    ({ handler, state, turn, reason }) => JSON.stringify([handler, state, turn?.name ?? failureKind(reason)]),
+  )
+  return [...causes]
+    .flatMap(([key, all]) => all.slice(0, 1).map((first) => ({ key, first, all })))
+    .sort((a, b) => byAttention(a.first.state, b.first.state) || b.all.length - a.all.length)
+}
+
+/** The latest of several steps that say the same. `earlier`: the others, the oldest first. */
+export type FoldedStep = Step & { readonly earlier: readonly Step[] }
+
+/**
+ * Folds runs that have ended in the same way, also if others lie between them. Errors may differ in ids and numbers. No
+ * fold reaches across an operator's act, such as a redrive.
+ */
+export function foldSteps(steps: readonly Step[]): readonly FoldedStep[] {
+  const folds = new Map<string, Step[]>()
+  let acts = 0
+  for (const step of steps) {
+    const { text, failure, stack = [], isAct } = step
+    if (isAct) acts += 1
+    const what = failure === undefined ? text.replace(/\d[\d,]*/g, '#') : [failureKind(failure), stack]
+    const key = JSON.stringify([acts, isAct, what])
+    const same = folds.get(key) ?? []
+    same.push(step)
+    // A map keeps the order of insertion, and a fold stands where its latest step does.
+    folds.delete(key)
+    folds.set(key, same)
+  }
+  return [...folds.values()].flatMap((same) => same.slice(-1).map((last) => ({ ...last, earlier: same.slice(0, -1) })))
+}
+
+const LEAST_REPEATS = 3
+
+/** Splits a text into lines. Three or more equal lines in a row become one, with their number. */
+export function foldLines(text: string): readonly string[] {
+  const runs: { readonly line: string; times: number }[] = []
+  for (const line of text.replace(/\n$/, '').split('\n')) {
+    const last = runs.at(-1)
+    if (last?.line === line) last.times += 1
+    else runs.push({ line, times: 1 })
+  }
+  return runs.flatMap(({ line, times }) =>
+    times < LEAST_REPEATS ? Array<string>(times).fill(line) : [`${line}  (${count(times, 'time')})`],
+  )
+}

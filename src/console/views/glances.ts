@@ -1,0 +1,62 @@
+import { given } from '../../base/options.ts'
+import type { Effect } from '../../ledger/dynamo-pages.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { EventNames } from '../../ledger/ledger-row.ts'
+import { nameInListing } from '../../ops/state-names.ts'
+import { openEntries } from '../../ops/store/open-lists.ts'
+import { type CheckedSystem, ledgers } from '../../ops/system.ts'
+import type { Unchecked } from '../../ops/unchecked.ts'
+import type { CountedEvent, DevTools } from './api.ts'
+import { isFailed } from './describe-state.ts'
+import { byAttention } from './fold.ts'
+import { localLines, readLocalTables } from './local-events.ts'
+
+/* The states of many events, without a request for each. */
+
+type Written = Pick<Effect, 'names' | 'writtenBy'>
+
+export type Glance = Pick<CountedEvent, 'stateName' | 'failure'> & {
+  readonly effects: Iterable<Written> | AsyncIterable<Written>
+}
+
+/** All events of `dev`, by their id. */
+export async function glanceLocally(system: CheckedSystem, dev: DevTools): Promise<ReadonlyMap<string, Glance>> {
+  const tables = await readLocalTables(system)
+  const handlings = Map.groupBy(tables.ledgerRows, ({ id }) => id)
+  const effectsOf = (id: string): readonly Written[] =>
+    (handlings.get(id) ?? []).flatMap(({ name, wrote = [] }) => wrote.map((names) => ({ names, writtenBy: name })))
+  return new Map(
+    localLines(tables, dev).map(({ id, stateName, failure }) => [
+      id,
+      { stateName, ...given({ failure }), effects: effectsOf(id) },
+    ]),
+  )
+}
+
+type OpenEvent = Omit<Glance, 'effects'> & { readonly id: string; readonly names: EventNames | undefined }
+
+/** Of each list of each ledger. */
+const MOST_OPEN = 5000
+
+/** The events that are dead, parked, retrying or waiting in a handler, the worst first. `isWhole`: there are no others. */
+export async function readOpenEvents(
+  system: CheckedSystem,
+): Promise<{ readonly open: readonly OpenEvent[]; readonly isWhole: boolean }> {
+  const unchecked: Unchecked = new Set()
+  const open: OpenEvent[] = []
+  let isCut = false
+  const read = async (ledger: LedgerTable, list: 'dead' | 'retrying'): Promise<void> => {
+    let seen = 0
+    for await (const { id, event, state, redrivenAt, row } of openEntries(ledger, { list }, unchecked)) {
+      if (++seen > MOST_OPEN) {
+        isCut = true
+        return
+      }
+      if (state === 'done' || state === 'unknown') continue
+      const stateName = nameInListing({ state, redriven: redrivenAt })
+      open.push({ id, names: event, stateName, ...given({ failure: isFailed(stateName) ? row?.failure : undefined }) })
+    }
+  }
+  await Promise.all(ledgers(system).flatMap((ledger) => [read(ledger, 'dead'), read(ledger, 'retrying')]))
+  return { open: open.sort((a, b) => byAttention(a.stateName, b.stateName)), isWhole: !isCut && unchecked.size === 0 }
+}

@@ -1,0 +1,92 @@
+import { given } from '../../base/options.ts'
+import { readEffects } from '../../ledger/dynamo-pages.ts'
+import { noHandling } from '../../ledger/handlings.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerRow, WrittenEvent } from '../../ledger/ledger-row.ts'
+import type { RowSummary } from '../../ops/row-summary.ts'
+import { nameInOutbox } from '../../ops/state-names.ts'
+import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
+import { scanLedger } from '../../ops/store/open-lists.ts'
+import { scanTable } from '../../ops/store/scan.ts'
+import { type CheckedSystem, ledgers } from '../../ops/system.ts'
+import type { DevTools, EventLine } from './api.ts'
+import { describeState, failureOf, statesOf, worstState } from './describe-state.ts'
+import { awaitedHandlers, UNHANDLED } from './event-story.ts'
+
+/** All that the tables of `dev` have. */
+export type LocalTables = {
+  readonly rows: readonly RowSummary[]
+  /** The outbox table has more rows than were read. */
+  readonly more: boolean
+  /** Here, `wrote` has the events of all pages. */
+  readonly ledgerRows: readonly LedgerRow[]
+}
+
+const MAX_SCANNED = 50_000
+/** A scan of more rows takes the processor from the handlers. So all views share it, and it rests for each row. */
+const CHEAP_ROWS = 1000
+const REST_MS_PER_ROW = 0.5
+
+const shared = new WeakMap<CheckedSystem, { readonly tables: Promise<LocalTables>; readonly until: number }>()
+
+/** Scans the outbox table and all ledgers. Only for `dev`. With thousands of events, the answer may be some seconds old. */
+export async function readLocalTables(system: CheckedSystem): Promise<LocalTables> {
+  const known = shared.get(system)
+  if (known !== undefined && system.clock.now() < known.until) return known.tables
+  const tables = scan(system)
+  shared.set(system, { tables, until: Number.POSITIVE_INFINITY })
+  let size = 0
+  try {
+    const read = await tables
+    size = read.rows.length + read.ledgerRows.length
+    return read
+  } finally {
+    if (size > CHEAP_ROWS) shared.set(system, { tables, until: system.clock.now() + size * REST_MS_PER_ROW })
+    else shared.delete(system)
+  }
+}
+
+async function scan(system: CheckedSystem): Promise<LocalTables> {
+  const [{ rows, more }, ...inLedgers] = await Promise.all([
+    scanTable(system, { read: scanRows, pick: (page) => page, limit: MAX_SCANNED }),
+    ...ledgers(system).map(readLedger),
+  ])
+  return { rows, more, ledgerRows: inLedgers.flat() }
+}
+
+async function readLedger(ledger: LedgerTable): Promise<readonly LedgerRow[]> {
+  const rows: LedgerRow[] = []
+  await scanLedger(ledger, (row) => rows.push(row), { all: true })
+  const withPages = async (row: LedgerRow): Promise<LedgerRow> => {
+    if (row.paged === undefined) return row
+    const wrote: WrittenEvent[] = []
+    for await (const { names } of readEffects([{ ...noHandling(ledger, row), row: { ...row, history: [] } }]))
+      wrote.push(names)
+    return { ...row, wrote }
+  }
+  return Promise.all(rows.map(withPages))
+}
+
+export function lineOf(row: RowSummary): EventLine {
+  const { id, state, type, source, key, group, created, due } = row
+  const facts = given({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
+  return { id, state, stateName: nameInOutbox(row), ...facts }
+}
+
+/** Each event with the worst state of its handlers. */
+export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): readonly EventLine[] {
+  const handlings = Map.groupBy(ledgerRows, ({ id }) => id)
+  const unhandled = new Set(dev.unhandled().map(({ id }) => id))
+  const files = dev.files()
+  return rows.map((row) => {
+    const own = handlings.get(row.id) ?? []
+    const line = lineOf(row)
+    const results = own.map((one) => describeState(one))
+    const isAwaited = awaitedHandlers(files, row.type, own).length > 0
+    const awaited = isAwaited && own.length > 0 ? [{ ...statesOf('not started'), state: 'running' as const }] : []
+    const worst = unhandled.has(row.id) ? UNHANDLED : worstState([...results, ...awaited])
+    const stateName = worst?.stateName ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)
+    const failure = failureOf(results, stateName)
+    return { ...line, stateName, ...given({ handled: worst?.state, key: own[0]?.event?.key, failure }) }
+  })
+}

@@ -1,0 +1,172 @@
+import { given } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
+import { readEffects } from '../../ledger/dynamo-pages.ts'
+import type { EventNames } from '../../ledger/ledger-row.ts'
+import { type ChainEvent, describeInChain, readCauses } from '../../ops/find/chain.ts'
+import { type FoundEvent, readKnown } from '../../ops/find/find-event.ts'
+import { namesOf } from '../../ops/letters/dead-item.ts'
+import { type CheckedSystem, ledgers } from '../../ops/system.ts'
+import { readProgress } from '../../ops/wiring/owed.ts'
+import type { ChainSummary, CountedEvent, DevTools } from './api.ts'
+import { describeState, failureOf } from './describe-state.ts'
+import { storyOf } from './event-story.ts'
+import { countKinds, NOT_READ } from './fold.ts'
+import { type Glance, glanceLocally, readOpenEvents } from './glances.ts'
+
+/** An event in the tree of causes and effects. */
+type Member = {
+  readonly id: string
+  readonly names: EventNames | undefined
+  readonly depth: number
+  readonly cause?: string
+  writtenBy?: string
+  /** Only if it was read by its id. */
+  found?: FoundEvent
+  state?: Pick<Glance, 'stateName' | 'failure'>
+  /** Undefined until they are known. */
+  effects?: Member[]
+}
+
+const MOST_CAUSES = 25
+const MOST_COUNTED = 20_000
+/** To read an event takes one request for each ledger, and one for its row. */
+const MOST_REQUESTS = 600
+const LEAST_READ = 50
+const AT_ONCE = 25
+/** In `dev`, more events are looked up in a scan. */
+const LOCAL_READS = 12
+/** More events of one type are only counted. */
+const MOST_ALIKE = 3
+const MOST_TOLD = 50
+
+/**
+ * Reads the tree around an event. `events`: those to tell one by one, depth first. These are the event, its causes, and
+ * the events whose type does not repeat. `summary` counts the others.
+ */
+export async function readWholeChain(
+  system: CheckedSystem,
+  event: FoundEvent,
+  dev: DevTools | undefined,
+): Promise<{ readonly events: readonly ChainEvent[]; readonly summary: ChainSummary }> {
+  const [causes, findProgress] = await Promise.all([
+    readCauses(system, event, MOST_CAUSES),
+    readProgress(system, new Set()),
+  ])
+  const line = [...causes.toReversed(), event]
+  const path = line.map(
+    (found, depth): Member => ({
+      id: found.id,
+      names: found.names,
+      depth,
+      found,
+      ...given({ cause: line[depth - 1]?.id }),
+    }),
+  )
+  const read = async (member: Member): Promise<ChainEvent> => {
+    const { id, names, depth, cause, writtenBy } = member
+    member.found ??= await readKnown(system, id, names)
+    const told = describeInChain({ id, depth, ...given({ cause, writtenBy }) }, member.found, findProgress)
+    const { stateName } = storyOf(told, [], dev)
+    const results = told.handlers.map((row) => describeState(row))
+    member.state = { stateName, ...given({ failure: failureOf(results, stateName) }) }
+    return told
+  }
+  const { members, ...gaps } = await walk(system, path, read, dev)
+  const told = chooseTold(path)
+  const events = await Promise.all([...told].map(read))
+  const kinds = countKinds(members.filter((member) => !told.has(member)).map(counted))
+  return { events, summary: { kinds, ...gaps, ...given({ earlier: path[0]?.names?.cause }) } }
+}
+
+function counted({ id, names, state = { stateName: NOT_READ } }: Member): CountedEvent {
+  return { id, ...namesOf(names), ...state }
+}
+
+type Walked = Pick<ChainSummary, 'unread' | 'isCut' | 'mayHideFailures'> & { readonly members: readonly Member[] }
+
+/** Fills in the states and effects below the `path`. If not all can be read, the effects of its last event come first. */
+async function walk(
+  system: CheckedSystem,
+  path: readonly Member[],
+  read: (member: Member) => Promise<unknown>,
+  dev: DevTools | undefined,
+): Promise<Walked> {
+  const members = new Map(path.map((member) => [member.id, member]))
+  let reads = Math.max(LEAST_READ, Math.floor(MOST_REQUESTS / (ledgers(system).length + 1)))
+  let local: ReadonlyMap<string, Glance> | undefined
+  let isCut = false
+
+  const list = async (cause: Member, written: Glance['effects']): Promise<void> => {
+    const effects = new Set<Member>()
+    for await (const { names, writtenBy } of written) {
+      const known = members.get(names.id)
+      if (known === undefined && members.size >= MOST_COUNTED) {
+        isCut = true
+        break
+      }
+      const effect = known ?? { id: names.id, names, depth: cause.depth + 1, cause: cause.id }
+      if (effect.cause !== cause.id) continue
+      members.set(effect.id, Object.assign(effect, { writtenBy }))
+      effects.add(effect)
+    }
+    cause.effects = [...new Set([...effects, ...path.filter((one) => one.cause === cause.id)])]
+  }
+  const visit = async (member: Member): Promise<void> => {
+    const glance = member.found === undefined ? local?.get(member.id) : undefined
+    if (glance !== undefined) {
+      const { effects, ...state } = glance
+      member.state = state
+      return list(member, effects)
+    }
+    if (member.found === undefined && reads-- <= 0) return
+    await read(member)
+    await list(member, readEffects(member.found?.handlings ?? []))
+  }
+  for (const start of path.toReversed())
+    for (let level = [start]; level.length > 0; ) {
+      if (dev !== undefined && members.size - path.length > LOCAL_READS) local ??= await glanceLocally(system, dev)
+      await eachAtOnce(typeByType(level), AT_ONCE, visit)
+      level = level.flatMap(({ effects = [] }) => effects).filter(({ found }) => found === undefined)
+    }
+
+  const unread = [...members.values()].filter(({ effects }) => effects === undefined)
+  if (unread.length === 0 && !isCut) return { members: [...members.values()], unread: 0, isCut, mayHideFailures: false }
+  // A failure must not hide among them. The index of each ledger has all open events.
+  const { open, isWhole } = await readOpenEvents(system)
+  for (const { id, names, ...state } of open) {
+    const cause = members.get(names?.cause ?? '')
+    if (!members.has(id) && cause !== undefined) members.set(id, { id, names, depth: cause.depth + 1 })
+    const member = members.get(id)
+    if (member !== undefined) member.state ??= state
+  }
+  const all = [...members.values()]
+  return { members: all, unread: all.filter(({ effects }) => !effects).length, isCut, mayHideFailures: !isWhole }
+}
+
+/** The first event of each type, then the second of each, and so on. So a rare type is read before the reads run out. */
+function typeByType(members: readonly Member[]): readonly Member[] {
+  return [...Map.groupBy(members, ({ names }) => names?.type).values()]
+    .flatMap((some) => some.map((member, n) => ({ member, n })))
+    .sort((a, b) => a.n - b.n)
+    .map(({ member }) => member)
+}
+
+/** An effect of the path's last event is compared only with that event's other effects. Returns them depth first. */
+function chooseTold(path: readonly Member[]): ReadonlySet<Member> {
+  const typesBelow = (top: Member | undefined): ReadonlyMap<string | undefined, readonly Member[]> => {
+    const all = [...(top?.effects ?? [])]
+    for (const { effects = [] } of all) for (const effect of effects) all.push(effect)
+    return Map.groupBy(all, ({ names }) => names?.type)
+  }
+  const told = new Set<Member>()
+  const add = (member: Member, around: ReturnType<typeof typesBelow>): void => {
+    told.add(member)
+    const types = member === path.at(-1) ? typesBelow(member) : around
+    for (const effect of member.effects ?? []) {
+      const isRare = (types.get(effect.names?.type)?.length ?? 0) <= MOST_ALIKE
+      if (path.includes(effect) || (isRare && told.size < MOST_TOLD)) add(effect, types)
+    }
+  }
+  for (const top of path.slice(0, 1)) add(top, typesBelow(top))
+  return told
+}

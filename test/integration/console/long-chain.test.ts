@@ -1,0 +1,91 @@
+import { afterAll, expect, it } from 'vitest'
+import type { DevTools, EventDetails } from '../../../src/console/views/api.ts'
+import { readDevMap } from '../../../src/console/views/dev-map.ts'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { findEvents, readLastEvent } from '../../../src/console/views/event-lists.ts'
+import { on } from '../../../src/handler/handler.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { MINUTE, openOnCall } from '../../support/on-call.ts'
+
+const event = (type: string, data: unknown = {}) => ({ source: 'mail', type, data })
+const fail = () => Promise.reject(new Error('No such mailbox'))
+/** Four pages of 80 mails, and a last page without any. Mail 318 fails, and so does the effect of mail 319. */
+const fanOut = on('campaign.started', 'fan-out', (_, ctx) => {
+  const page = Number(ctx.cursor ?? 0)
+  const mails = Array.from({ length: 80 }, (_, n) => event('mail.requested', page * 80 + n))
+  return page < 4
+    ? ctx.commit([], { events: mails, next: page + 1 })
+    : ctx.commit([], { events: [event('campaign.ended')] })
+})
+const send = on(
+  'mail.requested',
+  'send',
+  async ({ data }, ctx) => {
+    if (data === 318) await fail()
+    if (data === 319) await ctx.commit([], { events: [event('mail.bounced')] })
+  },
+  { maxAttempts: 1 },
+)
+const others = [on('campaign.ended', 'report', () => {}), on('mail.bounced', 'block', fail, { maxAttempts: 1 })]
+const shop = await openOnCall(createFakeDynamo().client, { mail: { handlers: [fanOut, send, ...others] } })
+afterAll(shop.stop)
+const { system } = shop
+const id = await shop.write({ source: 'campaigns', type: 'campaign.started', data: { subject: 'Tea' } })
+await shop.run(MINUTE)
+
+const dev: DevTools = { files: () => [], runs: () => [], unhandled: () => [], send: fail, retry: fail }
+const counts = (details: EventDetails | undefined) =>
+  details?.summary?.kinds.map(({ count, type, stateName }) => `${count} ${type} ${stateName}`)
+const told = (details: EventDetails | undefined) => details?.timeline.map(({ type, depth }) => `${depth} ${type}`)
+
+it('dev counts all effects, and tells those that do not repeat', async () => {
+  const details = await readEventDetails(system, { id, fold: 'yes' }, dev)
+  expect(told(details)).toEqual(['0 campaign.started', '1 campaign.ended'])
+  expect(counts(details)).toEqual(['1 mail.requested dead', '1 mail.bounced dead', '319 mail.requested handled'])
+  expect(details?.summary).toMatchObject({ unread: 0, isCut: false })
+})
+
+it('a deployed system is read in part, says so, and still shows the failures among the rest', async () => {
+  const details = await readEventDetails(system, { id, fold: 'yes' }, undefined)
+  expect(counts(details)).toEqual([
+    '1 mail.requested dead',
+    '1 mail.bounced dead',
+    '299 mail.requested handled',
+    '20 mail.requested not read',
+  ])
+  expect(details?.summary).toMatchObject({ unread: 22, mayHideFailures: false })
+  expect(details?.summary?.kinds[0]?.failures).toMatchObject([{ text: 'Error: No such mailbox' }])
+})
+
+it('an event far down in a chain is told with its causes', async () => {
+  const [bounced] = (await findEvents(system, 'mail.bounced', dev)).events
+  const details = await readEventDetails(system, { id: bounced?.id, fold: 'yes' }, dev)
+  expect(told(details)).toEqual(['0 campaign.started', '1 mail.requested', '2 mail.bounced', '1 campaign.ended'])
+  expect(details?.timeline[1]).toMatchObject({ writtenBy: 'mail/fan-out' })
+})
+
+it('without `fold`, the route answers with the first page, as it always has', async () => {
+  const details = await readEventDetails(system, { id }, undefined)
+  expect([details?.timeline.length, details?.chain?.more, details?.summary]).toEqual([50, true, undefined])
+})
+
+it('the list of events counts also those that it does not show', async () => {
+  const { events, kinds = [] } = await findEvents(system, '', dev)
+  expect([events.length, kinds.reduce((sum, { count }) => sum + count, 0)]).toEqual([200, 323])
+})
+
+it('the map has the events of all pages', async () => {
+  const map = await readDevMap(system, [{ name: 'mail', file: 'mail.ts' }])
+  expect(map.sources).toEqual([{ name: 'campaigns', types: ['campaign.started'] }])
+  expect(map.links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
+})
+
+it('the form starts from the latest event of the app, not from an effect', async () => {
+  expect(await readLastEvent(system, '')).toEqual({
+    type: 'campaign.started',
+    source: 'campaigns',
+    data: { subject: 'Tea' },
+  })
+  expect(await readLastEvent(system, 'mail.bounced')).toMatchObject({ source: 'mail' })
+  expect(await readLastEvent(system, 'unknown')).toEqual({})
+})
