@@ -2,12 +2,14 @@ import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
 import { listOpen } from '../../ledger/list-open.ts'
-import { stateOf } from '../../ledger/state.ts'
+import { isClaimed, stateOf } from '../../ledger/state.ts'
+import { isOfRunHandler } from './run-handler.ts'
 
 /** Says which handlers keep events in their queues, with the last error of one event each. */
 export async function describeFailingHandlers(table: LedgerTable): Promise<readonly string[]> {
   const examples = new Map<string, LedgerKey>()
-  for await (const entry of listOpen(table, { list: 'retrying' })) examples.set(entry.name, entry)
+  for await (const entry of listOpen(table, { list: 'retrying' }))
+    if (!isOfRunHandler(entry.name)) examples.set(entry.name, entry)
   const rows = await readRows(table, [...examples.values()])
   return rows.flatMap((row) => (row === undefined ? [] : describeRow(row)))
 }
@@ -15,6 +17,8 @@ export async function describeFailingHandlers(table: LedgerTable): Promise<reado
 function describeRow(row: LedgerRow): string {
   const { id, name, failure, errors } = row
   if (stateOf(row) === 'waiting') return `The handler ${name} lets event ${id} wait: ${failure}`
+  // The reason is that of its last wait.
+  if (isClaimed(row) && !errors?.length) return `The handler ${name} is running for event ${id}`
   const frames = errors?.at(-1)?.frames ?? []
   return [`The handler ${name} has failed for event ${id}: ${failure}`, ...frames].join('\n    at ')
 }

@@ -164,8 +164,11 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     onError: options.onFunctionError ?? reportFailure,
     keep,
   })
+  let advice: readonly string[] = []
   const explain = async () =>
-    lack === undefined ? describeFailingHandlers({ client: dynamo, tableName: tables.ledgerTable, clock }) : [lack]
+    lack === undefined
+      ? [...(await describeFailingHandlers({ client: dynamo, tableName: tables.ledgerTable, clock })), ...advice]
+      : [lack]
   const idle = (wait?: WaitOptions): Promise<void> =>
     waitUntilIdle({ sources: () => sources, activity: () => activity, explain }, wait)
   let relay: RelayOptions | undefined
@@ -215,6 +218,9 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
       onRelay: (options) => {
         relay = options
       },
+      onFunction: () => {
+        if (scale.speed !== 1) advice = [OWN_CLOCK]
+      },
     }),
     createQueue: (name, settings) => createQueue(sqs, name, settings),
     queue,
@@ -232,6 +238,9 @@ const SENDING_MS = 60_000
 
 const NEEDS_RELAY =
   'skipToNextEvent needs to know where the relay sends events. First call deliverTo, or startRelay with queue or routes.'
+
+const OWN_CLOCK =
+  'speed does not apply to a function of createConsumer without `clock: aws.clock`. Pass its options instead: aws.deliverTo({ name, handlers }).'
 
 function reportFailure(functionName: string, error: unknown): void {
   console.error(`${functionName}: ${describeFailure({ status: 'error', error })}`)

@@ -48,6 +48,9 @@ const NO_QUEUE: ConsumerQueue = {
   deadLetter: async () => ({ status: 'sent' }),
 }
 
+/** Whether `runHandler` has made this `consumer/handler`. Its events are in no queue. */
+export const isOfRunHandler = (name: string): boolean => /^test-[0-9a-f-]{36}\//.test(name)
+
 /** Runs one attempt of each page of a handler in a real consumer, on the local tables. Rejects unless the event is then done. */
 export async function runOneHandler(
   aws: LocalAwsConnection,

@@ -22,7 +22,7 @@ import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { streamFilters } from '../../table/stream-filters.ts'
 import { askConsumer } from '../lambda/ask-consumer.ts'
 import { type Connections, type FunctionCode, runnerOf } from '../lambda/connect-sources.ts'
-import type { LocalAwsConnection } from '../lambda/connection.ts'
+import { DEAD_LETTER_QUEUE, type LocalAwsConnection } from '../lambda/connection.ts'
 import type { FilterPattern } from '../lambda/event-filter.ts'
 import type { FunctionOptions } from '../lambda/function.ts'
 import type { QueueSettings, QueueSource } from '../lambda/queue-source.ts'
@@ -73,9 +73,10 @@ type HandlersStart = Omit<ConsumerOptions, 'ledger' | 'queue' | 'clock'> & {
 export type Starters = {
   /**
    * Starts the relay, and each of these consumers on its own queue. Each consumer gets the types that it handles. Call it
-   * once. Consumers that were created with `aws.env` put dead letters into the queue `dead-letters.fifo`.
+   * once. Pass the options of `createConsumer`, or its function. A function keeps its own clock, so `speed` does not apply
+   * to it. Dead letters go to the queue `dead-letters.fifo`.
    */
-  readonly deliverTo: (...consumers: readonly FunctionCode<SqsEvent>[]) => Promise<void>
+  readonly deliverTo: (...consumers: readonly (FunctionCode<SqsEvent> | HandlersStart)[]) => Promise<void>
   /** The events that no consumer of `deliverTo` takes, the oldest first. Each is also reported on standard error. */
   readonly unhandled: () => readonly Event[]
   /**
@@ -112,12 +113,14 @@ type StarterDependencies = Connections & {
   readonly hasSkipped: () => boolean
   /** Gets the options of the relay when it starts. */
   readonly onRelay: (options: RelayOptions) => void
+  /** Called if `deliverTo` gets a function, which has a clock of its own. */
+  readonly onFunction: () => void
 }
 
 /** The functions that start relay, sweeper and consumer with the same settings as in AWS. */
 export function createStarters(
   connection: LocalAwsConnection,
-  { keep, lack, hasSkipped, onRelay, ...aws }: StarterDependencies,
+  { keep, lack, hasSkipped, onRelay, onFunction, ...aws }: StarterDependencies,
 ): Starters {
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = connection
 
@@ -193,10 +196,13 @@ export function createStarters(
   const starters: Starters = {
     deliverTo: async (...consumers) => {
       if (consumers.length === 0 || !consumers.every(Boolean))
-        throw invalidSetting('consumers', 'must be handlers that createConsumer has made, at least one')
+        throw invalidSetting('consumers', 'must be handlers that createConsumer has made, or its options, at least one')
       router = createTypeRouter(console.warn)
-      for (const [n, consumer] of consumers.entries()) {
+      for (const [n, given] of consumers.entries()) {
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
+        const { url: deadLetterUrl } = await createQueue(sqs, DEAD_LETTER_QUEUE)
+        const consumer = isOptions(given) ? buildConsumer({ ...queue, deadLetterUrl }, given) : given
+        if (consumer === given) onFunction()
         const setTakes = router.add(createSqsPublisher({ client: sqs, queueUrl: queue.url }))
         const runner = runnerOf(consumer, connection)
         // A function that fails without messages gets every event, and shows its error then.
@@ -258,6 +264,9 @@ export function createStarters(
   }
   return starters
 }
+
+const isOptions = (consumer: FunctionCode<SqsEvent> | HandlersStart): consumer is HandlersStart =>
+  typeof consumer === 'object' && 'handlers' in consumer
 
 /** Beside the user's own function, released versions ignored all other options. */
 function checkFor(own: unknown): typeof checkOptions {

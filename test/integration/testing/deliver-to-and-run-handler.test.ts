@@ -91,3 +91,13 @@ it.each([
 ])('refuses the table %j', async (shop, message) => {
   await expect(startLocalAws({ tables: { shop } })).rejects.toThrow(message)
 })
+
+it('deliverTo takes the options of a consumer, which then runs on the local clock', async () => {
+  const { aws, outbox } = await start({ speed: 30 })
+  const fail = vi.fn(() => Promise.reject(new Error('no')))
+  const handlers = [on('placed', 'ship', fail, { maxAttempts: 2, backoff: { firstSeconds: 20 } })]
+  await aws.deliverTo({ name: 'shipping', handlers, logger: { info() {}, warn() {}, error() {} } })
+  await outbox.transact({ events: [event('placed')] })
+  await aws.idle()
+  expect([fail.mock.calls.length, aws.queue('dead-letters.fifo').depth().visible]).toEqual([2, 1])
+})

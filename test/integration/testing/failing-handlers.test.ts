@@ -22,3 +22,16 @@ it('idle names the handler that fails, with its error and line, and so does the 
   )
   expect(JSON.stringify(warn.mock.calls)).toContain("'zip'")
 })
+
+it('idle names no failure of runHandler, and says that speed does not apply to a function', async () => {
+  const aws = await startLocalAws({ speed: 2 })
+  onTestFinished(() => aws.stop())
+  const ship = on('order.placed', 'ship', () => Promise.reject(new Error('no')), { backoff: { firstSeconds: 3600 } })
+  await expect(aws.runHandler(ship, { data: {} })).rejects.toThrow('no')
+  await aws.deliverTo(({ Records }) =>
+    Promise.resolve({ batchItemFailures: Records.map(({ messageId }) => ({ itemIdentifier: messageId })) }),
+  )
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+  await expect(aws.idle({ timeoutMs: 1 })).rejects.toThrow(/^Still waiting .*\nspeed does not apply .*$/)
+})
