@@ -1,12 +1,9 @@
-"""Starts the pinned version of MiniStack, and fixes what it gets wrong:
+"""Starts the pinned version of MiniStack with the corrections of examples/emulator.py, and fixes its IAM and TLS:
 
 - IAM knows no batch actions of SQS: `SendMessageBatch` needs `sqs:SendMessage`;
 - nor does it know `BatchExecuteStatement`: each statement needs its own action, as `dynamodb:PartiQLUpdate`;
-- what `DescribeEventBus` names is a bus, not a rule, and its ARN is a name as well;
+- what `DescribeEventBus` names is a bus, not a rule;
 - `GetParametersByPath` is authorized against its path, not against `*`;
-- a PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names its item all the same: DynamoDB takes it;
-- an update of a `GlobalTable` lacks its logical id, so the table gets a new name: CloudFormation adds an index in place;
-- CloudFormation takes an alarm with metric math, which has no metric of its own. It is stored, and never evaluated;
 - with TLS it would open port 443 too: only the port it was given.
 
 While its folder has a file `refused-statements`, it refuses the PartiQL that matches the regular expression in that file.
@@ -16,21 +13,20 @@ It writes each pair of principal and action to its log, once, and whether it was
 import json
 import os
 import re
+import runpy
 
 from ministack import app
 from ministack.core import iam_actions, iam_evaluator
-from ministack.services import dynamodb, eventbridge, sts
-from ministack.services.cloudformation import provisioners
+from ministack.services import dynamodb, sts
+
+runpy.run_path(os.path.join(os.path.dirname(__file__), "../../../../examples/emulator.py"))
 
 as_it_was = {
     "enforce": iam_evaluator.enforce,
     "action": iam_actions.extract_iam_action,
     "resource": iam_actions.extract_resource_arn,
     "checks": iam_actions.dynamodb_transaction_checks,
-    "bus": eventbridge._describe_event_bus,
-    "conditions": dynamodb._pq_conditions,
     "parse": dynamodb._parse_partiql,
-    "alarm": provisioners._cw_metric_alarm_record,
 }
 
 STATEMENT = re.compile(r'\s*(SELECT|INSERT|UPDATE|DELETE)\b[^"]*"([^"]+)"(?:\s*\.\s*"([^"]+)")?', re.IGNORECASE)
@@ -84,23 +80,6 @@ def iam_checks(action, body, region, account):
     return checks
 
 
-def describe_event_bus(request):
-    return as_it_was["bus"]({**request, "Name": request.get("Name", "default").split("event-bus/")[-1]})
-
-
-def conditions(where):
-    if where is not None and where[0] == "and":
-        return conditions(where[1]) + conditions(where[2])
-    return as_it_was["conditions"](where)
-
-
-def alarm_record(name, props):
-    if not props.get("Metrics"):
-        return as_it_was["alarm"](name, props)
-    record = as_it_was["alarm"](name, {**props, "Metrics": None, "MetricName": "math", "Namespace": "math"})
-    return {**record, "MetricName": "", "Namespace": "", "Metrics": props["Metrics"]}
-
-
 def parse_statement(statement, *more, **named):
     if os.path.exists("refused-statements"):
         with open("refused-statements") as file:
@@ -114,13 +93,7 @@ iam_evaluator.enforce = enforce
 iam_actions.extract_iam_action = iam_action
 iam_actions.extract_resource_arn = iam_resource
 iam_actions.dynamodb_transaction_checks = iam_checks
-eventbridge._describe_event_bus = describe_event_bus
-dynamodb._pq_conditions = conditions
 dynamodb._parse_partiql = parse_statement
-provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
-    update=provisioners._ddb_update, update_with_logical_id=True
-)
-provisioners._cw_metric_alarm_record = alarm_record
 app._port_is_bindable = lambda host, port: False
 
 if __name__ == "__main__":

@@ -1,0 +1,98 @@
+"""Starts MiniStack 1.5.33, an emulator of AWS, on 127.0.0.1. Run it in your project: see docs/guides/without-cdk.md.
+
+It prints the variables that another shell needs, and runs until Ctrl-C. GATEWAY_PORT sets another port than 4566.
+
+It corrects where MiniStack differs from AWS in what this package needs:
+
+- `DescribeEventBus` also takes the ARN of a bus;
+- the PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names one item;
+- an update of a `GlobalTable` keeps the table;
+- CloudFormation takes an alarm with metric math. The alarm is stored, and never evaluated.
+"""
+
+import os
+import socket
+import tempfile
+import threading
+import time
+
+if __name__ == "__main__":
+    # MiniStack reads its settings when it is imported.
+    state = tempfile.TemporaryDirectory(prefix="emulator-")
+    modules = os.path.abspath("node_modules")
+    os.environ.setdefault("GATEWAY_PORT", "4566")
+    client = {
+        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{os.environ['GATEWAY_PORT']}",
+        "AWS_ACCESS_KEY_ID": "test",
+        "AWS_SECRET_ACCESS_KEY": "test",
+        "AWS_REGION": "eu-central-1",
+        "AWS_DEFAULT_REGION": "eu-central-1",
+        "AWS_EC2_METADATA_DISABLED": "true",
+    }
+    # Functions inherit this environment, and must not reach your account.
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        del os.environ[name]
+    os.environ.update(
+        client,
+        BIND_HOST="127.0.0.1",
+        MINISTACK_HOST="127.0.0.1",
+        MINISTACK_REGION=client["AWS_REGION"],
+        STATE_DIR=state.name,
+        IOT_MTLS_ENABLED="0",
+        SFTP_ENABLED="0",
+        LOG_LEVEL="WARNING",
+        # Functions run on the Node.js of your project, and find its AWS SDK.
+        LAMBDA_EXECUTOR="local",
+        PATH=os.pathsep.join([os.path.join(modules, ".bin"), os.environ["PATH"]]),
+        NODE_PATH=modules,
+    )
+
+from ministack import app
+from ministack.services import dynamodb, eventbridge
+from ministack.services.cloudformation import provisioners
+
+original = {
+    "bus": eventbridge._describe_event_bus,
+    "conditions": dynamodb._pq_conditions,
+    "alarm": provisioners._cw_metric_alarm_record,
+}
+
+
+def describe_event_bus(request):
+    return original["bus"]({**request, "Name": request.get("Name", "default").split("event-bus/")[-1]})
+
+
+def conditions(where):
+    if where is not None and where[0] == "and":
+        return conditions(where[1]) + conditions(where[2])
+    return original["conditions"](where)
+
+
+def alarm_record(name, props):
+    if not props.get("Metrics"):
+        return original["alarm"](name, props)
+    record = original["alarm"](name, {**props, "Metrics": None, "MetricName": "math", "Namespace": "math"})
+    return {**record, "MetricName": "", "Namespace": "", "Metrics": props["Metrics"]}
+
+
+eventbridge._describe_event_bus = describe_event_bus
+dynamodb._pq_conditions = conditions
+provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
+    update=provisioners._ddb_update, update_with_logical_id=True
+)
+provisioners._cw_metric_alarm_record = alarm_record
+
+
+def print_when_ready():
+    while True:
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", int(os.environ["GATEWAY_PORT"]))) == 0:
+                break
+        time.sleep(0.2)
+    lines = [f"export {name}={value}" for name, value in client.items()]
+    print("unset AWS_PROFILE AWS_SESSION_TOKEN", *lines, sep="\n", flush=True)
+
+
+if __name__ == "__main__":
+    threading.Thread(target=print_when_ready, daemon=True).start()
+    app.main()
