@@ -149,7 +149,7 @@ function writeMetrics(metrics: readonly Member[]): Parts {
   return [
     `The metrics are in the CloudWatch namespace \`${METRICS_NAMESPACE}\`, with the dimensions \`service\` and \`Table\`. Relay and
 sweeper use \`${OUTBOX_SERVICE}\` and the outbox table. A consumer uses its name and its ledger table, and needs
-[the middleware](../guides/middy.md#logs-and-metrics). A count of 0 is not written, but a gauge of 0 is.`,
+[the middleware](../guides/logs-and-traces.md#metrics-with-middy). A count of 0 is not written, but a gauge of 0 is.`,
     writeRows(['metric', 'name for your `telemetry`', 'unit', 'what it counts'], rows),
   ]
 }

@@ -1,3 +1,4 @@
+import { globSync } from 'node:fs'
 import { glob, readFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { expect, it } from 'vitest'
@@ -25,20 +26,41 @@ it('the documentation names only npm scripts that exist', async () => {
   expect([...scripts].filter((script) => !(script in manifest.scripts))).toEqual([])
 })
 
-it('every link of the documentation leads somewhere, and those of README to files of the package', async () => {
+/** With those of the examples. */
+async function readShippedPages(): Promise<readonly (readonly [string, string])[]> {
+  const examples = globSync(['examples/README.md', 'examples/*/README.md'], { cwd: ROOT })
+  return [
+    ...(await readPages()),
+    ...(await Promise.all(examples.map(async (page) => [page, await read(page)] as const))),
+  ]
+}
+
+/** A folder has no text, but it is there. */
+const readIfThere = (path: string) => read(path).catch(({ code }) => (code === 'EISDIR' ? '' : undefined))
+
+it('every link of the documentation leads somewhere, also in the installed package', async () => {
+  const shipped = ['README.md', 'LICENSE', 'package.json', ...manifest.files]
   const broken: string[] = []
-  for (const [page, text] of await readPages()) {
+  for (const [page, text] of await readShippedPages()) {
     for (const [, file = '', anchor = ''] of text.matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]*))?\)/g)) {
       const target = file === '' ? page : join(dirname(page), file)
-      // A folder has no text, but it is there.
-      const found = await read(target).catch(({ code }) => (code === 'EISDIR' ? '' : undefined))
+      const found = await readIfThere(target)
       if (found === undefined || (anchor !== '' && !anchorsOf(found).includes(anchor)))
         broken.push(`${page}: ${file}#${anchor}`)
-      if (page === 'README.md' && !manifest.files.some((shipped) => target.startsWith(shipped)))
-        broken.push(`${target} is not in the package`)
+      if (!shipped.some((path) => target.startsWith(path))) broken.push(`${page}: ${target} is not in the package`)
     }
   }
   expect(broken).toEqual([])
+})
+
+it('every file of the repository that a page names by its path exists', async () => {
+  const path = /`((?:src\/\w[\w-]*|test|cdk|functions|\.ci|\.github)\/[\w./-]+)`/g
+  const named = [...(await readPages()).values()].flatMap((text) =>
+    Array.from(text.matchAll(path), ([, file = '']) => file),
+  )
+  expect(named).not.toEqual([])
+  const found = await Promise.all(named.map(readIfThere))
+  expect(named.filter((_, index) => found[index] === undefined)).toEqual([])
 })
 
 it('README lists every page, itself or through the index of the reference', async () => {

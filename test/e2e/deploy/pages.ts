@@ -63,6 +63,7 @@ const SEND = `node -e "require('dynamodb-outbox').createOutbox().transact({ even
 
 async function typeLine(line: string, folder: string): Promise<void> {
   const [, name = ''] = /^npx dynamodb-outbox (\S+)/m.exec(line) ?? []
+  if (line.endsWith('emulator.py')) return typeUntil(line, /^export AWS_ENDPOINT_URL=http:/m, folder)
   if (name === 'console') return typeUntil(line, /http:\S+/, folder)
   // The reader sends an event on its page, or in the shell that it starts.
   const send = line.endsWith(' -- bash') ? ` <<< ${JSON.stringify(SEND)}` : line.includes(' -- ') ? '' : ` -- ${SEND}`

@@ -21,7 +21,7 @@ export const PARTS = {
     about: 'consumers in other stacks, and the role of an operator',
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],
   },
-  deployments: { about: 'docs/guides/deploy.md and docs/guides/without-cdk.md. Only on the emulator', creates: [] },
+  deployments: { about: 'docs/guides/without-cdk.md. Only on the emulator', creates: [] },
   tools: {
     about:
       'the recipes for SAM, OpenTofu and Pulumi. Only on the emulator, with --only, and with `sam` and `tofu` on the PATH',

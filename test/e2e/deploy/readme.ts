@@ -38,19 +38,3 @@ export async function followFirstPages(shop: string): Promise<void> {
     if (existsSync(join(shop, 'cdk.json'))) await type('npx cdk destroy --force', shop)
   }
 }
-
-const APP = `import { App } from 'aws-cdk-lib'
-import { ShopStack } from './shop-stack'
-new ShopStack(new App(), 'Shop')`
-
-/** Follows docs/guides/deploy.md in a folder of the shop. The reader has an app with functions already, and another outbox. */
-export async function followDeployPage(folder: string): Promise<void> {
-  await mkdir(folder)
-  await writeFile(join(folder, 'app.ts'), APP)
-  await writeFile(join(folder, 'cdk.json'), '{ "app": "npx tsx app.ts", "requireApproval": "never" }')
-  await type('cp ../events.ts ../place-order.ts .', folder)
-  await follow('docs/guides/deploy.md#deploy-with-aws-cdk', folder, {
-    'outbox doctor': 'outbox doctor --system Shop',
-  })
-  await type('npx cdk destroy --force', folder)
-}

@@ -16,7 +16,7 @@ import { followPagesForOperators } from './operators.ts'
 import { deliverBySweeper, placeDocumentedOrder, placeOrders } from './orders.ts'
 import { findNoOthers } from './pages.ts'
 import { CHECK_TABLES, createdBy, PARTS, type Part } from './parts.ts'
-import { followDeployPage, followFirstPages, installShop } from './readme.ts'
+import { followFirstPages, installShop } from './readme.ts'
 import { rehearse } from './rehearsal.ts'
 import { renderReport } from './report.ts'
 import { destroy, typeForSample, updateInPlace } from './sample.ts'
@@ -159,7 +159,6 @@ async function checkPermissions(log: string): Promise<string> {
 /** These have their own stacks, so they run while the sample waits for its sweeper. */
 async function deployOthers(): Promise<void> {
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
-  await step(['deployments'], 'docs/guides/deploy.md, word by word', () => followDeployPage(join(shop, 'deploy')))
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
     deployTemplate(join(shop, 'without-cdk')),
   )

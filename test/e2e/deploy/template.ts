@@ -11,6 +11,7 @@ import { DeleteCommand, GetCommand, PutCommand } from '@aws-sdk/lib-dynamodb'
 import { createOutbox } from '../../../src/index.ts'
 import type { Finding } from '../../../src/ops/doctor/deployment.ts'
 import type { EventView } from '../../../src/ops/index.ts'
+import { freePort } from '../../support/free-port.ts'
 import { folderOf } from '../../support/released.ts'
 import { outbox } from './outbox-command.ts'
 import { follow, writeFiles } from './pages.ts'
@@ -30,6 +31,11 @@ export async function deployTemplate(folder: string): Promise<void> {
   // The part `tools` deploys these.
   for (const section of ['sam', 'terraform']) await writeFiles(`${PAGE}#${section}`, folder)
   await type('cfn-lint template.yaml && hcl2tojson --quiet outbox.tf', folder)
+  // This test has installed MiniStack already, and runs on the same corrections.
+  await follow('docs/guides/without-cdk.md#try-it-on-an-emulator', join(folder, '..'), {
+    'pip install': 'pip install --dry-run --no-index --no-deps',
+    'python node_modules': `env GATEWAY_PORT=${await freePort()} python node_modules`,
+  })
 }
 
 /**

@@ -88,8 +88,8 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   const notices = await readFile(join(project, 'node_modules/dynamodb-outbox/dist/THIRD-PARTY-NOTICES.txt'), 'utf8')
   for (const name of ['@aws-sdk/client-eventbridge', '@middy/core', 'commander', 'hono', 'preact'])
     assert(notices.includes(`\n${name} `), `the notices name ${name}`)
-  await follow('README.md#handle-events', project)
-  await follow('README.md#write-events', project)
+  await follow('README.md#dynamodb-outbox', project)
+  await follow('README.md#run-it', project)
   if (manager === 'npm') await follow(`${PAGE}#check-it`, project)
   console.log(`${titleOf(trial)}: works as printed, ${Math.round((performance.now() - started) / 1000)} s`)
 }

@@ -4,20 +4,12 @@ import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/start/adopting.md'
 
-it('orders are placed and published with an event, and reserved once', async () => {
+it('an order is placed with an event, and reserved once', async () => {
   const { aws, open, read } = await openPage(PAGE, { orders: ['orderId'], reservations: ['orderId'] })
   await aws.deliverTo((await open('reserve-stock.ts')).handler)
   await (await open('place-order.ts')).placeOrder({ orderId: 'o-1', customerId: 'c-1' })
-  await (await open('publish-order.ts')).publishOrder({ orderId: 'o-2' })
   await aws.idle()
-  expect((await read('reservations')).map(({ orderId }) => orderId).toSorted()).toEqual(['o-1', 'o-2'])
-})
-
-it('two customers at once take two items', async () => {
-  const { open, put } = await openPage(PAGE, { stock: ['sku'] })
-  await put('stock', { sku: 'tea', available: 3 })
-  const { takeItem } = await open('take-item.ts')
-  expect((await Promise.all([takeItem('tea'), takeItem('tea')])).toSorted()).toEqual([1, 2])
+  expect((await read('reservations')).map(({ orderId }) => orderId)).toEqual(['o-1'])
 })
 
 it('the consumer behind a pipe ignores changes of writers that use the outbox', async () => {

@@ -1,21 +1,21 @@
 import { once } from 'node:events'
-import { globSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { EventBus } from 'aws-cdk-lib/aws-events'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
-import { expect, it, onTestFinished } from 'vitest'
-import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { EventBridgeV2Destination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { createApp, permissionsOf, synthesise } from '../../support/cdk.ts'
+import { createApp, permissionsOf, resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
 import { environmentOf, relayMay } from '../cdk/kit.ts'
 import { openPage, writePage } from './open-page.ts'
 
@@ -79,4 +79,32 @@ it('an SNS topic gets events, and an event that is too large for it becomes dead
   const Message = expect.stringContaining('"data":"x"')
   expect(published).toMatchObject([{ Action: 'Publish', TopicArn: topicArn, Message, ...ids }])
   expect(await failures()).toEqual([expect.stringMatching(/^the event has \d+ bytes; News accepts at most 262144$/)])
+})
+
+const ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
+
+it('for an ordered bus, relay and sweeper get the permission, and code that starts with their settings', async () => {
+  const { addBus } = await import(join(await writePage(PAGE), 'bus.ts'))
+  const template = synthesise((stack) => {
+    stack.node.setContext('aws:cdk:enable-asset-metadata', true)
+    addBus(stack, new TransactionalOutbox(stack, 'Outbox'), someFunction(stack))
+    expect(() => new EventBridgeV2Destination(new EventBus(stack, 'Classic') as never)).toThrow(/For a classic bus/)
+  })
+  expect(relayMay(template)).toContain('Allow events:PutRawEvents on Bus.EventBusArn')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  vi.stubEnv('OUTBOX_TABLE', 'outbox')
+  vi.stubEnv('OUTBOX_ROUTES', environmentOf(template, 'OutboxRelay')['OUTBOX_ROUTES']?.replace('Bus.EventBusArn', ARN))
+  const code = await import('../../../functions/event-bus-v2.ts')
+  for (const [id, name] of [
+    ['OutboxRelay', 'relay'],
+    ['OutboxSweeper', 'sweeper'],
+  ] as const) {
+    expect(resourceOf(template, 'AWS::Lambda::Function', id)).toMatchObject({
+      Properties: { Handler: `index.${name}` },
+      Metadata: { 'aws:asset:path': resolve('dist/functions/event-bus-v2') },
+    })
+    expect(code[name]).toBeTypeOf('function')
+  }
+  const hasClient = (name: string) => readFileSync(`dist/functions/${name}/index.mjs`, 'utf8').includes('PutRawEvents')
+  expect(['relay', 'sweeper', 'event-bus-v2'].filter(hasClient)).toEqual(['event-bus-v2'])
 })

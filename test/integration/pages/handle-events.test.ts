@@ -1,9 +1,13 @@
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
+import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { peakOf } from '../../support/starts.ts'
+import { upTo } from '../../support/up-to.ts'
 import { atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
-import { HOUR, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+import { HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/handle-events.md'
@@ -67,4 +71,98 @@ it.each<[string, (shop: WiredShop) => Trouble]>([
       expect([failures(shop), await shop.listed()], where).toEqual([1, []])
     },
   )
+})
+
+async function openWith(file: string, provider: (url: string, init: RequestInit) => Promise<Response>) {
+  vi.stubGlobal('fetch', provider)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  return import(join(await writePage(PAGE), file))
+}
+
+it('a charge waits as long as the provider asks, uses up no attempt, and keeps its key', async () => {
+  const answers = [
+    new Response('', { status: 429, headers: { 'Retry-After': '900' } }),
+    new Response('', { status: 503 }),
+  ]
+  const keys: unknown[] = []
+  const { chargeCard } = await openWith('charge-card.ts', async (_, { headers }) => {
+    keys.push(new Headers(headers).get('Idempotency-Key'))
+    return answers.shift() ?? new Response()
+  })
+  const shop = openWiredShop({ handlers: [{ ...chargeCard, maxAttempts: 1 }] })
+  await shop.order([1])
+  await shop.run(14 * MINUTE)
+  expect(keys).toEqual([expect.stringMatching(/^[0-9a-f]{64}$/)])
+  await shop.run(30 * MINUTE)
+  expect([keys, await shop.listed()]).toEqual([Array(3).fill(keys[0]), []])
+})
+
+it('with a key, each tenant has the whole limit', async () => {
+  const starts: { tenant: string; at: number }[] = []
+  const tenantOf = (data: unknown) => (data as { tenant: string }).tenant
+  const syncContact = on(
+    'contact.changed',
+    'sync-contact',
+    ({ data }) => void starts.push({ tenant: tenantOf(data), at: shop.clock.now() }),
+    { rateLimit: { name: 'crm', runs: 100, perSeconds: 60, key: ({ data }) => tenantOf(data) } },
+  )
+  const shop = openWiredShop({ handlers: [syncContact] })
+  const begun = shop.clock.now()
+  for (const n of upTo(111))
+    await shop.write({ type: 'contact.changed', data: { tenant: n <= 110 ? 'large' : 'small' } })
+  await shop.run(5 * MINUTE)
+  const of = (tenant: string) => starts.filter((start) => start.tenant === tenant).map(({ at }) => at)
+  expect(of('large')).toHaveLength(110)
+  expect(peakOf(of('large'), MINUTE)).toBeLessThanOrEqual(100)
+  expect(of('small')).toEqual([expect.toSatisfy((at: number) => at < begun + 30_000)])
+})
+
+it('a fan-out requests a mail for each recipient', async () => {
+  const { aws, open, put } = await openPage(PAGE, { recipients: ['campaign', 'email'] })
+  for (const n of upTo(100)) await put('recipients', { campaign: 'spring', email: `${n}@example.org` })
+  const { events } = await aws.runHandler((await open('fan-out.ts')).fanOut, { key: 'spring', data: {} })
+  expect(events).toHaveLength(100)
+})
+
+it.each([
+  ['hold', [1, 3]],
+  ['continue', [3, 2]],
+])('with %s, the price before and after the redrive is %j', async (onDeadLetter, expected) => {
+  const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
+  const kit = createConsumerKit({
+    handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
+    consumer: {
+      around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
+    },
+  })
+  await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
+  for (const price of expected) {
+    await kit.drain()
+    expect(kit.committer.requests.at(-1)?.writes).toMatchObject([{ Put: { Item: { pk: 'tea', price } } }])
+    await kit.redriveAll()
+  }
+})
+
+it('handlers of one name share a hold, so an order is not shipped before it is placed', async () => {
+  const track = (status: string) =>
+    on(
+      `order.${status}`,
+      'track-order',
+      ({ group: pk }, ctx) => ctx.commit([{ Put: { TableName: 'tracking', Item: { pk, status } } }]),
+      { onDeadLetter: 'hold' },
+    )
+  const kit = createConsumerKit({
+    handlers: [track('placed'), track('shipped')],
+    consumer: {
+      around: ({ type }, { redriven }, next) =>
+        type === 'order.placed' && !redriven ? Promise.reject(new Error('no')) : next(),
+    },
+  })
+  const written = () => kit.committer.requests.flatMap(({ writes }) => writes)
+  await kit.send({ group: 'o-1', n: 1, type: 'order.placed' }, { group: 'o-1', n: 2, type: 'order.shipped' })
+  await kit.drain()
+  expect([written(), kit.left()]).toEqual([[], 0])
+  await kit.redriveAll()
+  await kit.drain()
+  expect(written()).toMatchObject(['placed', 'shipped'].map((status) => ({ Put: { Item: { pk: 'o-1', status } } })))
 })

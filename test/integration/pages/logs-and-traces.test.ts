@@ -6,6 +6,7 @@ import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
 import { bodyFor } from '../../support/identity.ts'
+import { listenToOutput } from '../../support/output.ts'
 import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/logs-and-traces.md'
@@ -68,4 +69,16 @@ it.each([true, false])('one trace spans three services (their outboxes have trac
     'handle paid': isTraced ? 'handle placed' : 'place order',
     'handle sent': isTraced ? 'handle paid' : 'place order',
   })
+})
+
+it('a consumer on middy logs with the request id, and counts what it has handled', async () => {
+  const { aws, open } = await openPage(PAGE)
+  await aws.deliverTo((await open('ship-order.ts')).handler)
+  const lines = listenToOutput()
+  await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+  await aws.idle()
+  expect(lines()).toMatchObject([
+    { message: 'shipped', carrier: 'post', function_request_id: expect.any(String) },
+    { service: 'shipping', Table: aws.ledgerTable, Handled: 1 },
+  ])
 })

@@ -5,23 +5,28 @@ import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'README.md'
 
-it('the first attempt fails, and the next one ships the order', async () => {
-  const { aws, open } = await openPage(PAGE, { orders: ['id'] })
+it('an order is saved and shipped', async () => {
+  const { aws, open, read } = await openPage(PAGE, { orders: ['id'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
-  await aws.deliverTo((await open('ship-order.ts')).handler)
-  const order = { id: '1', item: 'tea' }
-  await (await open('place-order.ts')).handler(order)
-  await aws.idle({ timeoutMs: 15_000 })
-  expect(log.mock.calls).toEqual([['Shipped', order]])
+  const { handler, placeOrder } = await open('shop.ts')
+  await aws.deliverTo(handler)
+  await placeOrder({ id: '17' })
+  await aws.idle()
+  expect([await read('orders'), log.mock.calls]).toEqual([[{ id: '17' }], [['Shipped', { id: '17' }]]])
 })
 
-it('an invoice is saved', async () => {
-  const { aws, open, read } = await openPage(PAGE, { orders: ['id'], invoices: ['id'] })
-  await aws.deliverTo((await open('save-invoice.ts')).handler)
-  const order = { id: '1', item: 'tea' }
-  await (await open('place-order.ts')).handler(order)
-  await aws.idle()
-  expect(await read('invoices')).toEqual([order])
+it('a payment is saved only when the provider has taken the charge', async () => {
+  const { aws, open, read } = await openPage(PAGE, { payments: ['id'] })
+  const { chargeCard } = await open('charge.ts')
+  const answered = (status: number) => {
+    vi.stubGlobal('fetch', async () => new Response('', { status }))
+    return aws.runHandler(chargeCard, { data: {} })
+  }
+  await expect(answered(503)).rejects.toThrow()
+  await expect(answered(500)).rejects.toThrow('answered 500')
+  expect(await read('payments')).toEqual([])
+  await answered(200)
+  expect(await read('payments')).toHaveLength(1)
 })
 
 it('the app sends the events of one function to the other, and alarms to your team', { timeout: 60_000 }, async () => {

@@ -30,17 +30,15 @@ function createStacks(shippingAccount: string) {
   return { shop, shipping: new Stack(app, 'Shipping', { env: { account: shippingAccount, region } }) }
 }
 
-it('three services in three stacks get their events, and notify one topic', { timeout: 60_000 }, async () => {
-  const files = { 'src/place-order.ts': '', 'src/charge-order.ts': '', 'src/ship-order.ts': '' }
+it('a consumer in another stack gets its events, and notifies the topic of the outbox', {
+  timeout: 60_000,
+}, async () => {
+  const files = { 'src/place-order.ts': '', 'src/charge-order.ts': '' }
   const template = await synthesizeApp(PAGE, 'app.ts', files)
-  for (const [stack, handler] of Object.entries({ Billing: 'ChargeOrder', Shipping: 'ShipOrder' })) {
-    const { QueueName } = resourceOf(template(stack), 'AWS::SQS::Queue', `${stack}Queue`).Properties
-    expect(relayMay(template('Shop'))).toContainEqual(
-      expect.stringMatching(`^Allow sqs:SendMessage on .*:${QueueName}`),
-    )
-    expect(triggersOf(template(stack))).toEqual([`OutboxConsumers${stack}Queue.Arn → ${handler}`])
-    template(stack).allResourcesProperties('AWS::CloudWatch::Alarm', { AlarmActions: [Match.anyValue()] })
-  }
+  const { QueueName } = resourceOf(template('Billing'), 'AWS::SQS::Queue', 'BillingQueue').Properties
+  expect(relayMay(template('Shop'))).toContainEqual(expect.stringMatching(`^Allow sqs:SendMessage on .*:${QueueName}`))
+  expect(triggersOf(template('Billing'))).toEqual(['OutboxConsumersBillingQueue.Arn → ChargeOrder'])
+  template('Billing').allResourcesProperties('AWS::CloudWatch::Alarm', { AlarmActions: [Match.anyValue()] })
   expect(environmentOf(template('Billing'), 'ChargeOrder')['OUTBOX_TABLE']).toContain('OutboxTable')
 })
 

@@ -6,10 +6,8 @@ it('timers are extended, canceled, debounced and repeated', async () => {
   const { aws, open } = await openPage('docs/guides/timers.md', {
     orders: ['orderId'],
     payments: ['orderId'],
-    drafts: ['draftId'],
   })
   const { outbox, setDeadline, payOrder } = await open('deadlines.ts')
-  const { saveDraft } = await open('drafts.ts')
   const { checkParcel } = await open('check-parcel.ts')
   const delivered: unknown[] = []
   const note = on(['order.unpaid', 'draft.settled'], 'note', ({ data }) => delivered.push(data))
@@ -19,7 +17,10 @@ it('timers are extended, canceled, debounced and repeated', async () => {
   for (const orderId of ['extended', 'unpaid', 'paid']) await setDeadline(orderId, 15)
   await setDeadline('extended', 30)
   expect(await payOrder('paid')).toBe('paid')
-  for (const text of ['H', 'He', 'Hello']) await saveDraft('d', text)
+  for (const text of ['H', 'He', 'Hello']) {
+    const draft = { source: 'editor', type: 'draft.settled', timer: 'd', data: { draftId: 'd', text } }
+    await outbox.transact({ events: [{ ...draft, deliverAt: Date.now() + 5 * 60_000 }] })
+  }
   await outbox.transact({
     events: [{ source: 'shop', type: 'parcel.check', timer: 'p', data: 1, deliverAt: Date.now() }],
   })

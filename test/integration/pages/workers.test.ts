@@ -1,12 +1,18 @@
 import { expect, it, vi } from 'vitest'
+import { createOutbox } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
 const PAGE = 'docs/guides/workers.md'
 
+const placeOrder = (orderId: string) =>
+  createOutbox({ delivery: 'worker' }).transact({
+    events: [{ source: 'shop', type: 'order.placed', key: `placed/${orderId}`, data: { orderId } }],
+  })
+
 it('a worker handles events until SIGTERM, and a replay copies them', async () => {
-  const { open, read } = await openPage(PAGE, { orders: ['orderId'], 'order-copies': ['id'] })
+  const { open, read } = await openPage(PAGE, { 'order-copies': ['id'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
-  await (await open('orders.ts')).placeOrder('o-1')
+  await placeOrder('o-1')
   const worker = open('worker.ts')
   await vi.waitFor(() => expect(log.mock.calls).toEqual([['Receipt for placed/o-1']]), { timeout: 10_000 })
   process.emit('SIGTERM')
@@ -16,8 +22,8 @@ it('a worker handles events until SIGTERM, and a replay copies them', async () =
 })
 
 it('a loop of your own gets each event once', async () => {
-  const { open } = await openPage(PAGE, { orders: ['orderId'] })
-  await (await open('orders.ts')).placeOrder('o-1')
+  const { open } = await openPage(PAGE)
+  await placeOrder('o-1')
   const { exportEvents } = await open('export.ts')
   const lines: string[] = []
   for (const _ of ['first look', 'second look']) await exportEvents(async (line: string) => void lines.push(line))

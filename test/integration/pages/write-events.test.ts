@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { defineEvent } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
 /** With a consumer that notes what it gets. */
@@ -38,10 +40,18 @@ it('events are written with the data, and only once', async () => {
 
 it('a date, a bigint and bytes reach the handler, and other members are refused', async () => {
   const { aws, open } = await openPage('docs/guides/write-events.md', {})
-  const { ScanStored, scanStored } = await open('scans.ts')
+  const schema = z.strictObject({
+    at: z.coerce.date(),
+    size: z.string().transform(BigInt),
+    digest: z.base64().transform((text) => Buffer.from(text, 'base64')),
+  })
+  const ScanStored = defineEvent({ type: 'scan.stored', schema })
   const { outbox } = await open('orders.ts')
   const data = { at: new Date(0), size: 2n ** 64n + 1n, digest: Buffer.from([0, 255]) }
-  const event = scanStored(data.at, data.size, data.digest)
+  const event = ScanStored.create({
+    source: 'scans',
+    data: { at: data.at, size: String(data.size), digest: data.digest.toString('base64') },
+  })
   const handled: unknown[] = []
   await aws.deliverTo(
     createConsumer({ name: 'scans', handlers: [on(ScanStored, 'note', (one) => handled.push(one.data))] }),
@@ -49,6 +59,6 @@ it('a date, a bigint and bytes reach the handler, and other members are refused'
   await outbox.transact({ events: [event] })
   await aws.idle()
   expect(handled).toEqual([data])
-  const more = { ...event, data: { ...event.data, passwordHash: 'x' } }
+  const more = { ...event, data: { ...(event.data as object), passwordHash: 'x' } }
   await expect(outbox.transact({ events: [more] })).rejects.toMatchObject({ code: 'INVALID_EVENT' })
 })

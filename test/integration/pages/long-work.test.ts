@@ -1,3 +1,0 @@
-import { describeTestsOf } from './open-page.ts'
-
-await describeTestsOf('docs/guides/long-work.md', ['fan-out.test.ts'])
