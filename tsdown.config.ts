@@ -21,7 +21,8 @@ export default defineConfig([
     format: ['esm', 'cjs'],
     target: 'node22',
     platform: 'node',
-    dts: true,
+    // With tsconfig.json, the compiler would write declarations for all tests too.
+    dts: { tsconfig: 'tsconfig.build.json' },
     plugins: [lateCdkImports],
     clean: true,
     fixedExtension: false,
