@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
+import { ModelsFirst } from './test/support/tooling/models-first.ts'
 import { NO_ACCOUNT } from './test/support/tooling/no-account.ts'
 
 /**
@@ -12,6 +13,7 @@ export default defineConfig({
   test: {
     // Integration tests mostly wait for engines.
     maxWorkers: 2 * availableParallelism(),
+    sequence: { sequencer: ModelsFirst },
     // Test files in one worker share their modules, because the AWS SDK and CDK take seconds to load.
     isolate: false,
     // Node runs the TypeScript files directly.

@@ -1,0 +1,14 @@
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
+
+const LARGE_MODEL = /\/test\/model\/[^/]+\//
+
+/**
+ * In a fresh clone, Vitest starts the largest files first. A model with a folder of its own has a small test file that runs for
+ * minutes, so it would start last and leave the other processors idle.
+ */
+export class ModelsFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification): number => (LARGE_MODEL.test(moduleId) ? 0 : 1)
+    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
+  }
+}
