@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, existsSync, openSync } from 'node:fs'
-import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { delimiter, dirname, join } from 'node:path'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
 import { freePort } from '../../../support/free-port.ts'
@@ -9,19 +9,12 @@ import { eventually, ROOT, type } from '../shell.ts'
 
 const REGION = 'eu-central-1'
 const ACCOUNT = '000000000000'
-const REQUIREMENTS = join(import.meta.dirname, 'requirements.txt')
-const VENV = join(ROOT, '.venv/ministack')
 /** Python of the virtual environment. The AWS CLI is beside it. */
-export const PYTHON = join(VENV, 'bin/python')
+export const PYTHON = join(ROOT, '.venv/ministack/bin/python')
 
 /** Installs the pinned version of MiniStack, unless it is there. Needs `python3` with its `venv` module. */
 export async function installEmulator(): Promise<void> {
-  // Written last, so that an interrupted installation is repeated.
-  const installed = join(VENV, 'installed.txt')
-  const wanted = await readFile(REQUIREMENTS, 'utf8')
-  if (existsSync(installed) && (await readFile(installed, 'utf8')) === wanted) return
-  await type(`python3 -m venv --clear ${VENV} && ${PYTHON} -m pip install --quiet --no-deps -r ${REQUIREMENTS}`)
-  await copyFile(REQUIREMENTS, installed)
+  await type('bash install.sh', import.meta.dirname)
 }
 
 export type Emulator = {
