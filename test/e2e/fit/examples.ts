@@ -36,6 +36,7 @@ try {
   if (examples.length === 0) throw new Error('--only must be the name of a folder in examples.')
   // The longest one starts first.
   examples.sort((a, b) => Number(b.name === 'three-services') - Number(a.name === 'three-services'))
+  await installOnce(examples.map(({ name }) => join(folder, name)))
   await eachAtOnce(examples, 2, async ({ name }) => {
     for (const line of await readCommands(`examples/${name}/README.md`)) await type(line, join(folder, name))
     await type('npm run check', join(folder, name))
@@ -51,4 +52,14 @@ try {
 } finally {
   await stop()
   await rm(folder, { recursive: true, force: true })
+}
+
+/**
+ * The examples use almost the same packages, and the CDK has thousands of files. So the others start with links to those of the
+ * first. Their own `npm install` then adds what they lack, and removes what they do not name.
+ */
+async function installOnce([first, ...others]: readonly string[]): Promise<void> {
+  await type('npm install "$OUTBOX_PACKAGE"', first)
+  // npm would change this one file in place, and so in all examples.
+  for (const other of others) await type(`cp -al ${first}/node_modules . && rm node_modules/.package-lock.json`, other)
 }

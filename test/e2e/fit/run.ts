@@ -107,6 +107,8 @@ async function writeProject(folder: string, project: Project, { skipLibCheck = f
     strict: true,
     esModuleInterop: true,
     skipLibCheck,
+    // Only the declarations that come with TypeScript itself.
+    skipDefaultLibCheck: true,
     rootDir: '.',
     outDir: 'out',
   }
