@@ -29,7 +29,7 @@ const LAYERS = [
 ]
 
 /** The same within `src/ops`, after the files that lie in it directly. */
-const OPS = 'store wiring letters find pause show dead-letters replay forget verify status doctor'.split(' ')
+const OPS = 'store wiring letters find pause show dead-letters replay forget verify status doctor map'.split(' ')
 
 /** Adapters for the names of all layers. Entry files add them. */
 const DEPRECATED = 'src/deprecated'

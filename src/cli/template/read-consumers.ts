@@ -74,7 +74,7 @@ async function read(file: string, signal: AbortSignal, wanted: Exports): Promise
   if (error !== undefined) {
     const install = loader.length === 0 ? ' If Node cannot load your TypeScript: npm install --save-dev tsx' : ''
     throw usageError(
-      `${file} could not be loaded: ${error.split('\n', 1)[0]}. If it has start-up code, export the options from a file of their own.${install}`,
+      `${file} could not be loaded: ${error.replace(/\.?(\n.*)?$/s, '')}. If it has start-up code, set the variables that this needs, or export the options from a file of their own.${install}`,
     )
   }
   if (declarations.length === 0 && !hasOwnLoop)
