@@ -5,6 +5,7 @@ import type { Committed } from '../../handler/local-report.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
+import { frameText } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
 import { limitText } from './limit-text.ts'
@@ -127,7 +128,7 @@ export function stackOf(thrown: Thrown | undefined): readonly string[] {
   // The error of a time limit comes from a timer, so its frames say nothing about the handler.
   if (thrown === undefined || thrown.message.endsWith('(timeoutSeconds)')) return []
   const here = pathToFileURL('./').href
-  const at = (frame: string): string => `at ${frame.replace(here, '')}`
+  const at = (frame: string): string => `at ${frameText(frame).replace(here, '')}`
   const causes = thrown.causes.flatMap(({ name, message, frames }) => [
     `caused by ${name}: ${message}`,
     ...frames.map(at),

@@ -1,8 +1,7 @@
 import { given } from '../../base/options.ts'
-import { readEffects } from '../../ledger/dynamo-pages.ts'
-import { noHandling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
-import type { LedgerRow, WrittenEvent } from '../../ledger/ledger-row.ts'
+import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { withPages } from '../../ops/map/with-pages.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
 import { nameInOutbox } from '../../ops/state-names.ts'
 import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
@@ -57,20 +56,13 @@ async function scan(system: CheckedSystem): Promise<LocalTables> {
 async function readLedger(ledger: LedgerTable): Promise<readonly LedgerRow[]> {
   const rows: LedgerRow[] = []
   await scanLedger(ledger, (row) => rows.push(row), { all: true })
-  const withPages = async (row: LedgerRow): Promise<LedgerRow> => {
-    if (row.paged === undefined) return row
-    const wrote: WrittenEvent[] = []
-    for await (const { names } of readEffects([{ ...noHandling(ledger, row), row: { ...row, history: [] } }]))
-      wrote.push(names)
-    return { ...row, wrote }
-  }
-  return Promise.all(rows.map(withPages))
+  return Promise.all(rows.map((row) => withPages(ledger, row)))
 }
 
-export function lineOf(row: RowSummary): EventLine {
-  const { id, state, type, source, key, group, created, due } = row
+export function lineOf(summary: RowSummary): EventLine {
+  const { id, state, type, source, key, group, created, due } = summary
   const facts = given({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
-  return { id, state, stateName: nameInOutbox(row), ...facts }
+  return { id, state, stateName: nameInOutbox(summary), ...facts }
 }
 
 /** Each event with the worst state of its handlers. */

@@ -17,6 +17,7 @@ import { findUnrouted } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
 import type { MapConsumer, MapHandler, SystemMap } from './system-map.ts'
 import { distinct, handlersSeen, linksOf, withWrites } from './ways-taken.ts'
+import { withPages } from './with-pages.ts'
 
 type ReadDeployment = (() => Promise<Deployment>) | undefined
 type Destination = RouteOutline['to'][number]
@@ -114,6 +115,9 @@ export async function readMap(
   }
 }
 
+/** So many of the events that a handler has written in pages are read. */
+const SAMPLED_OF_PAGES = 200
+
 type SampledRow = LedgerRow & { readonly ledger: LedgerTable }
 
 /** Reads the first 1 MB of each ledger, so its cost does not grow with the table. `sampled`: some rows were not read. */
@@ -128,7 +132,15 @@ async function sampleLedgers(
       return false
     })
   const whole = await Promise.all(ledgers(system).map(read))
-  return { rows, sampled: whole.includes(false) }
+  // One row stands for all of a handler with pages, and its first pages for the others.
+  const paging = new Map(rows.filter(({ paged }) => paged).map((row) => [row.name, row]))
+  const addPages = (row: SampledRow): Promise<SampledRow> =>
+    withPages(row.ledger, row, SAMPLED_OF_PAGES).catch((error: unknown) => {
+      unchecked.add(`what ${row.name} writes before its last page (${errorName(error)})`)
+      return row
+    })
+  const paged = await Promise.all([...paging.values()].map(addPages))
+  return { rows: [...rows, ...paged], sampled: whole.includes(false) || paged.length > 0 }
 }
 
 /** Undefined for a row of a worker, or of a consumer that the system does not name. */

@@ -4,6 +4,7 @@ import { readDevMap } from '../../../src/console/views/dev-map.ts'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents, readLastEvent } from '../../../src/console/views/event-lists.ts'
 import { on } from '../../../src/handler/handler.ts'
+import { readMap } from '../../../src/ops/map/read-map.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { MINUTE, openOnCall } from '../../support/on-call.ts'
 
@@ -78,6 +79,11 @@ it('the map has the events of all pages', async () => {
   const map = await readDevMap(system, [{ name: 'mail', file: 'mail.ts' }])
   expect(map.sources).toEqual([{ name: 'campaigns', types: ['campaign.started'] }])
   expect(map.links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
+})
+
+it('so has the map of a deployed system', async () => {
+  const { links } = await readMap(system, undefined)
+  expect(links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
 it('the form starts from the latest event of the app, not from an effect', async () => {

@@ -20,7 +20,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   const origin = useSignal<
     { readonly draft: Draft; readonly isFound: boolean | undefined; readonly kept: readonly string[] } | undefined
   >(undefined)
-  const lastSent = useRef<Draft | undefined>(undefined)
+  const lastSent = useRef<(Draft & { readonly key: string }) | undefined>(undefined)
   const latest = useAnswer('last-event', { every: isUsed.value ? undefined : 2000 }).data.value
   const field = (name: string): HTMLInputElement => form.current?.elements.namedItem(name) as HTMLInputElement
   const current = (): Draft => ({
@@ -51,8 +51,10 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     // The user may have chosen another type in the meantime.
     if (field('type').value === type) fill(type, earlier, replaces)
   }
-  const pick = (type: string, replaces = lastSent.current): Promise<void> => {
+  const pick = (type: string, replaces: Draft | undefined = lastSent.current): Promise<void> => {
     field('type').value = type
+    // A key that was sent would make the next event a duplicate.
+    if (field('key').value === lastSent.current?.key) field('key').value = ''
     return choose(type, replaces)
   }
   const leaveType = (): void => {
@@ -62,7 +64,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     use()
     sent.value = undefined
     if (form.current?.reportValidity() !== true) return
-    const draft = current()
+    const draft = { ...current(), key: field('key').value }
     const named = FIELDS.map((name) => [name, field(name).value]).filter(([, value]) => value !== '')
     const { events } = await act<CommitResult>('send', {
       ...Object.fromEntries(named),
