@@ -4,6 +4,7 @@ import { useContext } from 'preact/hooks'
 import { pastable } from '../../ops/command-line.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { Names } from '../../ops/letters/dead-item.ts'
+import { mergeAlike } from '../../ops/unchecked.ts'
 import { shellWord } from '../../ops/words.ts'
 import type { About } from '../views/api.ts'
 import { Bounded, type Bounds } from './folds.tsx'
@@ -178,7 +179,7 @@ export function nameOf({ id, key, group, sequence }: Names & { readonly id: stri
 
 /** What a view could not look at. */
 export function Unchecked({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
-  return <Notes notes={parts.map((part) => `Not checked: ${part}.`)} />
+  return <Notes notes={mergeAlike(parts).map((part) => `Not checked: ${part}.`)} />
 }
 
 export function Notes({ notes }: { readonly notes: readonly string[] }) {

@@ -218,7 +218,7 @@ function aboutPauses({ pauses, handlers }: Status): readonly Ranked[] {
 
 function aboutVerifier({ verified }: Status): readonly Ranked[] {
   if (verified?.isLate !== true) return []
-  const text = 'the verifier has had no whole pass for two days, so a lost event may go unnoticed'
+  const text = 'the verifier has not finished a check for two days, so a lost event may go unnoticed'
   return [{ rank: 'verifier', mood: 'warning', text, details: [], next: { screen: '/verify' } }]
 }
 

@@ -44,7 +44,7 @@ export async function findOneCustomer(page: Page, folder: string): Promise<void>
     assert.equal(await page.locator('tbody tr').count(), 1)
     await examine(page, 'group')
     await row(51).getByRole('link').click()
-    await shows(page, 'owed by')
+    await shows(page, 'not finished by')
     await page.getByRole('link', { name: GROUP, exact: true }).click()
     await row(1).waitFor()
     say('a customer’s events are found by her name, with the handlers that still owe them')

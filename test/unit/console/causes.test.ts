@@ -155,7 +155,7 @@ it('several faults at once come worst first, each with its next step', () => {
       /^bad \/dead-letters c\/few/,
       /^bad doctor 2 consumers have old messages/,
       /^bad \/retries b\/old/,
-      /^warning \/verify the verifier has had no whole pass/,
+      /^warning \/verify the verifier has not finished a check/,
       /^warning \/retries a\/new/,
     ].map((line) => expect.stringMatching(line)),
   )

@@ -1,4 +1,5 @@
 import { useContext } from 'preact/hooks'
+import { mergeAlike } from '../../../ops/unchecked.ts'
 import { count, duration } from '../../../ops/words.ts'
 import type { Answers } from '../../views/api.ts'
 import type { Cause, Screen } from '../../views/causes.ts'
@@ -26,7 +27,8 @@ export function Verdict() {
         <Failure text={error} />
       </section>
     )
-  const { causes, notes, unchecked = [], at } = status
+  const { causes, notes, at } = status
+  const unchecked = mergeAlike(status.unchecked ?? [])
   const [mood, headline] = judge(status)
   return (
     <section class={`verdict ${mood}`}>

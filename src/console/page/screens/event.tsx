@@ -167,7 +167,7 @@ function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly even
     group: group && source ? <a href={groupAddress({ source, group })}>{group}</a> : group,
     sequence: event?.sequence,
     row: row && nameInOutbox(row),
-    'owed by': owedBy.length === 0 ? undefined : <NameList names={owedBy.map(({ name }) => name)} />,
+    'not finished by': owedBy.length === 0 ? undefined : <NameList names={owedBy.map(({ name }) => name)} />,
     data: forgotten && 'deleted on request',
   }
   return (

@@ -72,7 +72,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
 export function StoredResult({ verified }: { readonly verified: Verified }) {
   const { at, checked, lookedUp, unaccounted, unknown, unchecked, isLate } = verified
   const isWhole = at !== undefined && !isLate && unchecked.length === 0
-  const found = at === undefined ? 'no pass has ended yet' : 'no loss was found'
+  const found = at === undefined ? 'it has not finished yet' : 'no loss was found'
   return (
     <section class={`verdict ${unaccounted > 0 ? 'bad' : isWhole ? 'good' : 'warning'}`}>
       <div class="line">
@@ -85,7 +85,7 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
       </div>
       {isLate && (
         <p class="failure">
-          The verifier has had no whole pass for two days, so newer losses are not known. Check now, and see
+          The verifier has not finished a check for two days, so newer losses are not known. Check now, and see
           VerifierLate in the runbook.
         </p>
       )}
@@ -126,7 +126,8 @@ function LossTable({ events }: { readonly events: readonly UnaccountedEvent[] })
       columns={{
         Event: ({ id }) => <a href={eventAddress(id)}>{id}</a>,
         Consumer: ({ consumer }) => consumer,
-        'Owed by': ({ handlers }) => (handlers.length === 0 ? 'no known handler' : <NameList names={handlers} />),
+        'Not finished by': ({ handlers }) =>
+          handlers.length === 0 ? 'no known handler' : <NameList names={handlers} />,
         ...(events.some(({ expired }) => expired) && {
           'Row has expired': ({ expired }: UnaccountedEvent) => expired && expiredText(expired),
         }),
