@@ -41,7 +41,7 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
     first: [
       ['createConsumer', 'creates the Lambda function that runs your handlers', HANDLE],
       ['on', 'creates a handler for a type of event', HANDLE],
-      ['HandlerContext', '`commit` writes the effects of a handler exactly once', HANDLE],
+      ['HandlerContext', '`commit` writes effects exactly once, except in a replay', HANDLE],
       [
         'retryLater',
         'makes an event wait without using up an attempt',

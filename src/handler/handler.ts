@@ -154,7 +154,7 @@ export type HandlerContext = {
   readonly redriven: boolean
   /**
    * Writes your items and events, and marks the event as handled, in one transaction. So the effect happens exactly
-   * once.
+   * once, unless you replay the event.
    *
    * The items are in the form of the client of the ledger. Conflicts are retried until shortly before the timeout.
    * A new event that exists already with the same content is skipped. A handler can commit once, and one call runs

@@ -4,8 +4,8 @@ import { SOURCE, StockRejected, StockReserved } from './events.ts'
 import type { Order } from './place-order.ts'
 
 /**
- * Takes the stock for an order exactly once. One transaction changes the stock, stores the reservation, writes the next
- * event, and marks this event as handled.
+ * Takes the stock for an order exactly once, except in a replay. One transaction changes the stock, stores the
+ * reservation, writes the next event, and marks this event as handled.
  *
  * If there is not enough stock, the condition fails and nothing is written. Then the handler commits a rejection
  * instead.
