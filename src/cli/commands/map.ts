@@ -7,6 +7,7 @@ import { deriveMap } from '../../ops/map/derived-map.ts'
 import { type MapFacts, type MappedConsumer, outlined, readMapFacts } from '../../ops/map/read-map.ts'
 import { whoGets } from '../../ops/map/who-gets.ts'
 import { checkSystem } from '../../ops/system.ts'
+import { shellWord } from '../../ops/words.ts'
 import { addSystemOptions, createCommand } from '../command.ts'
 import { withDevNames } from '../dev-names.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
@@ -61,8 +62,11 @@ function isModule(arg: string): boolean {
 
 async function readFiles(files: readonly string[], { signal }: Io): Promise<MapFacts> {
   const consumers = new Map<string, MappedConsumer>()
+  const unchecked: string[] = []
   for (const file of new Map(files.map((one) => [resolve(one), one])).values()) {
-    const outlines = await readOutlines(file, signal)
+    const { outlines, mayHaveMore } = await readOutlines(file, signal)
+    if (mayHaveMore)
+      unchecked.push(`whether other functions of ${shellWord(file)} are consumers: if so, export the options of each`)
     for (const consumer of outlines.length === 0 ? [withOwnLoop(file)] : outlines.map(outlined)) {
       // Two files may export the same options, as an index does.
       if (JSON.stringify(consumers.get(consumer.name) ?? consumer) !== JSON.stringify(consumer))
@@ -70,7 +74,7 @@ async function readFiles(files: readonly string[], { signal }: Io): Promise<MapF
       consumers.set(consumer.name, consumer)
     }
   }
-  return deriveMap([...consumers.values()])
+  return { ...deriveMap([...consumers.values()]), unchecked }
 }
 
 function withOwnLoop(file: string): MappedConsumer {

@@ -9,7 +9,7 @@ import {
   longestTimeLimit,
   outlineOf,
 } from '../../deployment/declaration.ts'
-import { consumerEnvironment } from '../../deployment/settings.ts'
+import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/local-report.ts'
 import { loaderOf } from '../../testing/lambda/loader.ts'
 import { usageError } from '../io.ts'
@@ -26,16 +26,19 @@ import(file).then(async (module) => {
   const exported = new Set([...Object.values(module), ...Object.values(Object(module.default))])
   const options = [...exported].filter((one) => typeof one === 'object' && Array.isArray(one?.handlers))
   const handler = module.handler ?? module.default?.handler
-  if (reportName && options.length === 0 && typeof handler === 'function') {
+  // Without the mark, this may be the handler of an API or a schedule, which would do its work if it were called.
+  const createsConsumer = globalThis[Symbol.for('${CONSUMER_MARK}')] === true
+  const functions = createsConsumer ? [...exported].filter((one) => typeof one === 'function').length : 0
+  if (reportName && createsConsumer && options.length === 0 && typeof handler === 'function') {
     // As under dev, a consumer reports its outline when it is invoked without messages.
     let report
     const reported = new Promise((resolve) => { report = resolve })
     const context = { awsRequestId: 'map', functionName: 'map', getRemainingTimeInMillis: () => 30000, [Symbol.for(reportName)]: report }
     const said = await Promise.race([reported, handler({ Records: [] }, context, () => {})])
-    if (!said?.outline) return answer({ hasOwnLoop: true })
+    if (!said?.outline) return answer({ hasOwnLoop: true, functions })
     options.push(said.outline)
   }
-  answer({ declarations: options.map(({ name, handlers, ignore, decodeFirst }) => ({
+  answer({ functions, declarations: options.map(({ name, handlers, ignore, decodeFirst }) => ({
     name, ignore, decodeFirst,
     handlers: handlers.map((one) => ({ name: one?.name, types: one?.types, timeoutSeconds: one?.timeoutSeconds })),
   })) })
@@ -45,6 +48,8 @@ import(file).then(async (module) => {
 type Answer = {
   readonly declarations?: readonly ConsumerDeclaration[]
   readonly hasOwnLoop?: true
+  /** How many functions the file exports, if it creates a consumer. */
+  readonly functions?: number
   readonly error?: string
 }
 
@@ -55,12 +60,15 @@ export async function readConsumers(file: string, signal: AbortSignal): Promise<
 }
 
 /**
- * Like {@link readConsumers}, but the file may export only its Lambda `handler`, as for `dev`. Empty if that is not made
- * by `createConsumer`, so that its types are not known.
+ * Like {@link readConsumers}, but the file may export only its Lambda `handler`, as for `dev`. No `outlines` if that is not
+ * made by `createConsumer`, so that its types are not known. `mayHaveMore`: other functions of the file may be consumers too.
  */
-export async function readOutlines(file: string, signal: AbortSignal): Promise<readonly ConsumerOutline[]> {
-  const { declarations = [] } = await read(file, signal, 'options-or-handler')
-  return declarations.map(outlineOf)
+export async function readOutlines(
+  file: string,
+  signal: AbortSignal,
+): Promise<{ readonly outlines: readonly ConsumerOutline[]; readonly mayHaveMore: boolean }> {
+  const { declarations = [], functions = 0 } = await read(file, signal, 'options-or-handler')
+  return { outlines: declarations.map(outlineOf), mayHaveMore: functions > Math.max(1, declarations.length) }
 }
 
 type Exports = 'options' | 'options-or-handler'

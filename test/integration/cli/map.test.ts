@@ -1,10 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { toMermaid } from '../../../src/cli/map/mermaid.ts'
 import { describeMap } from '../../../src/cli/map/render-map.ts'
 import { render } from '../../../src/cli/report.ts'
+import { CONSUMER_MARK } from '../../../src/deployment/settings.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { createManifests } from '../../../src/ledger/dynamo-manifests.ts'
 import { showMap } from '../../../src/ops/index.ts'
@@ -114,16 +115,19 @@ const file = (name: string, code: string): string => {
   return join(folder, name)
 }
 
+const entry = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
+
 it('map reads files with options or with only a handler, without AWS', { timeout: 60_000 }, async () => {
-  const entry = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
   const files = [
     file('pay.mjs', "export const pay = { name: 'pay', ignore: ['b'], handlers: [{ name: 'charge', types: ['a'] }] }"),
     file(
       'ship.mjs',
       `import { createConsumer, on } from ${entry}
-      export const handler = createConsumer({ name: 'shipping', handlers: [on(['a', 'c.*'], 'ship', () => {})] })`,
+      export const handler = createConsumer({ name: 'shipping', handlers: [on(['a', 'c.*'], 'ship', () => {})] })
+      export const other = createConsumer({ name: 'other', handlers: [on('a', 'run', () => {})] })`,
     ),
-    file('own.cjs', 'exports.handler = async () => {}'),
+    // `createLedger` sets this mark.
+    file('own.cjs', `globalThis[Symbol.for('${CONSUMER_MARK}')] = true; exports.handler = async () => {}`),
   ]
   const { code, out, err } = await runCommand(['map', ...files])
   expect([code, err]).toEqual([0, ''])
@@ -135,11 +139,23 @@ it('map reads files with options or with only a handler, without AWS', { timeout
   ])
   expect(rowsIn(out)).toContain('(any other) | all types from any source | own (handler not known)')
   expect(out).toContain('"c.*" looks like a pattern')
+  expect(out).toMatch(/Not checked: whether other functions of\s\S+ship\.mjs\sare\sconsumers/)
 
   const one = await runCommand(['map', 'typo', files[0] ?? '', '--json'])
   expect(JSON.parse(one.out).types).toEqual([{ type: 'typo', handled: 'no', receivers: [], routes: [], writtenBy: [] }])
   for (const wrong of [['missing.ts'], [''], ['--json', '--mermaid'], [files[0] ?? '', '--system', 'Shop']])
     expect(await runCommand(['map', ...wrong])).toMatchObject({ code: 2, out: '' })
+})
+
+it('map does not call the handler of a file that creates no consumer', { timeout: 60_000 }, async () => {
+  const trace = join(folder, 'called')
+  const job = file(
+    'job.cjs',
+    `exports.handler = async () => require('node:fs').writeFileSync(${JSON.stringify(trace)}, '')`,
+  )
+  const { code, err } = await runCommand(['map', job])
+  expect([code, existsSync(trace)]).toEqual([2, false])
+  expect(err).toContain('does not export the options of createConsumer')
 })
 
 it('names stay text in Mermaid and in the terminal', () => {
