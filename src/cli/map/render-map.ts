@@ -21,9 +21,12 @@ export function describeGaps(map: EventMap): Block {
     map.types.flatMap((entry) => gapsOf(entry).map((gap) => ({ gap, type: entry.type }))),
     ({ gap }) => gap,
   )
+  const from = map.source === undefined ? '' : ` from ${shellWord(map.source)}`
   return [
-    Array.from(gaps, ([gap, same]) => gap.replace(TYPES, () => same.map(({ type }) => shellWord(type)).join(', '))),
-    map.unmatched.map((pattern) => `No known type fits ${shellWord(pattern)}.`),
+    Array.from(gaps, ([gap, same]) =>
+      gap.replace(TYPES, () => same.map(({ type }) => shellWord(type)).join(', ') + from),
+    ),
+    map.unmatched.map((pattern) => `No known type${from} fits ${shellWord(pattern)}.`),
     map.notes,
     notChecked(map),
   ]
@@ -35,7 +38,7 @@ const TYPES = '\0'
 function gapsOf({ handled, receivers, routes }: Entry): readonly string[] {
   const gaps = receivers.flatMap(({ name, status }) => {
     if (status === 'unrouted')
-      return `! ${shellWord(name)} handles ${TYPES}, but no route of this outbox sends such events to its queue.`
+      return `! No route of this outbox sends ${TYPES} to ${shellWord(name)}, which has a handler for such events.`
     if (status === 'no-handler')
       return `! ${shellWord(name)} gets ${TYPES}, but has no handler for such events. They become dead letters, unless it ignores them.`
     return []

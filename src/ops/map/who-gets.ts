@@ -33,6 +33,8 @@ export type Receiver = {
 
 /** Who gets which event. */
 export type EventMap = MaybeUnchecked & {
+  /** The source that you have asked for. All answers are only about its events. */
+  readonly source?: string
   readonly types: readonly {
     readonly type: string
     /** Whether a handler gets it. `unknown` if that depends on something that is not known. */
@@ -78,22 +80,32 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
     ...handlers.flatMap(({ takes }) => takes),
     ...consumers.flatMap(({ ignore = [] }) => ignore),
   ]
-  const known = [...new Set([...named, ...handlers.flatMap(({ writes }) => writes)])].sort()
-  const patterns = asked.filter((type) => type.includes('*'))
-  const wanted = asked.flatMap((one) => (patterns.includes(one) ? known.filter((type) => fits(one, type)) : one))
   const routesFor = (type: string): readonly RouteOutline[] =>
     (routes ?? []).filter(
       (route) =>
         (route.type?.includes(type) ?? true) && (source === undefined || (route.source?.includes(source) ?? true)),
     )
+  const ofWorkers = consumers.flatMap(({ kind, handlers: own }) =>
+    kind === 'consumer' ? [] : own.flatMap(({ takes }) => takes),
+  )
+  const isOfOtherSources = (type: string): boolean =>
+    routesFor(type).length === 0 &&
+    !ofWorkers.includes(type) &&
+    routes?.some((route) => route.type?.includes(type) ?? true) === true
+  const known = [...new Set([...named, ...handlers.flatMap(({ writes }) => writes)])]
+    .filter((type) => !isOfOtherSources(type))
+    .sort()
+  const patterns = asked.filter((type) => type.includes('*'))
+  const wanted = asked.flatMap((one) => (patterns.includes(one) ? known.filter((type) => fits(one, type)) : one))
   const types = [...new Set(asked.length === 0 ? known : wanted)].map((type) => {
     const receivers = receiversOf(facts, type, routesFor(type))
     const writtenBy = handlers.filter(({ writes }) => writes.includes(type)).map(({ name }) => name)
-    const handled = verdictOn(facts, receivers)
+    const handled = verdictOn(facts, receivers, source)
     return { type, handled, receivers, routes: positionsOf(facts, routesFor(type)), writtenBy }
   })
   const isOpen = asked.length === 0 || patterns.length > 0
   return {
+    ...given({ source }),
     types,
     otherTypes: isOpen ? receiversOf(facts, OTHER_TYPE, routesFor(OTHER_TYPE)) : [],
     unmatched: patterns.filter((pattern) => !known.some((type) => fits(pattern, type))),
@@ -172,9 +184,14 @@ function ifNotRouted(
   return ways.length === 0 && routes.goToBus ? 'indirect' : 'unrouted'
 }
 
-function verdictOn({ routes, consumers }: MapFacts, receivers: readonly Receiver[]): 'yes' | 'no' | 'unknown' {
+function verdictOn(
+  { routes, consumers }: MapFacts,
+  receivers: readonly Receiver[],
+  source?: string,
+): 'yes' | 'no' | 'unknown' {
   const statuses = receivers.map(({ status }) => status)
-  if (statuses.includes('handled') || statuses.includes('worker')) return 'yes'
+  // A worker takes the events of one source, and does not record which.
+  if (statuses.includes('handled') || (statuses.includes('worker') && source === undefined)) return 'yes'
   const isSure = statuses.every((status) => status === 'ignored' || status === 'no-handler' || status === 'unrouted')
   return isSure && routes !== undefined && consumers.every(({ kind }) => kind !== 'unknown') ? 'no' : 'unknown'
 }

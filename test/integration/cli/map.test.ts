@@ -70,7 +70,7 @@ it('the map of a deployed system says who gets each type, and what is not known'
     `photo.added | ${bus}`,
     `(any other) | ${bus}`,
   ])
-  expect(out).toContain('! payment handles order.lost, but no route')
+  expect(out).toContain('! No route of this outbox sends order.lost to payment,')
   expect(out).toContain('! payment gets order.returned, but has no handler')
   expect(out).toContain('mail: Its handlers are not known: it has had no event yet')
 
@@ -84,9 +84,20 @@ it('the map of a deployed system says who gets each type, and what is not known'
     typo: 'no',
   })
   expect(ofShop.types.find(({ type }) => type === 'order.paid')?.writtenBy).toEqual(['payment/charge'])
-  expect(print(ofShop)).toMatch(/! No handler gets order.paid, typo\. .* dead letter after an hour/)
-  expect(print(ofShop)).toContain("No known type fits 'cart.*'.")
+  expect(print(ofShop)).toMatch(/! No handler gets order.paid, typo from shop\. .* dead letter after an hour/)
+  expect(print(ofShop)).toContain("No known type from shop fits 'cart.*'.")
   expect(rowsIn(print(ofShop))).toContain('order.viewed | from any source | none: it is dropped')
+  // Only the routes of other sources take order.lost and order.paid.
+  expect((await showMap(system, { source: 'shop' })).types.map(({ type }) => type)).toEqual([
+    'order.placed',
+    'order.returned',
+    'order.shipped',
+    'order.viewed',
+    'photo.added',
+  ])
+  const ofWorker = async (options: object) =>
+    (await showMap(system, { types: ['photo.added'], ...options })).types[0]?.handled
+  expect([await ofWorker({}), await ofWorker({ source: 'shop' })]).toEqual(['yes', 'unknown'])
   await expect(showMap(system, { types: 'a' as never })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
 })
 
