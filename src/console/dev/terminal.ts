@@ -33,7 +33,7 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
   }
   return {
     // The stream of a program's output may end in the middle of a line.
-    print: (text) => (folds && /^.*\S.*\n$/.test(text) ? repeats.print(text.trimEnd(), text) : print(text)),
+    print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
     result: (eventId, ms, { name, text, failure, thrown, stateName }) => {
       // Scripts wait for `: done`, which earlier releases print here.
       const end = text.replace(/^handled/, 'done')
@@ -55,6 +55,10 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
       isStopped = true
     },
   }
+}
+
+function isOneLine(text: string): boolean {
+  return text.indexOf('\n') === text.length - 1 && text.trim() !== ''
 }
 
 /** The message of a cause may differ in its ids, as that of the error. */

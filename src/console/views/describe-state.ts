@@ -83,7 +83,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
-      if (ending.timedOut) return result(', the function ran out of time', 'retrying')
+      if (ending.timedOut) return result(', the last run timed out', 'retrying')
       return { ...result(' after a minute, its process crashed', 'retrying'), state: 'crashed' }
   }
 }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { createTerminal } from '../../../../src/console/dev/terminal.ts'
+import { describeState } from '../../../../src/console/views/describe-state.ts'
 import { createManualClock } from '../../../../src/testing/clocks.ts'
 
 const done = { name: 'mail/send', token: '', state: 'done', stateName: 'handled', text: 'handled' } as const
@@ -32,6 +33,20 @@ it('a script gets a line for each result, but a stack only once, and the waits a
   terminal.stop()
   const counts = [/: done$/, /: full$/, /^ {2}at /, /ms\): waiting/, /^15 more times: mail\/send: waiting/]
   expect(counts.map((pattern) => lines().filter((line) => pattern.test(line)).length)).toEqual([20, 20, 1, 5, 1])
+})
+
+it('a part of a very long line, and empty lines, are printed as they are', () => {
+  const { terminal, lines } = open(true)
+  const texts = [...Array(7).fill('x'.repeat(500_000)), ...Array(7).fill('\n'), 'end\n']
+  for (const text of texts) terminal.print(text)
+  expect(lines().map(({ length }) => length)).toEqual([3_500_000, 0, 0, 0, 0, 0, 0, 3])
+})
+
+it('a run that has timed out has the line of earlier releases, for which scripts wait', () => {
+  const { terminal, lines } = open(false)
+  const row = { name: 'mail/send', status: 'running', token: 't', runs: 1, attempts: 1 }
+  terminal.result('id', 1, describeState(row as never, { timedOut: true } as never))
+  expect(lines()).toEqual(['id mail/send (1 ms): retrying, the last run timed out'])
 })
 
 it('lines are counted only while they flood the terminal', async () => {
