@@ -196,7 +196,7 @@ type Repair = Pick<OutboxSystem, 'consumers'> & { readonly as: string | undefine
 
 const NAMED_GROUPS = 5
 
-function describeOrder(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
+export function describeOrder(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
   const late = outcomes.filter(({ overtaken }) => overtaken !== undefined)
   const groups = new Map(late.toReversed().map((one) => [JSON.stringify([one.handler, one.source, one.group]), one]))
   const sent = new Set(outcomes.map(({ id }) => id))

@@ -169,6 +169,22 @@ it('map does not call the handler of a file that creates no consumer', { timeout
   expect(err).toContain('does not export the options of createConsumer')
 })
 
+it('a file gets no credentials, and two consumers cannot have one name', { timeout: 60_000 }, async () => {
+  const code = (type: string) => `exports.pay = { name: 'pay', handlers: [{ name: 'charge', types: [${type}] }] }`
+  const withKey = file('key.cjs', code("process.env.AWS_ACCESS_KEY_ID ?? 'none'"))
+  expect(process.env['AWS_ACCESS_KEY_ID']).toBeDefined()
+  expect(rowsIn((await runCommand(['map', withKey])).out)).toEqual(['none | from any source | pay/charge'])
+  const twice = await runCommand(['map', withKey, file('again.cjs', code("'b'"))])
+  expect(twice).toMatchObject({ code: 2, err: expect.stringContaining('Two consumers have the name pay') })
+})
+
+it('with decodeFirst, no handler is promised and no dead letter is foretold', () => {
+  const outline = { name: 'old', handlers: [{ name: 'run', types: ['a'] }], ignore: [], decodeFirst: true } as const
+  const map = whoGets(deriveMap([outlined(outline)]), { types: ['a', 'b'] })
+  expect(map.types.map(({ handled }) => handled)).toEqual(['unknown', 'unknown'])
+  expect(print(map)).not.toContain('!')
+})
+
 it('names stay text in Mermaid and in the terminal', () => {
   const types = ['end', 'a"]) --> x', 'two\nlines', '<b>`*größe*`#1;', 'direction TB', '\u001b[2J']
   const map = whoGets(deriveMap([outlined({ name: 'end', handlers: [{ name: 'run', types }], ignore: [] })]))

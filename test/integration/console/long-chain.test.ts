@@ -7,6 +7,7 @@ import { on } from '../../../src/handler/handler.ts'
 import { readMap } from '../../../src/ops/map/read-map.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { MINUTE, openOnCall } from '../../support/on-call.ts'
+import { deny } from '../../support/through.ts'
 
 const event = (type: string, data: unknown = {}) => ({ source: 'mail', type, data })
 const fail = () => Promise.reject(new Error('No such mailbox'))
@@ -56,6 +57,13 @@ it('a deployed system is read in part, says so, and still shows the failures amo
   ])
   expect(details?.summary).toMatchObject({ unread: 22, mayHideFailures: false })
   expect(details?.summary?.kinds[0]?.failures).toMatchObject([{ text: 'Error: No such mailbox' }])
+})
+
+it('if the open events may not be listed, it says that failures may be among the rest', async () => {
+  const dynamo = deny(system.dynamo, (input) => input.includes('"IndexName":"open"'))
+  const details = await readEventDetails({ ...system, dynamo }, { id, fold: 'yes' }, undefined)
+  expect(counts(details)).toEqual(['299 mail.requested handled', '21 mail.requested not read'])
+  expect(details?.summary?.mayHideFailures).toBe(true)
 })
 
 it('an event far down in a chain is told with its causes', async () => {

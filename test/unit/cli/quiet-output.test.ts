@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { describeThrown } from '../../../src/base/thrown.ts'
+import { describeOrder } from '../../../src/cli/commands/redrive.ts'
 import { describeStatus } from '../../../src/cli/commands/status.ts'
 import { renderEntries, renderFields, renderTable, wrap } from '../../../src/cli/render.ts'
 import { notChecked, render } from '../../../src/cli/report.ts'
@@ -45,6 +46,20 @@ it('says once what was not checked for several consumers or tables', () => {
     'Not checked: 3 messages: SQS did not show them.',
     'Not checked: 4 messages: SQS did not show them.',
   ])
+})
+
+it('redrive gives its advice once, and offers a replay only for a group that a consumer has surely gone on with', () => {
+  const outcomes = [
+    { id: '1', source: 'shop', group: 'sure', handler: 'shop/pay', overtaken: 'yes' },
+    { id: '2', source: 'shop', group: 'unsure', handler: 'shop/pay', overtaken: 'unknown' },
+    { id: '3', source: 'shop', group: 'pulled', handler: 'worker', overtaken: 'yes' },
+  ] as never[]
+  const print = (some: never[]) =>
+    render(describeOrder(some, { as: undefined, consumers: [] }), { ...LAYOUT, width: 999 })
+  const out = print(outcomes)
+  expect([/^! Later events/gm, /count twice.*do not replay/g].map((one) => out.match(one)?.length)).toEqual([3, 1])
+  expect(out.match(/outbox replay .*/g)).toEqual([expect.stringMatching(/--group.sure (?!.*--yes)/)])
+  expect(print(outcomes.slice(1))).not.toContain('replay')
 })
 
 it.each(['/', '\\'])('a long stack frame keeps its function and whole folders, with %s', (slash) => {
