@@ -195,7 +195,7 @@ export function createStarters(
 
   const starters: Starters = {
     deliverTo: async (...consumers) => {
-      if (consumers.length === 0 || !consumers.every(Boolean))
+      if (consumers.length === 0 || !consumers.every(isConsumer))
         throw invalidSetting('consumers', 'must be handlers that createConsumer has made, or its options, at least one')
       router = createTypeRouter(console.warn)
       for (const [n, given] of consumers.entries()) {
@@ -267,6 +267,9 @@ export function createStarters(
 
 const isOptions = (consumer: FunctionCode<SqsEvent> | HandlersStart): consumer is HandlersStart =>
   typeof consumer === 'object' && 'handlers' in consumer
+
+const isConsumer = (consumer: FunctionCode<SqsEvent> | HandlersStart): boolean =>
+  typeof consumer === 'function' || ['handlers', 'createRunner'].some((member) => member in Object(consumer))
 
 /** Beside the user's own function, released versions ignored all other options. */
 function checkFor(own: unknown): typeof checkOptions {

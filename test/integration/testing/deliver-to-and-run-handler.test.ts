@@ -101,3 +101,10 @@ it('deliverTo takes the options of a consumer, which then runs on the local cloc
   await aws.idle()
   expect([fail.mock.calls.length, aws.queue('dead-letters.fifo').depth().visible]).toEqual([2, 1])
 })
+
+it('deliverTo says what it takes if it gets a list, or options without handlers', async () => {
+  const { aws } = await start()
+  const handlers = [on('placed', 'ship', () => {})]
+  for (const wrong of [[{ name: 'shipping', handlers }], { name: 'shipping', handler: handlers }, undefined])
+    await expect(aws.deliverTo(wrong as never)).rejects.toThrow('or its options')
+})
