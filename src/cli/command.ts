@@ -112,7 +112,9 @@ export function addSystemOptions(command: Command, { changes, reads = [], ignore
 }
 
 function byName(flags: string, description: string): Option {
-  return new Option(flags, description).helpGroup('Without the constructs, name your resources:')
+  return new Option(flags, description).helpGroup(
+    'Only if neither the constructs nor the template made your resources:',
+  )
 }
 
 export type ActFlags = { readonly yes?: boolean; readonly by?: string; readonly reason?: string }

@@ -1,9 +1,8 @@
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
-import { isClaimed, isDone, redrivenAt } from '../ledger/state.ts'
-import type { Chain, ChainEvent } from '../ops/find/chain.ts'
+import { redrivenAt } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/letters/dead-item.ts'
-import { headwayText, nameOfRow, nextRunOf, plannedWait } from '../ops/planned-waits.ts'
+import { headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
 import { frameText } from '../ops/show/frame-text.ts'
 import type { EventView } from '../ops/show/show-event.ts'
@@ -15,6 +14,7 @@ import { type HandlerProgress, progressText, withoutRow } from '../ops/wiring/ow
 import { count, shellWord, time } from '../ops/words.ts'
 import { rowNames } from '../table/row.ts'
 import type { Field } from './render.ts'
+import { describeChain, namesText } from './render-chain.ts'
 import { type Block, exact, fields, notChecked } from './report.ts'
 
 export function describeEvent(view: EventView): Block {
@@ -51,15 +51,6 @@ export function describeEvent(view: EventView): Block {
     body !== undefined && exact(body),
   ]
   return parts.filter(Boolean).map((part, n) => [n > 0 && exact(''), part])
-}
-
-/** For example `order.placed shop order/17`. What follows the type names the event in a command. */
-export function namesText({ type, source, key, group, sequence }: Names): string {
-  const place =
-    group === undefined ? '' : `--group ${shellWord(group)}${sequence === undefined ? '' : ` --sequence ${sequence}`}`
-  return [...[type, source, key].map((name) => name && shellWord(name)), key === undefined && place]
-    .filter(Boolean)
-    .join(' ')
 }
 
 function stateText({ row, forgotten, lost }: EventView): string {
@@ -109,12 +100,13 @@ function handlerFields(row: HandlerState): readonly Field[] {
   const state = nameOfRow(row)
   const next = time(nextRunOf(row) ?? changed)
   const isRetried = state === 'retrying' || state === 'waiting'
+  const allRuns = pages === undefined ? String(runs) : `${runs} for all pages`
   const last = errors.at(-1)
   const isLastError = last !== undefined && [last.message, `${last.name}: ${last.message}`].includes(failure ?? '')
   return [
     ['handler', name],
     ['  status', `${state} since ${time(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
-    ['  runs', attempts === 0 ? String(runs) : `${runs}, and ${attempts} of them used up an attempt`],
+    ['  runs', attempts === 0 ? allRuns : `${allRuns}, and ${attempts} of them used up an attempt`],
     ['  pages', pages === undefined ? undefined : `${pages.toLocaleString('en')} written`],
     ['  cursor', cursor, 'exact'],
     turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', time(turn.at)],
@@ -149,46 +141,4 @@ function letterFields({ handler, since, reason }: DeadItem): readonly Field[] {
 
 function actText({ at, by, reason }: HistoryEntry): string {
   return `${time(at)} by ${by}${reason === undefined ? '' : `: ${reason}`}`
-}
-
-/** Deeper events show their depth as a number. */
-const MAX_INDENT = 6
-
-function describeChain({ events, page, more, earlier }: Chain, own: string): Block {
-  const base = Math.min(...events.map(({ depth }) => depth))
-  const describeOne = (event: ChainEvent): Block => {
-    const { id, depth, handlers, state, forgotten } = event
-    const indent = '  '.repeat(Math.min(depth - base, MAX_INDENT))
-    const marks = [depth > MAX_INDENT && `depth ${depth}`, id === own && 'this event', forgotten && 'forgotten'].filter(
-      Boolean,
-    )
-    const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}`
-    const missing = withoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
-    const isUnseen = handlers.length + missing.length === 0
-    const where =
-      state === 'relayed' && !isUnseen ? '' : `  ${state === undefined ? 'no row' : nameInOutbox({ state })}`
-    const states = handlers.map(
-      (row): Field => [
-        `${indent}  ${row.name}`,
-        // The failures of this event stand above the chain.
-        headwayText(nameOfRow(row), row) +
-          (id === own || isDone(row) || row.failure === undefined ? '' : `: ${row.failure}`),
-      ],
-    )
-    const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''
-    return [exact(title), exact(`${indent}  ${shellWord(id)}${where}${unseen}`), fields([...states, ...missing])]
-  }
-  const troubled = events.filter(
-    ({ state, handlers }) =>
-      state === 'dead' || handlers.some((row) => !isDone(row) && !isClaimed(row) && !plannedWait(row)),
-  )
-  return [
-    `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,
-    earlier !== undefined && page === 1 && exact(`Caused by ${shellWord(earlier)}`),
-    events.map(describeOne),
-    events.length === 0 && 'The chain ends before this page.',
-    troubled.length > 0 &&
-      `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead.`,
-    more && `There are more events. Add --page ${page + 1}.`,
-  ]
 }

@@ -12,7 +12,7 @@ import { systemCommand } from '../command.ts'
 import { collect, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan, renderEntries, renderTable, widthOf } from '../render.ts'
-import { namesText } from '../render-event.ts'
+import { namesText } from '../render-chain.ts'
 import { type Block, entries, nextPage, notChecked, tell, toPaste } from '../report.ts'
 import { filterHints, unmatchedHints, unmatchedIn } from '../selections.ts'
 

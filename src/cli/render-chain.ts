@@ -1,0 +1,88 @@
+import { isClaimed, isDone } from '../ledger/state.ts'
+import type { Chain, ChainEvent } from '../ops/find/chain.ts'
+import type { Names } from '../ops/letters/dead-item.ts'
+import { headwayText, nameOfRow, plannedWait } from '../ops/planned-waits.ts'
+import { nameInOutbox } from '../ops/state-names.ts'
+import { progressText, withoutRow } from '../ops/wiring/owed.ts'
+import { count, shellWord } from '../ops/words.ts'
+import type { Field } from './render.ts'
+import { type Block, exact, fields } from './report.ts'
+
+/** For example `order.placed shop order/17`. What follows the type names the event in a command. */
+export function namesText({ type, source, key, group, sequence }: Names): string {
+  const place =
+    group === undefined ? '' : `--group ${shellWord(group)}${sequence === undefined ? '' : ` --sequence ${sequence}`}`
+  return [...[type, source, key].map((name) => name && shellWord(name)), key === undefined && place]
+    .filter(Boolean)
+    .join(' ')
+}
+
+/** Deeper events show their depth as a number. */
+const MAX_INDENT = 6
+const LEAST_FOLDED = 4
+
+export function describeChain({ events, page, more, earlier }: Chain, own: string): Block {
+  const base = Math.min(...events.map(({ depth }) => depth))
+  const indentOf = ({ depth }: ChainEvent): string => '  '.repeat(Math.min(depth - base, MAX_INDENT))
+  const describeOne = (event: ChainEvent): Block => {
+    const { id, depth, handlers, state, forgotten } = event
+    const indent = indentOf(event)
+    const marks = [depth > MAX_INDENT && `depth ${depth}`, id === own && 'this event', forgotten && 'forgotten'].filter(
+      Boolean,
+    )
+    const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}`
+    const missing = withoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
+    const isUnseen = handlers.length + missing.length === 0
+    const where =
+      state === 'relayed' && !isUnseen ? '' : `  ${state === undefined ? 'no row' : nameInOutbox({ state })}`
+    const states = handlers.map(
+      (row): Field => [
+        `${indent}  ${row.name}`,
+        // The failures of this event stand above the chain.
+        headwayText(nameOfRow(row), row) +
+          (id === own || isDone(row) || row.failure === undefined ? '' : `: ${row.failure}`),
+      ],
+    )
+    const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''
+    return [exact(title), exact(`${indent}  ${shellWord(id)}${where}${unseen}`), fields([...states, ...missing])]
+  }
+  const troubled = events.filter(isTroubled)
+  return [
+    `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,
+    earlier !== undefined && page === 1 && exact(`Caused by ${shellWord(earlier)}`),
+    alikeInARow(events, own).map(([first, ...others]) =>
+      others.length < LEAST_FOLDED
+        ? [first, ...others].map(describeOne)
+        : [
+            describeOne(first),
+            exact(`${indentOf(first)}└ ${count(others.length, 'more event')} like this one. --json lists them`),
+          ],
+    ),
+    events.length === 0 && 'The chain ends before this page.',
+    troubled.length > 0 &&
+      `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead.`,
+    more && `There are more events. Add --page ${page + 1}.`,
+  ]
+}
+
+const isTroubled = ({ state, handlers }: ChainEvent): boolean =>
+  state === 'dead' || handlers.some((row) => !isDone(row) && !isClaimed(row) && !plannedWait(row))
+
+/**
+ * Groups neighbors with the same cause, type and states. An event stands alone if it was asked for, needs attention, or has
+ * effects of its own.
+ */
+function alikeInARow(events: readonly ChainEvent[], own: string): readonly (readonly [ChainEvent, ...ChainEvent[]])[] {
+  const kinds = events.map((event, n) => {
+    const { id, cause, type, state, forgotten, handlers } = event
+    if (id === own || isTroubled(event) || events[n + 1]?.cause === id) return id
+    const missing = withoutRow(event).map((one) => [one.name, progressText(one)])
+    return JSON.stringify([cause, type, state, forgotten, handlers.map((row) => [row.name, nameOfRow(row)]), missing])
+  })
+  const groups: [ChainEvent, ...ChainEvent[]][] = []
+  for (const [n, event] of events.entries()) {
+    if (kinds[n] === kinds[n - 1]) groups.at(-1)?.push(event)
+    else groups.push([event])
+  }
+  return groups
+}
