@@ -6,7 +6,7 @@ It corrects where MiniStack differs from AWS in what this package needs:
 
 - `DescribeEventBus` also takes the ARN of a bus;
 - the PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names one item;
-- an update of a `GlobalTable` keeps the table;
+- a new table gets its time to live, and an update of a `GlobalTable` keeps the table;
 - CloudFormation takes an alarm with metric math. The alarm is stored, and never evaluated.
 """
 
@@ -40,7 +40,7 @@ if __name__ == "__main__":
         STATE_DIR=state.name,
         IOT_MTLS_ENABLED="0",
         SFTP_ENABLED="0",
-        LOG_LEVEL="WARNING",
+        LOG_LEVEL="ERROR",
         # Functions run on the Node.js of your project, and find its AWS SDK.
         LAMBDA_EXECUTOR="local",
         PATH=os.pathsep.join([os.path.join(modules, ".bin"), os.environ["PATH"]]),
@@ -54,6 +54,7 @@ from ministack.services.cloudformation import provisioners
 original = {
     "bus": eventbridge._describe_event_bus,
     "conditions": dynamodb._pq_conditions,
+    "table": provisioners._ddb_create,
     "alarm": provisioners._cw_metric_alarm_record,
 }
 
@@ -68,6 +69,13 @@ def conditions(where):
     return original["conditions"](where)
 
 
+def create_table(logical_id, props, stack_name):
+    name, attributes = original["table"](logical_id, props, stack_name)
+    if "TimeToLiveSpecification" in props:
+        dynamodb._update_ttl({"TableName": name, "TimeToLiveSpecification": props["TimeToLiveSpecification"]})
+    return name, attributes
+
+
 def alarm_record(name, props):
     if not props.get("Metrics"):
         return original["alarm"](name, props)
@@ -80,6 +88,8 @@ dynamodb._pq_conditions = conditions
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
     update=provisioners._ddb_update, update_with_logical_id=True
 )
+provisioners._ddb_create = create_table
+provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::Table"]["create"] = create_table
 provisioners._cw_metric_alarm_record = alarm_record
 
 

@@ -21,18 +21,10 @@ async function doctor(...argv: readonly string[]) {
   return { code, findings: json.findings.map(({ resource, wrong }) => `${resource} ${wrong}`) }
 }
 
-export async function findNothing(isEmulator: boolean): Promise<void> {
+export async function findNothing(): Promise<void> {
   await eventually('the first sweep', async () => {
     return !(await doctor()).findings.some((text) => text.endsWith('has never run here'))
   })
-  // The emulator does not set the time to live of a table.
-  const isExpected = (text: string) => isEmulator && text.endsWith('has no time to live')
-  const { findings } = await doctor()
-  assert.deepEqual(
-    findings.filter((text) => !isExpected(text)),
-    [],
-  )
-  if (findings.length > 0) await doctor('--fix', '--yes')
   assert.deepEqual(await doctor(), { code: 0, findings: [] })
 }
 

@@ -194,7 +194,7 @@ async function runSteps(): Promise<void> {
   await step(['upgrade'], 'an upgrade from a141603 loses no waiting event and no dead letter', () =>
     upgradeStack(folder),
   )
-  await step(['doctor', 'operators'], 'doctor finds nothing', () => findNothing(!onAws), ['doctor'])
+  await step(['doctor', 'operators'], 'doctor finds nothing', findNothing, ['doctor'])
   await step(['doctor'], 'doctor finds changed settings, and fixes them', () => fixDrifts(shop))
   await step(['operators'], 'events that fail for good are dead-lettered', dieAHundredTimes)
   await step(['operators'], 'redrives are killed', killRedrives)

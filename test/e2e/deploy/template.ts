@@ -130,6 +130,5 @@ async function untilHandled(id: string, leastRuns: number): Promise<void> {
 export async function findingsAboutConsumer(): Promise<readonly string[]> {
   const { json } = await outbox<{ findings: readonly Finding[] }>('doctor', ...SYSTEM)
   const all = json.findings.map(({ resource, wrong, effect }) => `${resource} ${wrong}: ${effect}`)
-  // The emulator ignores a template's time to live.
-  return all.filter((text) => /shipping/i.test(text) && !text.includes('has no time to live'))
+  return all.filter((text) => /shipping/i.test(text))
 }
