@@ -113,7 +113,11 @@ export function judgeStatus(
 function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'outboxTable'>): Generator<NotedConcern> {
   const { at, sweepers, pending, waiting, workers, dead } = facts
   if (sweepers.length === 0 && outboxTable !== undefined)
-    yield { kind: 'no-sweeper', text: 'the sweeper has never run', command: 'doctor' }
+    yield {
+      kind: 'no-sweeper',
+      text: 'the sweeper has never run, which is normal only in the first minutes of a deployment',
+      command: 'doctor',
+    }
   for (const { region, agoMs, at: since } of sweepers.filter(({ agoMs }) => agoMs > SWEEPER_LATE_MS))
     yield {
       kind: 'sweeper',

@@ -38,7 +38,8 @@ export function judgePlanned(
 function waitText({ name, limit, capped, count: events }: PlannedWaits): string {
   const many = `${capped ? 'at least ' : ''}${count(events, 'event')}`
   if (limit === undefined) return `${name} is writing the pages of ${many}`
-  return `${name} has ${many} waiting for a turn under the rate limit ${limit.name} (${rateText(limit)})`
+  const which = limit.name === name ? 'its rate limit' : `the rate limit ${limit.name}`
+  return `${name} has ${many} waiting for a turn under ${which} (${rateText(limit)})`
 }
 
 function aboutPlan(waits: PlannedWaits, queue: Queue | undefined, now: number): Notice {
