@@ -3,7 +3,7 @@ import { failureKind } from '../../ops/failure-kind.ts'
 import { type HandlerResult, stackOf } from '../views/describe-state.ts'
 import { createRepeats } from './repeats.ts'
 
-/** What `dev` prints. After `stop`, it prints nothing: `dev` then ends handlers that are running, which is no error. */
+/** What `dev` prints. After `stop`, it prints nothing: `dev` then ends handlers that are running, and that is expected. */
 export type Terminal = {
   readonly print: (text: string) => void
   /** Prints how a handler has ended. */

@@ -95,7 +95,7 @@ function judge(status: Answers['status']): readonly [mood: string, headline: str
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${duration(at - first)}` : ''
   if (concerns.length > 0) return ['bad', `Something is wrong${lasting}`]
-  // Turns and pages are no trouble.
+  // Waiting for a turn or the next page needs no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   const open = [
     retrying > 0 && `${count(retrying, 'event is', 'events are')} retrying`,
