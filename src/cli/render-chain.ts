@@ -50,7 +50,7 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
   return [
     `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,
     earlier !== undefined && page === 1 && exact(`Caused by ${shellWord(earlier)}`),
-    alikeInARow(events, own).map(([first, ...others]) =>
+    alikeInARow(events, own, more).map(([first, ...others]) =>
       others.length < LEAST_FOLDED
         ? [first, ...others].map(describeOne)
         : [
@@ -68,16 +68,36 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
 const isTroubled = ({ state, handlers }: ChainEvent): boolean =>
   state === 'dead' || handlers.some((row) => !isDone(row) && !isClaimed(row) && !plannedWait(row))
 
+/** Nothing shows that each handler has the event, or will get it. A lost event looks like one that is still in its queue. */
+function isUnaccounted({ state, handlers, owedBy, skippedBy = [] }: ChainEvent): boolean {
+  const isSent = state === undefined || state === 'relayed'
+  const lacksRow = owedBy.some((one) => !handlers.some(({ name }) => name === one.name))
+  return skippedBy.length > 0 || (isSent && (lacksRow || handlers.length === 0))
+}
+
+/** What must be equal in events that are folded. The times of their turns may differ. */
+function kindOf(event: ChainEvent): string {
+  const { cause, source, type, state, forgotten, handlers } = event
+  const rows = handlers.map((row) => [row.name, nameOfRow(row), row.pages, isDone(row) ? undefined : row.failure])
+  return JSON.stringify([cause, source, type, state, forgotten, rows, withoutRow(event).map(({ name }) => name)])
+}
+
+const isPaused = ({ owedBy }: ChainEvent): boolean => owedBy.some(({ reason }) => reason === 'paused')
+
 /**
- * Groups neighbors with the same cause, type and states. An event stands alone if it was asked for, needs attention, or has
- * effects of its own.
+ * Groups neighbors of one kind. An event stands alone if it was asked for, needs attention, may be lost, or has effects.
+ * `more`: there is a next page, which may begin with effects of the last event.
  */
-function alikeInARow(events: readonly ChainEvent[], own: string): readonly (readonly [ChainEvent, ...ChainEvent[]])[] {
+function alikeInARow(
+  events: readonly ChainEvent[],
+  own: string,
+  more: boolean,
+): readonly (readonly [ChainEvent, ...ChainEvent[]])[] {
   const kinds = events.map((event, n) => {
-    const { id, cause, type, state, forgotten, handlers } = event
-    if (id === own || isTroubled(event) || events[n + 1]?.cause === id) return id
-    const missing = withoutRow(event).map((one) => [one.name, progressText(one)])
-    return JSON.stringify([cause, type, state, forgotten, handlers.map((row) => [row.name, nameOfRow(row)]), missing])
+    const next = events[n + 1]
+    const mayHaveEffects = next === undefined ? more : next.cause === event.id
+    const isAlone = event.id === own || isTroubled(event) || isPaused(event) || isUnaccounted(event) || mayHaveEffects
+    return isAlone ? n : kindOf(event)
   })
   const groups: [ChainEvent, ...ChainEvent[]][] = []
   for (const [n, event] of events.entries()) {

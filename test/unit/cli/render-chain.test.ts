@@ -3,7 +3,9 @@ import { describeChain } from '../../../src/cli/render-chain.ts'
 import { render } from '../../../src/cli/report.ts'
 import type { ChainEvent } from '../../../src/ops/find/chain.ts'
 
-const event = (id: string, status = 'done', more = {}) =>
+const name = 'mail/send'
+const row = (more = {}) => ({ name, status: 'done', attempts: 0, runs: 1, changed: 0, due: 0, history: [], ...more })
+const event = (id: string, more = {}) =>
   ({
     id,
     depth: 1,
@@ -12,25 +14,70 @@ const event = (id: string, status = 'done', more = {}) =>
     type: 'mail.requested',
     state: 'relayed',
     owedBy: [],
-    handlers: [{ id, name: 'mail/send', status, attempts: 0, runs: 1, changed: 0, due: 0, history: [] }],
+    handlers: [row()],
     ...more,
   }) as unknown as ChainEvent
-const several = (name: string, status?: string) => Array.from({ length: 6 }, (_, n) => event(`${name}-${n}`, status))
-const print = (events: readonly ChainEvent[], own = 'root') =>
-  render(describeChain({ events, page: 1, more: false }, own), { width: 80, systemFlags: '' })
+const several = (more = {}, length = 6) => Array.from({ length }, (_, n) => event(`e-${n}`, more))
+const withHandler = (more: object) => ({ handlers: [row(more)] })
+const notStarted = { name: 'crm/note', state: 'not started' }
+/** The ids that are printed, and the counts of folded events. */
+const shown = (events: readonly ChainEvent[], { own = 'root', more = false } = {}) =>
+  render(describeChain({ events, page: 1, more }, own), { width: 80, systemFlags: '' })
+    .match(/\be-\d|\d+(?= more events like)/g)
+    ?.join(' ')
+const ALL = 'e-0 e-1 e-2 e-3 e-4 e-5'
 
-it('folds effects that are alike, and counts them', () => {
-  const text = print([...several('sent'), ...several('busy', 'running')])
-  expect(text.match(/\w+-\d|\d more events like/g)).toEqual([
-    'sent-0',
-    '5 more events like',
-    'busy-0',
-    '5 more events like',
-  ])
+it.each([
+  ['handled', {}],
+  ['running', { ...withHandler({ status: 'running' }), owedBy: [{ name, state: 'running' }] }],
+  ['scheduled', { state: 'waiting', handlers: [], owedBy: [notStarted] }],
+  ['handled, and their rows have expired', { state: undefined }],
+])('folds and counts effects that are %s', (_, more) => {
+  expect(shown(several(more))).toBe('e-0 5')
 })
 
-it('folds no event that needs attention, was asked for, or has effects', () => {
-  expect(print(several('dead', 'dead')).match(/dead-\d/g)).toHaveLength(6)
-  expect(print(several('sent'), 'sent-5')).toContain('sent-5')
-  expect(print([...several('sent'), event('bounce', 'done', { depth: 2, cause: 'sent-5' })])).toContain('sent-5')
+it('folds effects that wait for different turns', () => {
+  const turn = (at: number) => ({ name: 'mail', runs: 1, perSeconds: 1, token: 't', at })
+  const waiting = (n: number) => withHandler({ status: 'failed', waits: 1, token: 't', turn: turn(n * 1000) })
+  expect(shown(several().map(({ id }, n) => event(id, waiting(n))))).toBe('e-0 5')
+})
+
+it('folds only four or more', () => {
+  expect(shown(several({}, 4))).toBe('e-0 e-1 e-2 e-3')
+  expect(shown(several({}, 5))).toBe('e-0 4')
+})
+
+it.each([
+  ['is dead in a handler', withHandler({ status: 'dead' })],
+  ['is retrying', withHandler({ status: 'failed', due: 5 })],
+  ['is dead in the outbox', { state: 'dead', handlers: [] }],
+  ['waits for a paused handler', { state: 'pending', handlers: [], owedBy: [{ ...notStarted, reason: 'paused' }] }],
+  ['has skipped a handler', { skippedBy: [{ name: 'crm/note', state: 'skipped' }] }],
+  ['was sent, and has not reached one of its handlers', { owedBy: [notStarted] }],
+  ['has only a stored message in one of its handlers', { owedBy: [{ name: 'crm/note', state: 'unknown' }] }],
+  ['no handler has', { handlers: [] }],
+  ['no table has', { state: undefined, handlers: [] }],
+])('folds no event that %s', (_, more) => {
+  expect(shown(several(more))).toBe(ALL)
+})
+
+it('folds no event that was asked for, or has effects on this page or the next', () => {
+  expect(shown(several(), { own: 'e-5' })).toBe('e-0 4 e-5')
+  expect(shown([...several(), event('e-6', { depth: 2, cause: 'e-5' })])).toBe('e-0 4 e-5 e-6')
+  expect(shown(several(), { more: true })).toBe('e-0 4 e-5')
+})
+
+it.each([
+  ['cause', {}, { cause: 'other' }],
+  ['source', {}, { source: 'other' }],
+  ['type', {}, { type: 'other' }],
+  ['state', {}, { state: undefined }],
+  ['mark as forgotten', {}, { forgotten: true }],
+  ['handler', {}, withHandler({ name: 'mail/other' })],
+  ['state in a handler', {}, withHandler({ closed: 'discarded' })],
+  ['number of pages', {}, withHandler({ pages: 3 })],
+  ['failure', withHandler({ status: 'running' }), withHandler({ status: 'running', failure: 'Error: down' })],
+  ['handler to come', { state: 'pending' }, { state: 'pending', owedBy: [notStarted] }],
+])('does not fold an event with another %s into its neighbors', (_, usual, other) => {
+  expect(shown([...several(usual), event('e-6', other)])).toBe('e-0 5 e-6')
 })
