@@ -38,7 +38,8 @@ export async function checkRoutes(
   const skip = (why: string): string => `Routes were not compared with handlers${why}.`
   try {
     const wiring = await readWiring(system, new Set())
-    if (wiring.routes === undefined) return { notes: [], skipped: skip(': the sweeper has not stored its routes yet') }
+    if (wiring.routes === undefined)
+      return { notes: [], skipped: skip(': the sweeper has not stored them yet, or you may not read them') }
     const unknown = wiring.consumers.filter(({ current }) => current === undefined || current.decodeFirst)
     const names = unknown.map(({ name }) => name).join(', ')
     return { notes: unroutedNotes(wiring), ...(names && { skipped: skip(` for ${names}: the types are not known`) }) }
