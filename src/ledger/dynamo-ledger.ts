@@ -10,6 +10,7 @@ import { checkOptions, given, inRange, invalidSetting, type Range } from '../bas
 import { withVariable } from '../deployment/first-use.ts'
 import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { type ChosenClient, chooseClient, createSession, defaultClient } from '../outbox/dynamo-session.ts'
+import { withAdvice } from '../outbox/failures/explain-refusal.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
 import { committerOf } from '../outbox/transact/create-outbox.ts'
 import { coalesce } from './coalesce.ts'
@@ -72,7 +73,10 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
   checkOptions('createLedger', options, OPTIONS)
   const { tableName, clock = systemClock } = options
   if (tableName === undefined) return withVariable(TABLE, (name) => createLedger({ ...options, tableName: name }))
-  return withFormerMembers(openLedger(chooseClient(options), tableName, clock, options.keepDays))
+  const chosen = chooseClient(options)
+  // Users can call this committer themselves, so its outcomes have advice.
+  const committer = committerOf(withAdvice(createSession(chosen)), clock)
+  return withFormerMembers({ ...openLedger(chosen, tableName, clock, options.keepDays), committer })
 }
 
 /** Like `createLedger({ clock })`. A consumer that uses it has no code for other options and clients in its bundle. */

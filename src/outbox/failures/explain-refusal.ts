@@ -127,7 +127,7 @@ function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): 
   return [...new Set([...names, ...(request.events.length + (request.cancels ?? []).length > 0 ? [tableName] : [])])]
 }
 
-/** A handler's commit has messages of its own. So only an outbox adds this, and a consumer's bundle is without it. */
+/** A handler's commit has messages of its own. So the default ledger leaves this out, and a small consumer's bundle too. */
 export function withAdvice(session: Session): Session {
   return {
     ...session,
