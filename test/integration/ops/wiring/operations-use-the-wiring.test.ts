@@ -245,7 +245,7 @@ it('status notes a forgotten route, and a replay until it is finished', async ()
   const { order, system, queue, clock, skip, where } = await open()
   const region = await engine.client.config.region()
   for (const key of ['1', '2']) await order(key, 'g')
-  expect((await checkRoutes(system)).skipped).toContain('no routes')
+  expect((await checkRoutes(system)).skipped).toContain('the sweeper has not stored them yet')
   const routes = [{ type: 'other', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) }]
   await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
   const forgotten = expect.stringContaining('shop handles order.placed, but no route')
