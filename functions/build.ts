@@ -2,6 +2,7 @@ import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Bundle, bundleFunction } from './bundle.ts'
+import { BUDGETS, describeSize, kilobytes } from './sizes.ts'
 
 /**
  * `node functions/build.ts [--out dist/functions] [--quiet]`
@@ -13,8 +14,6 @@ import { type Bundle, bundleFunction } from './bundle.ts'
 
 const ROOT = join(import.meta.dirname, '..')
 const FUNCTIONS = ['relay', 'sweeper', 'event-bus-v2', 'verifier'] as const
-/** How many bytes the relay may add to the AWS clients that it uses. Both are gzipped. */
-export const BUDGET_BYTES = 41 * 1024
 
 /** Returns the files whose code is in the bundles. */
 export async function buildFunctions(values: { readonly out?: string; readonly quiet?: boolean }): Promise<string[]> {
@@ -24,7 +23,7 @@ export async function buildFunctions(values: { readonly out?: string; readonly q
   for (const [index, name] of FUNCTIONS.entries()) {
     const { code, gzip } = bundles[index] as Bundle
     await emit(join(out, name), code)
-    say(`${name}/index.mjs: ${kilobytes(code.length)}, gzip ${kilobytes(gzip)}`)
+    say(`${name}/index.mjs: ${describeSize(name, code.length)}, gzip ${kilobytes(gzip)}`)
   }
   if (values.quiet !== true) await checkBudget(bundles[0] as Bundle, say)
   return bundles.flatMap(({ files }) => files)
@@ -32,11 +31,12 @@ export async function buildFunctions(values: { readonly out?: string; readonly q
 
 async function checkBudget(relay: Bundle, say: (line: string) => void): Promise<void> {
   const alone = await bundleFunction(relay.clients)
-  say(`relay: ${kilobytes(relay.gzip - alone.gzip)} gzip above its AWS clients alone (${kilobytes(alone.gzip)})`)
-  const over = relay.gzip - alone.gzip - BUDGET_BYTES
+  const own = relay.gzip - alone.gzip
+  say(`relay, gzip, above its AWS clients: ${describeSize('relayAboveClients', own)}`)
+  const over = own - BUDGETS.relayAboveClients
   if (over > 0)
     throw new Error(
-      `The relay is ${over} bytes over its budget of ${kilobytes(BUDGET_BYTES)}. Use less code: its size delays each cold start.`,
+      `The relay is ${over} bytes over its budget of ${kilobytes(BUDGETS.relayAboveClients)}. Use less code: its size delays each cold start.`,
     )
 }
 
@@ -46,10 +46,6 @@ async function emit(folder: string, code: Uint8Array): Promise<void> {
   const unfinished = join(folder, `${process.pid}.tmp`)
   await writeFile(unfinished, code)
   await rename(unfinished, join(folder, 'index.mjs'))
-}
-
-function kilobytes(bytes: number): string {
-  return `${(bytes / 1024).toFixed(1)} kB`
 }
 
 if (import.meta.main)

@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest'
-import { CONSUMER_BUDGET_KB, measureConsumerBundle } from './size.ts'
+import { BUDGETS, describeSize } from '../../../functions/sizes.ts'
+import { measureConsumerBundle } from './size.ts'
 
 it('the bundle of a consumer keeps its budget, and has no code that a consumer never runs', async () => {
   const { ownKb, files } = await measureConsumerBundle()
-  expect(ownKb).toBeLessThanOrEqual(CONSUMER_BUDGET_KB)
+  process.stdout.write(`consumer, above its AWS clients: ${describeSize('consumerAboveClients', ownKb * 1000)}\n`)
+  expect(ownKb).toBeLessThanOrEqual(BUDGETS.consumerAboveClients / 1000)
   expect(files).toContain('src/consumer/batch.ts')
   expect(files.filter((file) => /^src\/(engine|relay|worker|ops|testing|old-formats\/pull)\//.test(file))).toEqual([])
 })

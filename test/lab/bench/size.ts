@@ -1,11 +1,8 @@
-import { BUDGET_BYTES } from '../../../functions/build.ts'
 import { bundle, bundleFunction } from '../../../functions/bundle.ts'
+import { BUDGETS } from '../../../functions/sizes.ts'
 import type { Part } from './figure.ts'
 
 const ROOT = `${import.meta.dirname}/../../..`
-
-/** The most that this package may add to the bundle of a consumer, in minified kB. */
-export const CONSUMER_BUDGET_KB = 154
 
 const CONSUMER = `import { createConsumer, on } from './src/consumer/index.ts'
 export const handler = createConsumer({ name: 'shop', handlers: [on('order.placed', 'note', () => {})] })`
@@ -14,21 +11,21 @@ export const handler = createConsumer({ name: 'shop', handlers: [on('order.place
 export const measureSize: Part = async () => {
   const relay = await bundleFunction('relay')
   const clients = await bundleFunction(relay.clients)
-  const label = 'relay function: KB above its AWS clients, gzip'
+  const label = 'relay function: kB above its AWS clients, gzip'
   const consumer = await measureConsumerBundle()
   return [
     {
       key: 'relayGzipOverSdkKb',
       label,
-      value: (relay.gzip - clients.gzip) / 1024,
-      bound: { atMost: BUDGET_BYTES / 1024 },
+      value: (relay.gzip - clients.gzip) / 1000,
+      bound: { atMost: BUDGETS.relayAboveClients / 1000 },
     },
     { key: 'consumerKb', label: 'consumer: kB, minified', value: consumer.kb },
     {
       key: 'consumerOverSdkKb',
       label: '  above its AWS clients',
       value: consumer.ownKb,
-      bound: { atMost: CONSUMER_BUDGET_KB },
+      bound: { atMost: BUDGETS.consumerAboveClients / 1000 },
     },
   ]
 }
