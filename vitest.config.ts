@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import { ModelsFirst } from './test/support/tooling/models-first.ts'
-import { NO_ACCOUNT } from './test/support/tooling/no-account.ts'
+import { SETTINGS } from './test/support/tooling/settings.ts'
 
 /**
  * Runs all tests that need no deployment.
@@ -11,16 +11,10 @@ import { NO_ACCOUNT } from './test/support/tooling/no-account.ts'
  */
 export default defineConfig({
   test: {
+    ...SETTINGS,
     // Integration tests mostly wait for engines.
     maxWorkers: 2 * availableParallelism(),
     sequence: { sequencer: ModelsFirst },
-    // Test files in one worker share their modules, because the AWS SDK and CDK take seconds to load.
-    isolate: false,
-    // Node runs the TypeScript files directly.
-    experimental: { viteModuleRunner: false, nodeLoader: false },
-    env: NO_ACCOUNT,
-    testTimeout: 20_000,
-    hookTimeout: 20_000,
     reporters: ['default', './test/support/tooling/cases-reporter.ts'],
     projects: [
       {

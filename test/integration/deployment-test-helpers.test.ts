@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { describe, expect, inject, it, vi } from 'vitest'
+import { describe, expect, inject, it } from 'vitest'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { renderReport } from '../e2e/deploy/report.ts'
 import { AWS_PACE, eventually, run, type } from '../e2e/deploy/shell.ts'
@@ -63,7 +63,7 @@ it('the deployment test waits until a new index can be read, but not after a ref
   const fake = createFakeDynamo()
   fake.table('ledger').setIndexState('open', 'backfilling')
   const rests = untilTableRests(fake.client, 'ledger')
-  await vi.waitFor(() => expect(fake.requests.length).toBeGreaterThan(1), { timeout: 4000 })
+  await expect.poll(() => fake.requests.length).toBeGreaterThan(1)
   fake.table('ledger').setIndexState('open', 'active')
   await rests
   const { client } = createFakeDynamo({ failRequest: () => ({ code: 'AccessDeniedException' }) })
@@ -104,7 +104,7 @@ it('the workflow deletes nothing if the test has refused to start, and so has wr
 it.each([
   ['a name is taken', 200, { Table: { TableStatus: 'ACTIVE' } }, 'these exist already'],
   ['it may not look for the names', 400, { __type: 'AccessDeniedException' }, 'could not run'],
-])('the test changes nothing and writes no report if %s', { timeout: 60_000 }, async (_, status, answer, said) => {
+])('the test changes nothing and writes no report if %s', async (_, status, answer, said) => {
   const actions = new Set<unknown>()
   await using server = createServer(({ headers }, response) => {
     actions.add(headers['x-amz-target'])

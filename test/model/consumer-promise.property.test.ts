@@ -86,7 +86,7 @@ function openQueue({ act, refuses = () => false }: Options) {
   }
 }
 
-describe('a consumer', { timeout: 60_000 }, () => {
+describe('a consumer', () => {
   const outages: Record<string, (command: string) => boolean> = {
     'its ledger': (command) => /Batch(ExecuteStatement|GetItem)/.test(command),
     'the table that its handler writes to': (command) => command === 'TransactWriteItemsCommand',

@@ -83,7 +83,7 @@ it('no event is lost if two Regions write to one group at once', async () => {
   })
   await fc.assert(property, runs(200))
   expect(replaced).toBeGreaterThan(0)
-}, 120_000)
+})
 
 const ours = orderedRow('g', 7, { extra: { id: { S: 'ours' } } })
 const theirs = orderedRow('g', 7, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })

@@ -4,17 +4,15 @@ import { createOutbox } from '../../src/outbox/transact/create-outbox.ts'
 import { createManualClock } from '../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { fastClient } from '../support/fast-client.ts'
-import { runs } from './runs.ts'
+import { runs, TRIES_ALL } from './runs.ts'
 import { chance } from './stage/chance.ts'
 
 /** CI lets a hundred write at once. */
-const WRITERS = Number(process.env['MODEL_RUNS'] ?? 0) >= 1 ? 100 : 15
+const WRITERS = TRIES_ALL ? 100 : 15
 const FOUR_MINUTES = 240_000
 const event = { source: 'shop', type: 'order.placed', group: 'customer-1', data: 1 }
 
-it('around midnight, writers with different clocks number a new group in order', {
-  timeout: 60_000,
-}, async () => {
+it('around midnight, writers with different clocks number a new group in order', async () => {
   const plan = fc.record({
     seed: fc.integer({ min: 1 }),
     midnight: fc.integer({ min: 20_000, max: 30_000 }).map((day) => day * 86_400_000),

@@ -70,7 +70,7 @@ const commitFault = (kind: Fault['kind'], nth: number, seconds = 0): Fault => ({
   seconds,
 })
 
-describe.for(RUNNERS)('pages in a %s', { timeout: 60_000 }, (runner) => {
+describe.for(RUNNERS)('pages in a %s', (runner) => {
   it('leave no cursor, and a row that expires. Each has its own idempotency key and item of names', async () => {
     const site = open(undefined, { runner })
     await site.settle()
@@ -219,7 +219,7 @@ describe.for(RUNNERS)('pages in a %s', { timeout: 60_000 }, (runner) => {
   })
 })
 
-describe('pages behind a queue', { timeout: 60_000 }, () => {
+describe('pages behind a queue', () => {
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
       ops.replay(system, {

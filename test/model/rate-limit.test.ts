@@ -46,7 +46,7 @@ const gate = (kind: Fault['kind'], nth: number, times: number, seconds = 0): Fau
   seconds,
 })
 
-describe.for(RUNNERS)('the rate limit in a %s', { timeout: 60_000 }, (runner) => {
+describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   it.for([
     { runs: 5, perSeconds: 1 },
     { runs: 10, perSeconds: 60 },
@@ -157,7 +157,7 @@ function assertNever(): never {
   throw new Error('no tenant')
 }
 
-describe('the rate limit', { timeout: 60_000 }, () => {
+describe('the rate limit', () => {
   it.for([{ isStandard: true, batch: 30 }, { isStandard: true }, { batch: 1, atOnce: 12 }])(
     'is kept by a backlog with %j, and each event runs once',
     async (mapping) => {

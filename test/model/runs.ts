@@ -10,3 +10,12 @@ export type Runs = { readonly numRuns: number; readonly seed: number }
 export function runs(numRuns: number): Runs {
   return { numRuns: Math.ceil(numRuns * Number(MODEL_RUNS)), seed: Number(MODEL_SEED) }
 }
+
+/** Whether this run tries all plans, sweeps and volumes, as CI does. */
+export const TRIES_ALL: boolean = Number(MODEL_RUNS) >= 1
+
+/** The steps of a sweep that this run tries: all, or an evenly spread share. At least one. */
+export function sweep<Step>(steps: readonly Step[]): Step[] {
+  const every = Math.min(steps.length, Math.ceil(1 / Number(MODEL_RUNS)))
+  return steps.filter((_, n) => n % every === Number(MODEL_SEED) % every)
+}

@@ -347,7 +347,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 }
 
-describe.for([...RUNNERS, ...OWN_LOOPS])('a %s', { timeout: 120_000 }, (runner) => {
+describe.for([...RUNNERS, ...OWN_LOOPS])('a %s', (runner) => {
   const scenarios = Object.entries(SCENARIOS).filter(([, { not }]) => not?.[runner] === undefined)
   it.for(scenarios)('%s', async ([, { trouble = () => {}, play, not: _, ...more }]) => {
     const site = open(runner, trouble, more)

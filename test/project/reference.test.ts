@@ -19,7 +19,7 @@ beforeAll(async () => {
   renewed = [...built].flatMap(([path, text]) => (path === DEPRECATED ? [] : text)).join('\n')
   for await (const file of glob('{src,functions,cdk}/**/*.ts', { cwd: ROOT, exclude: ['src/console'] }))
     sources += await readFile(join(ROOT, file), 'utf8')
-}, 60_000)
+})
 
 const sectionOf = (name: string) => renewed.split(/^#+ /m).find((part) => part.startsWith(`${name}\n`))
 const found = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, part = '']) => part)

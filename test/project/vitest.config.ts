@@ -1,14 +1,10 @@
 import { defineConfig } from 'vitest/config'
-import { NO_ACCOUNT } from '../support/tooling/no-account.ts'
+import { SETTINGS } from '../support/tooling/settings.ts'
 
 /** The checks of the project itself, and not of the product: `npm run check:project`. */
 export default defineConfig({
   test: {
+    ...SETTINGS,
     include: ['test/project/*.test.ts'],
-    isolate: false,
-    env: NO_ACCOUNT,
-    experimental: { viteModuleRunner: false, nodeLoader: false },
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
   },
 })

@@ -1,8 +1,11 @@
 import { DeleteItemCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { onTestFinished } from 'vitest'
+import { systemClock } from '../../src/base/clock.ts'
 import { type Handler, type HandlerOptions, on, permanentError } from '../../src/consumer/index.ts'
 import { type OutboxSystem, readStatus, type VerifyOptions, verify } from '../../src/ops/index.ts'
 import { runVerifier } from '../../src/ops/verify/verifier.ts'
+import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
+import { TRIES_ALL } from '../model/runs.ts'
 import { startDynamo } from './dynamo.ts'
 import { openOnCall, type Service } from './on-call.ts'
 import { through } from './through.ts'
@@ -27,11 +30,17 @@ export function createRecorder() {
   return { runs, retrying, refusing, handler }
 }
 
-/** A system to lose events in. */
-export async function openVerified(services: Record<string, Service>, options?: { fifo: boolean }) {
-  const engine = await startDynamo()
-  onTestFinished(engine.stop)
-  const world = await openOnCall(engine.client, services, options)
+async function openDynamo(onEngine: boolean): Promise<DynamoDBClient> {
+  if (!onEngine) return createFakeDynamo({ clock: systemClock }).client
+  const { client, stop } = await startDynamo()
+  onTestFinished(stop)
+  return client
+}
+
+/** A system to lose events in. Its DynamoDB is in memory, unless you set `onEngine` or `MODEL_RUNS=1`. */
+export async function openVerified(services: Record<string, Service>, { fifo = true, onEngine = false } = {}) {
+  const client = await openDynamo(onEngine || TRIES_ALL)
+  const world = await openOnCall(client, services, { fifo })
   onTestFinished(world.stop)
   const check = (more: VerifyOptions = {}, system: OutboxSystem = world.system) =>
     verify(system, { onEstimate: () => true, ...more })
@@ -55,11 +64,11 @@ export async function openVerified(services: Record<string, Service>, options?: 
     expire: async (id: string): Promise<void> => {
       const TableName = world.system.outboxTable
       for (const { pk, sk, id: own } of await world.scan(TableName))
-        if (own?.S === id && pk && sk) await engine.client.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
+        if (own?.S === id && pk && sk) await client.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
     },
     /** A client that calls `before` with the name of each request. */
     dynamoWith: (before: (name: string) => unknown): DynamoDBClient =>
-      through(engine.client, async ({ name }, send) => {
+      through(client, async ({ name }, send) => {
         await before(name)
         return send()
       }),

@@ -1,4 +1,5 @@
 import { expect, onTestFinished } from 'vitest'
+import { sweep } from '../model/runs.ts'
 import { commandName } from './fast-client.ts'
 import { awsError, networkError } from './faults.ts'
 
@@ -87,7 +88,10 @@ export function createWire() {
   }
 }
 
-/** Plays a story once without trouble, and then once for each request that `act` has sent, unless it is `skipped`. */
+/**
+ * Plays a story once without trouble, and then once for each request that `act` has sent, unless it is `skipped`.
+ * Without `MODEL_RUNS=1`, it takes every fourth request: set that while you write such a test.
+ */
 export async function atEachRequest<World>(
   open: () => Promise<World>,
   wireOf: (world: World) => Wire,
@@ -100,7 +104,7 @@ export async function atEachRequest<World>(
   await act(calm)
   const requests = wireOf(calm).requests.filter((request, n) => n >= first && !skipped(request))
   expect(requests.length).toBeGreaterThan(0)
-  for (const [n, { action }] of requests.entries()) {
+  for (const [n, { action }] of sweep([...requests.entries()])) {
     let seen = 0
     await play(await open(), (request) => !skipped(request) && seen++ === n, `request ${n}, ${action}`)
   }

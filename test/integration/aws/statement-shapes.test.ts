@@ -131,7 +131,7 @@ async function handleEvents(): Promise<void> {
   for (const { input } of [...shop.relay.requests, ...shop.consumer.requests]) record(input)
 }
 
-describe('the first part of the deployment test', { timeout: 30_000 }, () => {
+describe('the first part of the deployment test', () => {
   it('passes, and has a case for each shape of statement that the product sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])

@@ -122,7 +122,7 @@ it('functions that cannot read all routes do not start', () => {
     expect(() => readRelaySettings(fewer, () => text)).toThrow('does not fit its values')
 })
 
-it('relay and sweeper of 25 consumers deliver all 250 types', { timeout: 120_000 }, async () => {
+it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
   const { resources, layer = '' } = withConsumers(25, 10).synthesize()
   expectToFit(resources)
   const code = await mkdtemp(join(inject('testFiles'), 'functions-'))

@@ -45,7 +45,7 @@ describe('the queue of a consumer in another stack', () => {
   it.each<[string, Place]>([
     ['moves into a stage', { inStage: true, stackName: 'Billing' }],
     ['gets another id', { id: 'Payments', stackName: 'Billing' }],
-  ])('is named in a warning if its stack keeps its name and %s', { timeout: 30_000 }, (_, place) => {
+  ])('is named in a warning if its stack keeps its name and %s', (_, place) => {
     const [before, moved] = [deploy({}), deploy(place)]
     expect(before.warnings).toEqual([])
     expect(moved.warnings).toEqual([expect.stringContaining(`'${before.name}' if it was deployed as Billing`)])
@@ -85,7 +85,7 @@ describe('an outbox that moves into a construct', () => {
     expect(warningsOf(moved.stack, 'moved-mapping')).toEqual([])
   })
 
-  it('gets a warning for each mapping that Lambda would refuse', { timeout: 30_000 }, () => {
+  it('gets a warning for each mapping that Lambda would refuse', () => {
     expect(moveKeeping(data)).toEqual(['EventsOutboxOrdersMapping'])
     const withMapping: Parts = (deployed) => [...data(deployed), deployed.consumer.mapping]
     expect(moveKeeping(withMapping)).toEqual([])

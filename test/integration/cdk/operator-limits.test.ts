@@ -53,7 +53,7 @@ function permissionsIn(template: Template, id: string): readonly string[] {
   return [...new Set(all)].sort()
 }
 
-describe('grantOperate for 25 consumers', { timeout: 60_000 }, () => {
+describe('grantOperate for 25 consumers', () => {
   let shop: { stack: Stack; template: Template } | undefined
   const synthesize = () => {
     const { stack, operate } = createShop(25, 3)
@@ -97,7 +97,7 @@ it('a small system uses up no managed policy of an imported role', () => {
   expect(policiesOf(Template.fromStack(stack), 'OnCall').managed).toEqual([])
 })
 
-it('counts all imports of a role together, and warns if IAM has no room left', { timeout: 30_000 }, () => {
+it('counts all imports of a role together, and warns if IAM has no room left', () => {
   const { stack, operate } = createShop(4)
   for (let n = 0; n < 7; n++) operate(Role.fromRoleName(stack, `OnCall${n}`, 'on-call'))
   Annotations.fromStack(stack).hasWarning('*', FULL)

@@ -14,7 +14,7 @@ let needed: Awaited<ReturnType<typeof playRoles>>
 beforeAll(async () => {
   await using aws = await startLocalAws()
   needed = await playRoles(aws)
-}, 60_000)
+})
 afterAll(() => vi.restoreAllMocks().unstubAllEnvs())
 
 const each = (actions: string, resource: string) => actions.split(' ').map((action) => `${action} on ${resource}`)

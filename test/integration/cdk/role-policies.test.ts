@@ -77,7 +77,7 @@ it.each<Plan>([
   { near: 25, role: 'created' },
   { apart: 25, role: 'created' },
   { near: 25, role: 'imported', keys: 'shared' },
-])('the role of the verifier fits the limits of IAM with %j', { timeout: 120_000 }, (plan) => {
+])('the role of the verifier fits the limits of IAM with %j', (plan) => {
   const { names, inline, managed, warnings } = synthesize(plan)
   expect(warnings).toEqual([])
   expect(inline.length).toBeLessThanOrEqual(10_240)
@@ -87,20 +87,20 @@ it.each<Plan>([
   if (plan.keys === 'own') expect(`${inline}${managed}`.match(/:key\//g)).toHaveLength(names.length)
 })
 
-it('keeps room in the inline policies for a new consumer whose stack is deployed first', { timeout: 120_000 }, () => {
+it('keeps room in the inline policies for a new consumer whose stack is deployed first', () => {
   const { estimated, managed } = synthesize({ apart: 23 })
   expect(managed).not.toEqual([])
   expect(estimated).toBeLessThanOrEqual(10_240 - 600)
 })
 
-it('warns past these limits, and gives an immutable role no policy', { timeout: 120_000 }, () => {
+it('warns past these limits, and gives an immutable role no policy', () => {
   const crowded = synthesize({ apart: 22, keys: 'own', role: 'imported' })
   expect(crowded.managed.length).toBeGreaterThan(10)
   expect(crowded.warnings).toEqual([expect.stringMatching(/needs \d+ managed policies.*Raise that quota/)])
   expect(synthesize({ apart: 1, near: 1, role: 'immutable' })).toMatchObject({ inline: '', managed: [], warnings: [] })
 })
 
-it('warns of a shared role whose own statements fill it, in whatever form they are', { timeout: 120_000 }, () => {
+it('warns of a shared role whose own statements fill it, in whatever form they are', () => {
   const app = createApp()
   const stack = new Stack(app, 'shop', { env })
   Object.assign(new Construct(stack, 'Other'), { document: 'terms.pdf', roles: { admin: 'root' } })

@@ -8,7 +8,7 @@ const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
 const [, ...parts] = runbook.split(/^### /m)
 const entries = parts.map((entry) => [entry.split('\n', 1)[0] ?? '', entry] as const)
 
-it('docs/operate/runbook.md has one entry for each alarm of the constructs', { timeout: 30_000 }, () => {
+it('docs/operate/runbook.md has one entry for each alarm of the constructs', () => {
   const template = synthesise((stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox', {
       globalTable: true,

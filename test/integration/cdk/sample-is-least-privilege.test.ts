@@ -16,7 +16,7 @@ beforeAll(() => {
   // The deployment test bundles the functions of the sample. CloudFormation's own rules check the template.
   app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: true })
   template = Template.fromStack(new ShopStack(app, 'Sample'))
-}, 60_000)
+})
 
 describe('the AwsSolutions checks of cdk-nag', () => {
   const violationsOf = (of: App) => new AwsSolutionsChecks(of).validateScope(of).violations

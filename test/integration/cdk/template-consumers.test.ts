@@ -26,7 +26,7 @@ beforeAll(async () => {
   execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
   built = JSON.parse(await readFile('dist/functions/template.json', 'utf8')).Resources
   folder = await mkdtemp(join(inject('testFiles'), 'template-'))
-}, 120_000)
+})
 afterEach(() => vi.unstubAllEnvs())
 
 async function source(name: string, code: string): Promise<string> {

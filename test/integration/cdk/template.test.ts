@@ -17,7 +17,7 @@ beforeAll(async () => {
   ensureBundles()
   execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
   parent = await mkdtemp(join(tmpdir(), 'outbox-template-'))
-}, 120_000)
+})
 afterAll(() => rm(parent, { recursive: true, force: true }))
 
 it('`template` writes a template and the code of its functions, and replaces them only with --yes', async () => {

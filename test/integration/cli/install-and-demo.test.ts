@@ -15,9 +15,7 @@ describe('install', () => {
 })
 
 describe('demo', () => {
-  it('handles each event once and in order under its faults, and redrives its dead letter', {
-    timeout: 120_000,
-  }, async () => {
+  it('handles each event once and in order under its faults, and redrives its dead letter', async () => {
     const { code, out, err } = await runCommand(['demo', '--orders', '60', '--seed', '2', '--json'])
     expect(code, err + out).toBe(EXIT.ok)
     expect(err).toContain('SQS is down')

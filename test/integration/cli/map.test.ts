@@ -128,7 +128,7 @@ const file = (name: string, code: string): string => {
 
 const entry = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
 
-it('map reads files with options or with only a handler, without AWS', { timeout: 60_000 }, async () => {
+it('map reads files with options or with only a handler, without AWS', async () => {
   const files = [
     file('pay.mjs', "export const pay = { name: 'pay', ignore: ['b'], handlers: [{ name: 'charge', types: ['a'] }] }"),
     file(
@@ -158,7 +158,7 @@ it('map reads files with options or with only a handler, without AWS', { timeout
     expect(await runCommand(['map', ...wrong])).toMatchObject({ code: 2, out: '' })
 })
 
-it('map does not call the handler of a file that creates no consumer', { timeout: 60_000 }, async () => {
+it('map does not call the handler of a file that creates no consumer', async () => {
   const trace = join(folder, 'called')
   const job = file(
     'job.cjs',
@@ -169,7 +169,7 @@ it('map does not call the handler of a file that creates no consumer', { timeout
   expect(err).toContain('does not export the options of createConsumer')
 })
 
-it('a file gets no credentials, and two consumers cannot have one name', { timeout: 60_000 }, async () => {
+it('a file gets no credentials, and two consumers cannot have one name', async () => {
   const code = (type: string) => `exports.pay = { name: 'pay', handlers: [{ name: 'charge', types: [${type}] }] }`
   const withKey = file('key.cjs', code("process.env.AWS_ACCESS_KEY_ID ?? 'none'"))
   expect(process.env['AWS_ACCESS_KEY_ID']).toBeDefined()

@@ -45,7 +45,7 @@ async function openStates() {
   return { system: checkSystem('test', world.system), type, ids: { ...ids, pending: await write('fresh') } }
 }
 
-it('command and console call each state by the same name', { timeout: 30_000 }, async () => {
+it('command and console call each state by the same name', async () => {
   const { system, type, ids } = await openStates()
   for (const [name, id] of Object.entries(ids)) {
     const isInOutbox = name === 'scheduled' || name === 'pending'

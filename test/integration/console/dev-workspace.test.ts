@@ -7,7 +7,6 @@ import { waitFor } from '../../../src/testing/wait.ts'
 
 const source = (path: string): string => JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).pathname)
 const IMPORTS = `import { createConsumer, on } from ${source('consumer/index.ts')}`
-const SLOW = { timeout: 90_000 }
 
 function openFolder() {
   const folder = mkdtempSync(join(tmpdir(), 'dev-'))
@@ -40,7 +39,7 @@ async function start(file: string, command: readonly string[] = []) {
   return { dev, until }
 }
 
-it('dev loads a package of the workspace again, also after a build has deleted its folder', SLOW, async () => {
+it('dev loads a package of the workspace again, also after a build has deleted its folder', async () => {
   const { folder, write } = openFolder()
   write('packages/rules/package.json', '{ "name": "rules", "type": "module", "exports": "./dist/index.js" }')
   write('packages/rules/dist/index.js', 'export const limit = }')
@@ -61,7 +60,7 @@ it('dev loads a package of the workspace again, also after a build has deleted i
   await until((text) => text.includes('limit 2'))
 })
 
-it('dev runs 50 of 120 events at once, in five processes, and each keeps its own output', SLOW, async () => {
+it('dev runs 50 of 120 events at once, in five processes, and each keeps its own output', async () => {
   const { folder, write } = openFolder()
   const handler = `${IMPORTS}
     import { appendFileSync, readFileSync } from 'node:fs'

@@ -45,7 +45,7 @@ it.each([
   ],
   ['a success without an earlier error', consumer(FAIL_ONCE), 'ms): done\n'],
   ['an error after a commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
-])('dev reports %s', { timeout: 60_000 }, async (_, code, message) => {
+])('dev reports %s', async (_, code, message) => {
   writeFileSync(entry, code)
   const printed: string[] = []
   const print = (text: string): void => void printed.push(text)

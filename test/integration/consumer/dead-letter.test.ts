@@ -110,7 +110,7 @@ describe('a dead letter', () => {
     const frozen: Promise<unknown>[] = []
     for (const runs of [1, 2]) {
       frozen.push(kit.invoke().catch(() => {}))
-      await vi.waitFor(() => expect(pay).toHaveBeenCalledTimes(runs))
+      await expect.poll(() => pay).toHaveBeenCalledTimes(runs)
       await kit.clock.advance(HELD_MS)
     }
     expect(await kit.list('retrying')).toMatchObject([{ row: { failure: expect.stringContaining('crashed') } }])

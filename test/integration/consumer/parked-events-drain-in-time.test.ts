@@ -11,9 +11,7 @@ async function openHeld(events: number) {
   return { shop, release: () => redrive(shop.system, { ...ANN, select: { ids: [id] } }) }
 }
 
-it('1,000 parked events run within ten minutes if each fourth is told once to wait a second', {
-  timeout: 120_000,
-}, async () => {
+it('1,000 parked events run within ten minutes if each fourth is told once to wait a second', async () => {
   const { shop, release } = await openHeld(1000)
   const told = new Set<unknown>()
   shop.handle = ({ event: { key } }) => {

@@ -122,4 +122,4 @@ it('a process function ends if its handler ignores the time limit, and the next 
     failure: { S: expect.stringContaining('timeoutSeconds') },
   })
   expect(errors).toHaveLength(1)
-}, 40_000)
+})

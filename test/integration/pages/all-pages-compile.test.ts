@@ -24,7 +24,7 @@ beforeAll(async () => {
   const output = await compile()
   // Indented lines belong to the error above them.
   errors = output.split(/\n(?=\S)/).filter((error) => error !== '')
-}, 60_000)
+})
 
 it('the TypeScript on all pages compiles as it is printed', () => {
   expect(PAGES.size).toBeGreaterThan(5)

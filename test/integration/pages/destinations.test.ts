@@ -47,7 +47,7 @@ async function startSns(published: Record<string, string>[]): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-it('an SNS topic gets events, and an event that is too large for it becomes dead', { timeout: 60_000 }, async () => {
+it('an SNS topic gets events, and an event that is too large for it becomes dead', async () => {
   const folder = await writePage(PAGE)
   const { snsDestination } = await import(join(folder, 'sns-destination.ts'))
   const app = createApp()

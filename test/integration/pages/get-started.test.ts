@@ -20,7 +20,7 @@ it('an order that is placed twice is shipped once, and the second service hears 
   expect(log.mock.calls).toEqual([['Order order-1 is on its way', expect.stringMatching(/^[0-9a-f]{64}$/)]])
 })
 
-it('the app sends the events of each function to the next', { timeout: 60_000 }, async () => {
+it('the app sends the events of each function to the next', async () => {
   const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
   expectShop(template, 'OutboxMailQueue.Arn → SendMail')
   expect(environmentOf(template, 'ShipOrder')['OUTBOX_TABLE']).toBe('OutboxTable')

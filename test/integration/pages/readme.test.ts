@@ -29,7 +29,7 @@ it('a payment is saved only when the provider has taken the charge', async () =>
   expect(await read('payments')).toHaveLength(1)
 })
 
-it('the app sends the events of one function to the other, and alarms to your team', { timeout: 60_000 }, async () => {
+it('the app sends the events of one function to the other, and alarms to your team', async () => {
   const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
   expectShop(template)
   const alarms = Object.values(resourcesOf(template, 'AWS::CloudWatch::Alarm'))

@@ -30,9 +30,7 @@ function createStacks(shippingAccount: string) {
   return { shop, shipping: new Stack(app, 'Shipping', { env: { account: shippingAccount, region } }) }
 }
 
-it('a consumer in another stack gets its events, and notifies the topic of the outbox', {
-  timeout: 60_000,
-}, async () => {
+it('a consumer in another stack gets its events, and notifies the topic of the outbox', async () => {
   const files = { 'src/place-order.ts': '', 'src/charge-order.ts': '' }
   const template = await synthesizeApp(PAGE, 'app.ts', files)
   const { QueueName } = resourceOf(template('Billing'), 'AWS::SQS::Queue', 'BillingQueue').Properties

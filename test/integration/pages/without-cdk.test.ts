@@ -27,7 +27,7 @@ beforeAll(async () => {
     return read()
   })
   outputs = Object.keys(withoutFunction(JSON.parse(built)).Outputs).map((key) => key.replace('Consumer', 'Shipping'))
-}, 120_000)
+})
 
 it.each([
   ['template.yaml', 'FunctionResponseTypes: [ReportBatchItemFailures]'],

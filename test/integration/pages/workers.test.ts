@@ -14,7 +14,7 @@ it('a worker handles events until SIGTERM, and a replay copies them', async () =
   const log = vi.spyOn(console, 'log').mockReturnValue()
   await placeOrder('o-1')
   const worker = open('worker.ts')
-  await vi.waitFor(() => expect(log.mock.calls).toEqual([['Receipt for placed/o-1']]), { timeout: 10_000 })
+  await expect.poll(() => log.mock.calls).toEqual([['Receipt for placed/o-1']])
   process.emit('SIGTERM')
   await worker
   await (await open('copy-orders.ts')).copyOrders()

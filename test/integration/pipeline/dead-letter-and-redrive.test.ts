@@ -46,39 +46,40 @@ function startConsumer(source: string, maxAttempts: number) {
   return { state, runs, others, redrive, ofFirst: () => runs.filter(({ event }) => event.sequence === 1) }
 }
 
-it('an event whose handler keeps failing goes to the dead-letter queue, and a redrive delivers it unchanged', {
-  ...proves('every-field-survives', 'ids-on-every-path', 'no-message-delay', 'two-handlers-one-fails'),
-  timeout: 60_000,
-}, async () => {
-  const { aws, queue, write, row, entry, deadLetters } = pipeline
-  const { state, runs, others, redrive, ofFirst } = startConsumer('schedule', 8)
-  const [first, second] = [step('schedule', 1), step('schedule', 2)]
-  const [id = '', other = ''] = await write(first, second)
-  await waitFor(() => deadLetters('schedule') === 1, { timeoutMs: 40_000 })
-  expect(ofFirst().map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
-  for (const [n, { at }] of ofFirst().slice(1).entries())
-    expect((at - (ofFirst()[n]?.at ?? 0)) / 1000).toBeGreaterThanOrEqual(retryBackoff(n + 1, DEFAULT_BACKOFF))
-  // The group waited for event 1, then went on.
-  await waitFor(() => runs.at(-1)?.event.sequence === 2 && others.length === 2)
-  expect(others).toEqual([1, 2])
-  expect(await entry(first, 'shop/fails')).toMatchObject({ status: 'dead', attempts: 8 })
+it(
+  'an event whose handler keeps failing goes to the dead-letter queue, and a redrive delivers it unchanged',
+  proves('every-field-survives', 'ids-on-every-path', 'no-message-delay', 'two-handlers-one-fails'),
+  async () => {
+    const { aws, queue, write, row, entry, deadLetters } = pipeline
+    const { state, runs, others, redrive, ofFirst } = startConsumer('schedule', 8)
+    const [first, second] = [step('schedule', 1), step('schedule', 2)]
+    const [id = '', other = ''] = await write(first, second)
+    await waitFor(() => deadLetters('schedule') === 1, { timeoutMs: 40_000 })
+    expect(ofFirst().map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
+    for (const [n, { at }] of ofFirst().slice(1).entries())
+      expect((at - (ofFirst()[n]?.at ?? 0)) / 1000).toBeGreaterThanOrEqual(retryBackoff(n + 1, DEFAULT_BACKOFF))
+    // The group waited for event 1, then went on.
+    await waitFor(() => runs.at(-1)?.event.sequence === 2 && others.length === 2)
+    expect(others).toEqual([1, 2])
+    expect(await entry(first, 'shop/fails')).toMatchObject({ status: 'dead', attempts: 8 })
 
-  const [letter] = aws.queue(queue('schedule').deadLetterUrl).receive(1, 0)
-  expect(letter).toMatchObject({ body: (await row(first))?.['body'], groupId: `schedule/${first.group}` })
-  const rerun = decodeRerun(letter?.attributes['outbox']?.StringValue ?? '')
-  expect(rerun).toMatchObject({ handlers: ['shop/fails'], attempts: 8, reason: 'Error: the printer is out of paper' })
+    const [letter] = aws.queue(queue('schedule').deadLetterUrl).receive(1, 0)
+    expect(letter).toMatchObject({ body: (await row(first))?.['body'], groupId: `schedule/${first.group}` })
+    const rerun = decodeRerun(letter?.attributes['outbox']?.StringValue ?? '')
+    expect(rerun).toMatchObject({ handlers: ['shop/fails'], attempts: 8, reason: 'Error: the printer is out of paper' })
 
-  state.fixed = true
-  const handler = 'shop/fails'
-  expect(await redrive({ ids: [other] })).toMatchObject({ done: 0, left: 1 })
-  expect(await redrive({ ids: [id], handler })).toMatchObject({ done: 1, kept: 0, left: 0 })
-  await waitFor(async () => (await entry(first, handler))?.['status'] === 'done')
-  expect(ofFirst()).toHaveLength(9)
-  const { event } = ofFirst()[0] ?? {}
-  expect(event).toMatchObject({ ...first, id })
-  expect(ofFirst()[8]).toMatchObject({ attempt: 1, redriven: true, event })
-  expect([others, deadLetters('schedule')]).toEqual([[1, 2], 0])
-})
+    state.fixed = true
+    const handler = 'shop/fails'
+    expect(await redrive({ ids: [other] })).toMatchObject({ done: 0, left: 1 })
+    expect(await redrive({ ids: [id], handler })).toMatchObject({ done: 1, kept: 0, left: 0 })
+    await waitFor(async () => (await entry(first, handler))?.['status'] === 'done')
+    expect(ofFirst()).toHaveLength(9)
+    const { event } = ofFirst()[0] ?? {}
+    expect(event).toMatchObject({ ...first, id })
+    expect(ofFirst()[8]).toMatchObject({ attempt: 1, redriven: true, event })
+    expect([others, deadLetters('schedule')]).toEqual([[1, 2], 0])
+  },
+)
 
 it.each(['tool', 'console'])(
   'a redrive by the %s runs the named handler again, even several times within five minutes',

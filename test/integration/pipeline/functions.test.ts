@@ -54,11 +54,11 @@ function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl
 describe('the functions as they are deployed', () => {
   it('are not larger than their budget', () => {
     expect(sizes).toMatch(
-      /^relay\/index\.mjs: [\d.]+ kB, gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nverifier\/.*\nrelay: [\d.]+ kB gzip above/,
+      /^relay\/index\.mjs: [\d.]+ kB \([+-][\d.]+ kB since the last release\), gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nverifier\/.*\nrelay, gzip, above its AWS clients: [\d.]+ kB \([+-]/,
     )
   })
 
-  it('the relay sends a burst and a timer by way of its own queues', { timeout: 60_000 }, async () => {
+  it('the relay sends a burst and a timer by way of its own queues', async () => {
     const urls = await createHintQueues(aws, 'bundled')
     const handler = bundled('relay', {
       [VARIABLES.handOverQueueUrl]: urls.handOverQueueUrl,
@@ -90,7 +90,7 @@ describe('the functions as they are deployed', () => {
     aws.queue(orders.url).purge()
   })
 
-  it('orders are placed, relayed, confirmed, and handled in order', { timeout: 40_000 }, async () => {
+  it('orders are placed, relayed, confirmed, and handled in order', async () => {
     const tables = { OUTBOX_TABLE: aws.outboxTable, SHOP_TABLE: 'shop' }
     for (const [name, value] of Object.entries({ ...aws.env, ...QUIET, ...tables })) vi.stubEnv(name, value)
     await shop.stockUp('tea', 3)
@@ -122,7 +122,7 @@ describe('the functions as they are deployed', () => {
     expect(followUps.toSorted()).toEqual(['K#shop/stock:o-1 stock.reserved', 'K#shop/stock:o-2 stock.rejected'])
   })
 
-  it('shipping prepares one parcel for an event that the bus delivers twice', { timeout: 40_000 }, async () => {
+  it('shipping prepares one parcel for an event that the bus delivers twice', async () => {
     const queue = await aws.createQueue('shipping', { fifo: false, deadLetter: true })
     const event = { source: 'shop', type: 'stock.reserved', key: 'stock:o-9', data: { orderId: 'o-9', sku: 'tea' } }
     const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })

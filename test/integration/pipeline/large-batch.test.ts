@@ -41,7 +41,7 @@ const options = (bytes: number, n: number) => {
   return { region: LOCAL_REGION, created: Date.now(), body }
 }
 
-it('a batch of 6 MB is relayed in less than 256 MB', { timeout: 60_000 }, async () => {
+it('a batch of 6 MB is relayed in less than 256 MB', async () => {
   const rows = Array.from({ length: 15 }, (_, n) => unorderedRow(`k${n}`, options(BATCH_BYTES / 15 - 1_000, n)))
   for (const row of rows) await put(row)
   const { failures, megabytes } = await relayInChild(rows)
@@ -49,7 +49,7 @@ it('a batch of 6 MB is relayed in less than 256 MB', { timeout: 60_000 }, async 
   expect(megabytes).toBeLessThan(256)
 })
 
-it('a batch from groups with six more rows of that size needs less than 256 MB too', { timeout: 60_000 }, async () => {
+it('a batch from groups with six more rows of that size needs less than 256 MB too', async () => {
   const rows: RowImage[] = []
   for (let group = 0; group < 60; group += 1) {
     const row = (n: number) => orderedRow(`large${group}`, n, options(95_000, n))
@@ -62,7 +62,7 @@ it('a batch from groups with six more rows of that size needs less than 256 MB t
   expect(megabytes).toBeLessThan(256)
 })
 
-it('small compressed rows that unpack to 1 MB each need less than 256 MB too', { timeout: 60_000 }, async () => {
+it('small compressed rows that unpack to 1 MB each need less than 256 MB too', async () => {
   const body = { B: packBody(JSON.stringify('x'.repeat(1_000_000)), 0) as Uint8Array }
   const rows = Array.from({ length: 120 }, (_, n) => unorderedRow(`packed${n}`, { ...options(0, n), extra: { body } }))
   for (const row of rows) await put(row)

@@ -24,9 +24,7 @@ function largeOrder() {
   return { lines, rest: 'é'.repeat((1_000_000 - text.length) / 2) }
 }
 
-it('an event of a million bytes arrives unchanged, also from the dead-letter queue', {
-  timeout: 60_000,
-}, async () => {
+it('an event of a million bytes arrives unchanged, also from the dead-letter queue', async () => {
   const data = largeOrder()
   expect(Buffer.byteLength(JSON.stringify(data))).toBeGreaterThanOrEqual(999_999)
   const queue = await aws.createQueue('large', { deadLetter: true })

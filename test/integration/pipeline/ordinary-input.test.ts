@@ -9,6 +9,7 @@ import { itemKey, rowKey } from '../../../src/table/row.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { HANG_MS } from '../../support/hang.ts'
 
 const HOUR = 3_600_000
 const NAMES = [
@@ -96,7 +97,7 @@ it('names reach a worker, and a row that is too deep does not hold up its group'
   )
   const stop = new AbortController()
   const worker = runWorker({ ...consumer, source: events[0]?.source ?? '', signal: stop.signal })
-  await vi.waitUntil(() => handled.length === events.length, { timeout: 30_000 }).finally(() => stop.abort())
+  await vi.waitUntil(() => handled.length === events.length, { timeout: HANG_MS }).finally(() => stop.abort())
   await worker
   expect((await aws.dynamo.send(new GetItemCommand(row))).Item?.['failure']?.S).toContain('1000 levels')
   expect(inOrder(handled)).toMatchObject(events)

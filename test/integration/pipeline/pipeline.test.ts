@@ -150,10 +150,7 @@ describe('a failure on the way', () => {
     },
   )
 
-  it('an outage of SQS uses up no attempt and makes no row dead', {
-    ...proves('sqs-down-for-an-hour'),
-    timeout: 60_000,
-  }, async () => {
+  it('an outage of SQS uses up no attempt and makes no row dead', proves('sqs-down-for-an-hour'), async () => {
     const { aws, write, row, deadLetters } = pipeline
     const handled: unknown[] = []
     const attempts = new Set<number>()

@@ -24,4 +24,4 @@ it('a local relay hands a burst over and fires a near timer without a sweeper; i
   expect(aws.queue('relay-1-wake-ups').depth().delayed).toBe(1)
   expect(await aws.skipToNextEvent(WAIT)).toBe(true)
   expect(handled).toEqual([...numbers, 900, 69_000])
-}, 120_000)
+})

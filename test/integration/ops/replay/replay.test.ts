@@ -93,9 +93,7 @@ describe('a replay', () => {
     expect(sequencesOf('g')).toEqual(numbers(5))
   })
 
-  it('killed at any request and run again, sends each event of a group in order, and none is left out', {
-    timeout: 60_000,
-  }, async () => {
+  it('killed at any request and run again, sends each event of a group in order, and none is left out', async () => {
     await put(...numbers(5).flatMap((n) => [step('a', n), step('b', n)]), keyed('k'))
     for (const requests of [1, 2, 3, 4, 5, 6, 7]) {
       await expect(start({}, { dynamo: mortal(requests) })).rejects.toThrow('socket hang up')
@@ -174,9 +172,7 @@ describe('a replay', () => {
   })
 })
 
-it('with `missing`, a replay repairs a purged queue, and no handler runs again that has finished', {
-  timeout: 60_000,
-}, async () => {
+it('with `missing`, a replay repairs a purged queue, and no handler runs again that has finished', async () => {
   const { aws, write, row, queue } = await startPipeline({ speed: 20, sources: ['shop'] })
   const { url: queueUrl, deadLetterUrl: deadLetterQueueUrl } = queue('shop')
   const event = (n: number) => ({ source: 'shop', type: 'step', key: `k${n}`, data: {} })

@@ -290,7 +290,7 @@ describe('a stored loss', () => {
   })
 })
 
-describe('losses beyond the first 1,000', { timeout: 60_000 }, () => {
+describe('losses beyond the first 1,000', () => {
   /** Copies a lost row, which is quicker than writing and relaying so many events. */
   async function loseMany(world: World) {
     const { dynamo, outboxTable } = world.system

@@ -30,9 +30,7 @@ const step: fc.Arbitrary<BusStep> = fc.oneof(
 /** Steps in the order in which they came, for a reader. */
 const story = (steps: readonly BusStep[]): string => steps.map((one) => JSON.stringify(one)).join('\n')
 
-it('a row is relayed only after its bus has accepted the event, also if the bus fails or is missing for a time', {
-  timeout: 120_000,
-}, async () => {
+it('a row is relayed only after its bus has accepted the event, also if the bus fails or is missing for a time', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 10 }), async (steps) => {
       const { play, end, breaches } = createBusWorld()

@@ -66,7 +66,7 @@ async function startMoody(moods: readonly boolean[]): Promise<Server> {
 /** A call takes at most 4 s, and more on a busy machine. Without a timeout it would never end. */
 const LONGEST_MS = 30_000
 
-it('a call of any client ends in time, also if requests are not answered', { timeout: 60_000 }, async () => {
+it('a call of any client ends in time, also if requests are not answered', async () => {
   const [moods = []] = fc.sample(fc.array(fc.boolean(), { minLength: 60, maxLength: 60 }), { numRuns: 1, seed: 1 })
   const server = await startMoody(moods)
   vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)

@@ -27,28 +27,29 @@ describe('a sweep of very many rows', () => {
     },
   )
 
-  it('sends 20,000 pending rows of one group in order, and never reads all of them at once', {
-    ...proves('long-group'),
-    timeout: 60_000,
-  }, async () => {
-    const world = createRelayWorld()
-    for (const n of range(1, 20_000)) world.store.put(orderedRow('g', n, { created: dayAgo + n }))
-    let sweeps = 0
-    for (; pending(world).length > 0 && sweeps < 20; sweeps += 1) {
-      // A queue that answers in 5 ms: some 11,000 entries of one group a minute.
-      world.queue.before = () => world.clock.sleep(5)
-      expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), 5)).toMatchObject({
-        paused: [],
-      })
-    }
-    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 20_000))
-    expect(world.queue.accepted).toHaveLength(20_000)
-    expect(sweeps).toBeLessThanOrEqual(4)
-    expect(world.store.largestRead()).toBeLessThanOrEqual(500)
-    expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(20_000 + sweeps * 100)
-  })
+  it(
+    'sends 20,000 pending rows of one group in order, and never reads all of them at once',
+    proves('long-group'),
+    async () => {
+      const world = createRelayWorld()
+      for (const n of range(1, 20_000)) world.store.put(orderedRow('g', n, { created: dayAgo + n }))
+      let sweeps = 0
+      for (; pending(world).length > 0 && sweeps < 20; sweeps += 1) {
+        // A queue that answers in 5 ms: some 11,000 entries of one group a minute.
+        world.queue.before = () => world.clock.sleep(5)
+        expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), 5)).toMatchObject({
+          paused: [],
+        })
+      }
+      expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 20_000))
+      expect(world.queue.accepted).toHaveLength(20_000)
+      expect(sweeps).toBeLessThanOrEqual(4)
+      expect(world.store.largestRead()).toBeLessThanOrEqual(500)
+      expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(20_000 + sweeps * 100)
+    },
+  )
 
-  it('does not delay other rows because of a long group', { timeout: 60_000 }, async () => {
+  it('does not delay other rows because of a long group', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2000)) world.store.put(orderedRow('long', n, { created: dayAgo }))
     for (const n of range(1, 3000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo + 1 }))

@@ -1,0 +1,18 @@
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { TestUserConfig } from 'vitest/config'
+import { HANG_MS } from '../hang.ts'
+import { NO_ACCOUNT } from './no-account.ts'
+
+/** What all suites set for Vitest. */
+export const SETTINGS = {
+  // Test files in one worker share their modules, because the AWS SDK and CDK take seconds to load.
+  isolate: false,
+  // Node runs the TypeScript files directly.
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  // Workers and the processes that tests start load the same code, so they share what Node has compiled.
+  env: { ...NO_ACCOUNT, NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(tmpdir(), 'node-compile-cache') },
+  testTimeout: HANG_MS,
+  hookTimeout: HANG_MS,
+  expect: { poll: { timeout: HANG_MS } },
+} satisfies TestUserConfig
