@@ -1,3 +1,4 @@
+import { createHeap } from './heap.ts'
 import type { WireAttribute } from './sqs-rules.ts'
 
 /** A message in a queue. Times are in ms since 1970. */
@@ -39,8 +40,8 @@ type QueueState = {
   readonly delete: (handle: string, now: number) => HandleResult
   readonly changeVisibility: (handle: string, visibilityMs: number, now: number) => HandleResult
   readonly depth: (now: number) => QueueDepth
-  /** When the next hidden message becomes visible, after `now`. Undefined if there is none. */
-  readonly nextVisibleAt: (now: number) => number | undefined
+  /** When the next hidden message becomes visible. A time in the past if one has since then. Undefined if there is none. */
+  readonly nextVisibleAt: (since: number) => number | undefined
   /** Deletes the messages that were sent at this time or before it, also hidden ones. */
   readonly expire: (sentUntil: number) => void
   readonly purge: () => void
@@ -59,26 +60,74 @@ export type QueueDepth = { readonly visible: number; readonly invisible: number;
 
 const LONGEST_INVISIBLE_MS = 12 * 3_600_000
 
+/** `number` says in which order the groups have begun. */
+type Group = { readonly id: string; readonly number: number; readonly messages: StoredMessage[] }
+
+/** Higher than the number of any group. */
+const AFTER_NEW_GROUPS = 2 ** 48
+
 /**
  * Keeps the messages of a queue by the rules of SQS. In a FIFO queue, a group is blocked from its first hidden
  * message on. The visible messages before it can be received together, in order. In a standard queue, each message
  * counts as a separate group.
+ *
+ * A call looks only at the messages that it changes, so a large backlog does not slow it down.
  */
 export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueState {
-  const groups = new Map<string, StoredMessage[]>()
+  const groups = new Map<string, Group>()
   const handles = new Map<string, StoredMessage>()
   const spent = new Set<string>()
+  const all = createHeap<StoredMessage>(({ sentAt }) => sentAt)
+  /** Each new `visibleAt` puts its message here, until `showUntil` has passed that time. */
+  const hidden = createHeap<StoredMessage>(({ visibleAt }) => visibleAt)
+  /** The groups whose first message is visible. One that comes back follows those that were never received. AWS does not promise this. */
+  const open = createHeap<Group>(({ number, messages }) =>
+    fifo && messages[0]?.receiveCount !== 0 ? AFTER_NEW_GROUPS + number : number,
+  )
+  let begun = 0
   let received = 0
-  /** No message was sent earlier. */
-  let oldest = Number.POSITIVE_INFINITY
+  /** The hidden messages that were never received. */
+  let delayed = 0
+  /** When a message last became visible. */
+  let shownAt = Number.NEGATIVE_INFINITY
 
-  const groupOf = (message: StoredMessage): string => (fifo ? (message.groupId ?? '') : message.messageId)
-  const all = (): StoredMessage[] => [...groups.values()].flat()
+  const groupOf = (message: StoredMessage): Group => {
+    const id = fifo ? (message.groupId ?? '') : message.messageId
+    const group = groups.get(id) ?? { id, number: begun++, messages: [] }
+    groups.set(id, group)
+    return group
+  }
+  /** Call it after a change of the group's first message. */
+  const reopen = (group: Group): void => {
+    const [head] = group.messages
+    open.delete(group)
+    if (head === undefined) groups.delete(group.id)
+    else if (!hidden.has(head)) open.add(group)
+  }
+  const unhide = (message: StoredMessage): void => {
+    if (hidden.delete(message) && message.receiveCount === 0) delayed -= 1
+  }
+  const hide = (message: StoredMessage, until: number): void => {
+    unhide(message)
+    message.visibleAt = until
+    hidden.add(message)
+    if (message.receiveCount === 0) delayed += 1
+    reopen(groupOf(message))
+  }
+  const showUntil = (now: number): void => {
+    for (let next = hidden.first(); next !== undefined && next.visibleAt <= now; next = hidden.first()) {
+      shownAt = Math.max(shownAt, next.visibleAt)
+      unhide(next)
+      reopen(groupOf(next))
+    }
+  }
 
   const remove = (message: StoredMessage): void => {
-    const rest = (groups.get(groupOf(message)) ?? []).filter((other) => other !== message)
-    if (rest.length === 0) groups.delete(groupOf(message))
-    else groups.set(groupOf(message), rest)
+    const group = groupOf(message)
+    group.messages.splice(group.messages.indexOf(message), 1)
+    all.delete(message)
+    unhide(message)
+    reopen(group)
     retire(message)
   }
   const retire = (message: StoredMessage): void => {
@@ -96,35 +145,38 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     message.receiveCount += 1
     message.receivedAt = now
     message.firstReceivedAt ??= now
-    message.visibleAt = now + visibilityMs
+    hide(message, now + visibilityMs)
     handles.set(message.handle, message)
+  }
+  /** Takes the visible messages at the start of a group. That leaves it hidden or empty, if `max` is not 0. */
+  const takeFrom = ({ messages }: Group, max: number, request: ReceiveRequest): StoredMessage[] => {
+    const taken: StoredMessage[] = []
+    for (let next = messages[0]; next && !hidden.has(next) && taken.length < max; next = messages[taken.length]) {
+      if (next.receiveCount >= (request.maxReceiveCount ?? Number.POSITIVE_INFINITY)) {
+        remove(next)
+        request.deadLetter?.(next)
+      } else {
+        hand(next, request)
+        taken.push(next)
+      }
+    }
+    return taken
+  }
+  const expire: QueueState['expire'] = (sentUntil) => {
+    for (let next = all.first(); next !== undefined && next.sentAt <= sentUntil; next = all.first()) remove(next)
   }
 
   return {
     add: (message) => {
-      const group = groups.get(groupOf(message)) ?? []
-      group.push(message)
-      oldest = Math.min(oldest, message.sentAt)
-      groups.set(groupOf(message), group)
+      groupOf(message).messages.push(message)
+      all.add(message)
+      hide(message, message.visibleAt)
     },
     receive: (request) => {
+      showUntil(request.now)
       const taken: StoredMessage[] = []
-      // In a backlog, nearly all groups are hidden.
-      const open: StoredMessage[][] = []
-      for (const group of groups.values()) if ((group[0]?.visibleAt ?? 0) <= request.now) open.push(group)
-      for (const group of fifo ? newGroupsFirst(open) : open) {
-        if (taken.length >= request.max) break
-        for (const message of [...group]) {
-          if (taken.length >= request.max || message.visibleAt > request.now) break
-          if (message.receiveCount >= (request.maxReceiveCount ?? Number.POSITIVE_INFINITY)) {
-            remove(message)
-            request.deadLetter?.(message)
-            continue
-          }
-          hand(message, request)
-          taken.push(message)
-        }
-      }
+      for (let group = open.first(); group !== undefined && taken.length < request.max; group = open.first())
+        taken.push(...takeFrom(group, request.max - taken.length, request))
       return taken
     },
     delete: (handle, now) => {
@@ -139,33 +191,20 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
       if (typeof message === 'string') return message
       if (fifo && message.visibleAt <= now) return 'expired'
       if (now + visibilityMs > (message.receivedAt ?? now) + LONGEST_INVISIBLE_MS) return 'too-long'
-      message.visibleAt = now + visibilityMs
+      hide(message, now + visibilityMs)
       return 'ok'
     },
     depth: (now) => {
-      const hidden = all().filter((message) => message.visibleAt > now)
-      const delayed = hidden.filter((message) => message.receiveCount === 0).length
-      return { visible: all().length - hidden.length, invisible: hidden.length - delayed, delayed }
+      showUntil(now)
+      return { visible: all.size() - hidden.size(), invisible: hidden.size() - delayed, delayed }
     },
-    nextVisibleAt: (now) => {
-      const times = all().flatMap((message) => (message.visibleAt > now ? [message.visibleAt] : []))
-      return times.length === 0 ? undefined : times.reduce((first, time) => Math.min(first, time))
+    nextVisibleAt: (since) => {
+      showUntil(since)
+      return shownAt > since ? shownAt : hidden.first()?.visibleAt
     },
-    expire: (sentUntil) => {
-      if (oldest > sentUntil) return
-      for (const message of all()) if (message.sentAt <= sentUntil) remove(message)
-      oldest = all().reduce((first, { sentAt }) => Math.min(first, sentAt), Number.POSITIVE_INFINITY)
-    },
-    purge: () => {
-      for (const message of all()) remove(message)
-    },
+    expire,
+    purge: () => expire(Number.POSITIVE_INFINITY),
   }
-}
-
-/** A group that becomes visible again comes after groups that were never received. AWS does not promise this. */
-function newGroupsFirst(groups: readonly StoredMessage[][]): StoredMessage[][] {
-  const isNew = (group: readonly StoredMessage[]): boolean => group[0]?.receiveCount === 0
-  return groups.filter(isNew).concat(groups.filter((group) => !isNew(group)))
 }
 
 /** SQS remembers a deduplication id for this time. */

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { createManualClock } from '../../../../src/testing/clocks.ts'
 import { createQueueRegistry } from '../../../../src/testing/sqs/local-queue.ts'
+import { createQueueState, type StoredMessage } from '../../../../src/testing/sqs/queue-state.ts'
 
 /** What `queue-source.test.ts` and the contract of SQS do not show of a queue. */
 function start(name = 'queue.fifo') {
@@ -102,4 +103,37 @@ it('without a retention that was set, a test can skip weeks', async () => {
   const { clock, bodies } = start()
   await clock.advance(40 * 86_400_000)
   expect(bodies()).toEqual(['a1', 'a2', 'b1'])
+})
+
+it('a poller learns of a message that became visible after its receive, also if somebody has counted since', async () => {
+  const { clock, queue } = start()
+  queue.receive(3)
+  const since = clock.now()
+  await clock.advance(30_001)
+  expect(queue.depth().visible).toBe(3)
+  expect([queue.nextVisibleAt(since), queue.nextVisibleAt(clock.now())]).toEqual([since + 30_000, undefined])
+})
+
+it.each([
+  ['visible', 0, 1000],
+  ['hidden', 5000, 1000],
+  ['in one group', 0, 1],
+])('a wake does not look at a backlog that is %s', (_, visibleAt, groups) => {
+  const state = createQueueState({ fifo: true })
+  const seen = new Set<object>()
+  const watched: ProxyHandler<StoredMessage> = {
+    get: (message, name) => seen.add(message) && Reflect.get(message, name),
+  }
+  const content = { body: '', md5OfBody: '', attributes: {}, sentAt: 0, receiveCount: 0 }
+  for (let n = 0; n < 1000; n++) {
+    const ids = { messageId: `m${n}`, groupId: `g${n % groups}` }
+    state.add(new Proxy({ ...content, ...ids, visibleAt: n === 0 ? 0 : visibleAt }, watched))
+  }
+  state.depth(0)
+  seen.clear()
+  state.expire(-1)
+  const [first] = state.receive({ max: 1, now: 1, visibilityMs: 10 })
+  expect([first?.messageId, state.nextVisibleAt(1), state.depth(1).invisible]).toEqual(['m0', 11, 1])
+  expect(state.delete(first?.handle ?? '', 2)).toBe('ok')
+  expect(seen.size).toBeLessThan(5)
 })

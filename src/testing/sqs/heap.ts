@@ -1,0 +1,54 @@
+/** A set that knows its first item. Each change takes logarithmic time. */
+type Heap<Item> = {
+  readonly first: () => Item | undefined
+  /** Adds an item. To change what it is sorted by, delete it first. */
+  readonly add: (item: Item) => void
+  /** False if it did not have the item. */
+  readonly delete: (item: Item) => boolean
+  readonly has: (item: Item) => boolean
+  readonly size: () => number
+}
+
+/** Creates a binary heap. The item with the lowest rank is the first. */
+export function createHeap<Item>(rankOf: (item: Item) => number): Heap<Item> {
+  type Node = { readonly item: Item; readonly rank: number; at: number }
+  const nodes: Node[] = []
+  const byItem = new Map<Item, Node>()
+  const rankAt = (at: number): number => nodes[at]?.rank ?? Number.POSITIVE_INFINITY
+
+  /** Moves a node up or down, until it is in order. */
+  const settle = (node: Node): void => {
+    for (;;) {
+      const left = 2 * node.at + 1
+      const [parent, child] = [nodes[(node.at - 1) >> 1], nodes[rankAt(left + 1) < rankAt(left) ? left + 1 : left]]
+      const other = parent && parent.rank > node.rank ? parent : child && child.rank < node.rank ? child : undefined
+      if (other === undefined) return
+      ;[node.at, other.at] = [other.at, node.at]
+      nodes[node.at] = node
+      nodes[other.at] = other
+    }
+  }
+
+  return {
+    first: () => nodes[0]?.item,
+    has: (item) => byItem.has(item),
+    size: () => nodes.length,
+    add: (item) => {
+      const node = { item, rank: rankOf(item), at: nodes.length }
+      byItem.set(item, node)
+      nodes.push(node)
+      settle(node)
+    },
+    delete: (item) => {
+      const node = byItem.get(item)
+      if (node === undefined) return false
+      byItem.delete(item)
+      const last = nodes.pop()
+      if (last === undefined || last === node) return true
+      last.at = node.at
+      nodes[last.at] = last
+      settle(last)
+      return true
+    },
+  }
+}
