@@ -4,13 +4,17 @@ import type { Command } from 'commander'
 import type { AppTable, AppTables } from '../../testing/dynamodb/app-tables.ts'
 import { createCommand } from '../command.ts'
 import { explainError } from '../explain-error.ts'
+import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
+import { tell } from '../report.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
 type DevFlags = ServeFlags & {
   readonly table?: readonly string[]
   readonly index?: readonly string[]
   readonly localIndex?: readonly string[]
+  readonly queue?: readonly string[]
+  readonly envFile?: readonly string[]
 }
 
 export function devCommand(io: Io): Command {
@@ -21,6 +25,7 @@ export function devCommand(io: Io): Command {
       'dev ship-order.ts --table shop=pk',
       'dev pay.ts ship.ts --table shop=pk -- npm start',
       'dev ship.ts --table shop=pk --index shop/byDay=day,at:N',
+      'dev ship.ts --queue jobs --env-file .env',
     ],
   }
   const dev: Command = createCommand<DevFlags>(about, io, async (options, args) => {
@@ -29,14 +34,18 @@ export function devCommand(io: Io): Command {
     const settings = {
       ...splitArguments(args, typed),
       tables: parseTables(options),
+      queues: parseQueues(options),
       port: portOf(options),
       print: (text: string) => void process.stdout.write(text),
       isTerminal: process.stdout.isTTY,
       page: PAGE,
       explain: explainError,
     }
+    loadEnvFiles(options)
     const { startDev } = await import('../../console/dev/start-dev.ts')
-    return untilInterrupted(await startDev(settings).catch(refusePort), { io, options, path: '/' })
+    const running = await startDev(settings).catch(refusePort)
+    tell(io, REDIRECTED)
+    return untilInterrupted(running, { io, options, path: '/' })
   })
     .usage('[options] <file...> [-- command...]')
     .argument('<file>', 'one or more modules. Each exports the Lambda handler of a consumer')
@@ -44,7 +53,30 @@ export function devCommand(io: Io): Command {
     .option('--table <name=key...>', 'a table of your app: orders=orderId, or prices=item,version:N for a number')
     .option('--index <table/name=key...>', 'a global secondary index: orders/byCustomer=customerId')
     .option('--local-index <table/name=key...>', 'a local secondary index, with its sort key: orders/byTotal=total:N')
+    .option('--queue <name...>', 'a queue of your app: jobs, or jobs.fifo. JOBS_QUEUE_URL has its URL')
+    .option('--env-file <file>', 'variables for your handlers and your app. Those of your shell win', collect)
   return addServeOptions(dev)
+}
+
+const REDIRECTED =
+  'dev: only DynamoDB and SQS run on this machine. Clients of other services still call AWS, with made-up credentials unless you pass your own.'
+
+/**
+ * Sets the variables as if the shell had, so those of `dev` replace its keys, profile and endpoints in the same way. As in
+ * Node, a later file wins.
+ */
+function loadEnvFiles({ envFile = [] }: DevFlags): void {
+  for (const file of envFile.toReversed()) {
+    if (!isFile(file)) throw usageError(`There is no file ${file}. Check --env-file.`)
+    process.loadEnvFile(file)
+  }
+}
+
+function parseQueues({ queue = [] }: DevFlags): readonly string[] {
+  if (queue.every((name) => /^([\w-]{1,80}|[\w-]{1,75}\.fifo)$/.test(name))) return [...new Set(queue)]
+  throw usageError(
+    '--queue must be the name of a queue, such as jobs or jobs.fifo: the last part of its URL. Name your files before it. Put -- between the queues and the command of your app.',
+  )
 }
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true

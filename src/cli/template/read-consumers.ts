@@ -11,7 +11,7 @@ import {
 } from '../../deployment/declaration.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/local-report.ts'
-import { loaderOf } from '../../testing/lambda/loader.ts'
+import { loaderOf, scriptArguments } from '../../testing/lambda/loader.ts'
 import { usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'
 
@@ -108,7 +108,7 @@ const PLACEHOLDERS = {
 function load(file: string, loader: readonly string[], signal: AbortSignal, wanted: Exports): Promise<Answer> {
   const mayInvoke = wanted === 'options-or-handler'
   const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT] : [])]
-  const child = spawn(process.execPath, [...loader, '--input-type=commonjs', '-e', READER, ...args], {
+  const child = spawn(process.execPath, [...loader, ...scriptArguments(READER), ...args], {
     env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     timeout: LOAD_MS,

@@ -36,6 +36,8 @@ type Entry = {
   /** The name of its queue. */
   readonly name: string
   readonly ledgerTable: string
+  /** Added to its environment. */
+  readonly variables: Readonly<Record<string, string>>
   /** Whether another file has a consumer of this name. */
   readonly isTaken: (name: string) => boolean
   /** Gets the path of each file that its code loads. */
@@ -46,13 +48,13 @@ type Entry = {
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
-  { file, name, ledgerTable, isTaken, onLoad }: Entry,
+  { file, name, ledgerTable, variables, isTaken, onLoad }: Entry,
   terminal: Terminal,
 ): Promise<DevConsumer> {
   const { print } = terminal
   const queue = await aws.createQueue(name, { deadLetter: true })
   const resources = { name, ledgerTable, queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
-  const env = environmentOf(aws, resources)
+  const env = { ...variables, ...environmentOf(aws, resources) }
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
   const journal = createJournal(ledger, terminal)
   const nodeArgs = loaderOf(file)

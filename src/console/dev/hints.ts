@@ -4,6 +4,7 @@ const HINTS: readonly (readonly [error: RegExp, hint: string])[] = [
     /ResourceNotFoundException/,
     'A table is missing. Start this command with --table name=key for each table of your handlers.',
   ],
+  [/QueueDoesNotExist/, 'A queue is missing. Start this command with --queue name for each queue of your app.'],
   [
     new RegExp(`(^|: |\\(0 ?, \\w+\\.)(${EXPORTS})\\)? is not a function|export named '(${EXPORTS})'`),
     'Import createConsumer, on and permanentError from dynamodb-outbox/consumer, and createOutbox and defineEvent from dynamodb-outbox.',

@@ -5,7 +5,8 @@ import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { stateOf } from '../../ledger/state.ts'
 import { readDeadLetter } from '../../ops/letters/read-copy.ts'
-import type { Run } from '../../testing/lambda/function.ts'
+import { nameOfRow } from '../../ops/planned-waits.ts'
+import type { Invocation, Run } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { HandlerRun } from '../views/api.ts'
 import { describeState } from '../views/describe-state.ts'
@@ -50,11 +51,19 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal): Journal 
   const requests = new Map<string, Request>()
   const versions = new Set<string>()
 
-  /** The rows that an invocation has changed. Token and state identify one version of a row. */
-  const changedRows = async (id: string): Promise<readonly LedgerRow[]> => {
+  /** For each event: the end of its latest invocation, once that is recorded. */
+  const recording = new Map<string, Promise<unknown>>()
+
+  /**
+   * The rows that an invocation has changed. Token and state identify one version of a row. If the invocation has answered,
+   * a row that still runs has not crashed: another invocation has it, or the ledger did not take its result.
+   */
+  const changedRows = async (id: string, hasAnswered: boolean): Promise<readonly LedgerRow[]> => {
     const versionOf = (row: LedgerRow): string => `${row.token} ${stateOf(row)}`
     const rows = (await readEvent(ledger, id)).handlings.flatMap(({ row }) => row ?? [])
-    const changed = rows.filter((row) => !versions.has(versionOf(row)))
+    const changed = rows.filter(
+      (row) => !versions.has(versionOf(row)) && !(hasAnswered && nameOfRow(row) === 'running'),
+    )
     for (const row of changed) versions.add(versionOf(row))
     return changed
   }
@@ -65,29 +74,43 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal): Journal 
   const requestsOf = (id: string): readonly Request[] =>
     [...requests.values()].filter(({ eventId }) => eventId === id).reverse()
 
+  /** A message can come back before its invocation has ended. The next one waits, so that their results do not get mixed up. */
   const observe: Journal['observe'] = (run) => async (invocation) => {
-    const { event, requestId, ended } = invocation
-    const [record] = event.Records
-    if (record === undefined) return run(invocation)
-    const { id: eventId } = readDeadLetter({ Body: record.body, MessageId: record.messageId })
+    const [message] = invocation.event.Records
+    if (message === undefined) return run(invocation)
+    const { id } = readDeadLetter({ Body: message.body, MessageId: message.messageId })
+    const start = (): Promise<unknown> => record(run, invocation, id, message.receiptHandle)
+    const own = recording.get(id)?.then(start, start) ?? start()
+    recording.set(id, own)
+    return own.finally(() => recording.get(id) === own && recording.delete(id))
+  }
+
+  const record = async (
+    run: Run<SqsEvent>,
+    invocation: Invocation<SqsEvent>,
+    eventId: string,
+    receiptHandle: string,
+  ): Promise<unknown> => {
+    const { requestId, ended } = invocation
     const at = ledger.clock.now()
-    requests.set(requestId, { eventId, receiptHandle: record.receiptHandle, at, ms: 0, output: '', handlers: [] })
+    requests.set(requestId, { eventId, receiptHandle, at, ms: 0, output: '', handlers: [] })
     for (const oldest of requests.keys()) if (requests.size > MAX_REQUESTS) requests.delete(oldest)
     const commits = new Map<string, Committed>()
     const report = (said: Report): void => {
       // A handler that holds its group also runs parked events in this invocation.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
     }
-    let timedOut = false
+    let [timedOut, hasAnswered] = [false, true]
     try {
       return await run({ ...invocation, report })
     } catch (error) {
       timedOut = ended.aborted
+      hasAnswered = false
       change(requestId, { error: withHint((error as Error).message) })
       throw error
     } finally {
       const ms = ledger.clock.now() - at
-      const handlers = (await changedRows(eventId)).map((row) => {
+      const handlers = (await changedRows(eventId, hasAnswered)).map((row) => {
         // Read this late, because output can come after the response.
         const result = describeState(row, { timedOut, output: requests.get(requestId)?.output ?? '' })
         const failure = result.failure && withHint(result.failure)

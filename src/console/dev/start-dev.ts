@@ -9,6 +9,7 @@ import { type LocalAws, startLocalAws } from '../../testing/kit/local-aws.ts'
 import { createTypeRouter, type TypeRouter } from '../../testing/type-router.ts'
 import type { ConsoleOptions } from '../app.ts'
 import { type RunningConsole, serveConsole } from '../serve.ts'
+import { createAppQueues } from './app-queues.ts'
 import { type DevConsumer, startDevConsumer } from './dev-consumer.ts'
 import { withHint } from './hints.ts'
 import { startApp } from './start-app.ts'
@@ -20,6 +21,8 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   readonly files: readonly string[]
   /** The tables of the app. They are created empty. */
   readonly tables: AppTables
+  /** The names of the app's own queues. Default: none. */
+  readonly queues?: readonly string[]
   readonly port: number | undefined
   /** The command that starts the app. It gets the same environment as the first handler. May be empty. */
   readonly command: readonly string[]
@@ -37,7 +40,7 @@ const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
  * `ENGINE_MISSING` if no DynamoDB engine is installed.
  */
 export async function startDev(options: DevOptions): Promise<Pick<RunningConsole, 'url' | 'stop'>> {
-  const { files, tables, port, command, explain, page } = options
+  const { files, tables, queues = [], port, command, explain, page } = options
   const ending: (() => unknown)[] = []
   const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
   const { print } = terminal
@@ -56,6 +59,8 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     for (const end of ending.splice(0).reverse()) await end()
   }
   try {
+    const names = files.map((file) => nameOf(file, files))
+    const variables = await createAppQueues(aws, queues, names)
     const router = createTypeRouter((notice) => print(`${notice}\n`))
     const load = (): Promise<unknown> => Promise.all(consumers.map((consumer) => consumer.load()))
     const watcher = watchSources(process.cwd(), aws.clock, () => {
@@ -75,7 +80,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
         await startDevConsumer(
           aws,
           router,
-          { file, name: nameOf(file, files), ledgerTable, isTaken, onLoad: watcher.add },
+          { file, name: nameOf(file, files), ledgerTable, variables, isTaken, onLoad: watcher.add },
           terminal,
         ),
       )

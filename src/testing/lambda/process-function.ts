@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
+import { Socket } from 'node:net'
 import { pathToFileURL } from 'node:url'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
@@ -6,6 +7,7 @@ import { invalidSetting, isText } from '../../base/options.ts'
 import type { Report } from '../../handler/local-report.ts'
 import type { TimeScale } from '../clocks.ts'
 import type { Invocation, Runner } from './function.ts'
+import { scriptArguments } from './loader.ts'
 import { processRunner } from './process-runner.ts'
 
 export type ProcessFunctionOptions = {
@@ -139,7 +141,7 @@ function startSandbox(
   const url = typeof module === 'string' && !module.startsWith('file:') ? pathToFileURL(module) : module
   const child = spawn(
     process.execPath,
-    [...nodeArgs, '--input-type=commonjs', '-e', processRunner(dev !== undefined), String(url), name],
+    [...nodeArgs, ...scriptArguments(processRunner(dev !== undefined)), String(url), name],
     {
       env: { ...process.env, AWS_LAMBDA_INITIALIZATION_TYPE: 'on-demand', ...env },
       stdio: ['ignore', output, output, 'ipc'],
@@ -157,13 +159,17 @@ function startSandbox(
     else if (message.output !== undefined) onOutput?.(message.output, message.requestId)
     else sandbox.waiting.get(message.requestId ?? '')?.(message)
   })
-  for (const stream of [child.stdout, child.stderr])
+  for (const stream of [child.stdout, child.stderr]) {
     stream?.setEncoding('utf8').on('data', (text: string) => onOutput?.(text, sandbox.requestId))
+    // A process that the handler has started may keep the pipe open. That must not keep this process from ending.
+    if (stream instanceof Socket) stream.unref()
+  }
   return sandbox
 }
 
 type Answer = {
-  readonly reports?: readonly Report[]
+  /** Comes before the answer, so that a crash does not lose it. */
+  readonly report?: Report
   readonly response?: unknown
   readonly error?: { readonly name: string; readonly message: string }
 }
@@ -179,11 +185,12 @@ type Message = Answer & {
 async function invokeIn<Event>(sandbox: Sandbox, invocation: Invocation<Event>, scale: TimeScale): Promise<unknown> {
   const { event, functionName, requestId, deadline, report } = invocation
   const { child, waiting } = sandbox
-  const answered = new Promise<Answer>((resolve) => waiting.set(requestId, resolve))
+  const answered = new Promise<Answer>((resolve) =>
+    waiting.set(requestId, (answer) => (answer.report === undefined ? resolve(answer) : report?.(answer.report))),
+  )
   const died = diedEarly(sandbox)
   child.send({ event, functionName, requestId, deadline, scale, reporting: report !== undefined }, () => {})
-  const { response, error, reports = [] } = await Promise.race([answered, died])
-  for (const said of reports) report?.(said)
+  const { response, error } = await Promise.race([answered, died])
   if (error !== undefined) throw Object.assign(new Error(error.message), { name: error.name })
   return response
 }

@@ -65,11 +65,10 @@ process.on('message', async ({ event, functionName, requestId, deadline, scale, 
     awsRequestId: requestId,
     getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - now())),
   }
-  const reports = []
-  if (reporting) context[Symbol.for('${REPORT}')] = (report) => reports.push(JSON.parse(JSON.stringify(report, asJson)))
+  if (reporting) context[Symbol.for('${REPORT}')] = (report) => process.send({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
   try {
     const handler = await loaded
-    process.send({ requestId, response: await request.run(requestId, handler, event, context), reports })
+    process.send({ requestId, response: await request.run(requestId, handler, event, context) })
   } catch (error) {
     process.send({ requestId, error: { name: error?.name ?? 'Error', message: String(error?.message ?? error) } })
   }

@@ -1,0 +1,26 @@
+import { CreateQueueCommand } from '@aws-sdk/client-sqs'
+import { invalidSetting, isFifo } from '../../base/options.ts'
+import type { LocalAws } from '../../testing/kit/local-aws.ts'
+import { DEAD_LETTER_QUEUE } from '../../testing/lambda/connection.ts'
+
+/**
+ * Creates the app's own queues, and returns their variables: `JOBS_QUEUE_URL` for `jobs`. Throws `INVALID_SETTING` for a
+ * name that a queue of these consumers has, because the app's messages would reach the handlers.
+ */
+export async function createAppQueues(
+  { sqs }: LocalAws,
+  names: readonly string[],
+  consumers: readonly string[],
+): Promise<Record<string, string>> {
+  const taken = [DEAD_LETTER_QUEUE, ...consumers.flatMap((name) => [`${name}.fifo`, `${name}-dead.fifo`])]
+  const variables: Record<string, string> = {}
+  for (const QueueName of names) {
+    if (taken.includes(QueueName))
+      throw invalidSetting('--queue', `must not be ${QueueName}, which dev uses for a consumer. Choose another name`)
+    const Attributes = isFifo(QueueName) ? { FifoQueue: 'true', ContentBasedDeduplication: 'true' } : {}
+    const { QueueUrl = '' } = await sqs.send(new CreateQueueCommand({ QueueName, Attributes }))
+    const base = QueueName.replace(/\.fifo$/, '')
+    variables[`${base.toUpperCase().replaceAll('-', '_')}_QUEUE_URL`] = QueueUrl
+  }
+  return variables
+}

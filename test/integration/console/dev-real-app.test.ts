@@ -1,0 +1,74 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, inject, it, onTestFinished } from 'vitest'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+
+const source = (path: string): string => new URL(`../../../src/${path}`, import.meta.url).pathname
+
+const FILES = {
+  '.env':
+    'GREETING=hello\nSTAGE=file\nOF_SHELL=file\nAWS_PROFILE=production\nAWS_ACCESS_KEY_ID=file\nOUTBOX_TABLE=file\n',
+  '.env.local': 'STAGE="later file"\n',
+  'part.mjs': `console.log(process.argv[2] + ' has run')`,
+  'transport.mjs': `import { writeSync } from 'node:fs'
+    import { Writable } from 'node:stream'
+    export default () => new Writable({ write: (line, _, done) => done(void writeSync(1, 'pino: ' + JSON.parse(line).msg + '\\n')) })`,
+  'ship.mjs': `import { fork, spawnSync } from 'node:child_process'
+    import { once } from 'node:events'
+    import { Worker } from 'node:worker_threads'
+    import { SendMessageCommand, SQSClient } from '@aws-sdk/client-sqs'
+    import pino from 'pino'
+    import { createConsumer, on } from '${source('consumer/index.ts')}'
+    const log = pino({ transport: { target: import.meta.dirname + '/transport.mjs' } })
+    const send = (input) => new SQSClient().send(new SendMessageCommand({ MessageBody: 'job', ...input }))
+    const { GREETING, STAGE, OF_SHELL, AWS_ACCESS_KEY_ID, JOBS_QUEUE_URL, SLOW_JOBS_QUEUE_URL } = process.env
+    const ship = on('order.placed', 'ship', async () => {
+      log.info([GREETING, STAGE, OF_SHELL, AWS_ACCESS_KEY_ID].join())
+      await once(new Worker('./part.mjs', { argv: ['a thread'] }), 'exit')
+      await once(fork('./part.mjs', ['a fork']), 'exit')
+      spawnSync(process.execPath, [...process.execArgv, './part.mjs', 'a child'], { stdio: 'inherit' })
+      await send({ QueueUrl: JOBS_QUEUE_URL })
+      await send({ QueueUrl: SLOW_JOBS_QUEUE_URL, MessageGroupId: 'g' })
+    })
+    const lost = on('order.placed', 'lost', () => send({ QueueUrl: JOBS_QUEUE_URL + '-unknown' }), { maxAttempts: 1 })
+    export const handler = createConsumer({ name: 'shipping', handlers: [ship, lost] })`,
+  'app.mjs': `import { createOutbox } from '${source('index.ts')}'
+    console.log('app:', process.env.GREETING, process.env.JOBS_QUEUE_URL.split('/').at(-1))
+    await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: 1 }] })`,
+}
+
+it('dev runs an app with threads, child processes, queues and settings of its own', { timeout: 120_000 }, async () => {
+  const cwd = await mkdtemp(join(inject('testFiles'), 'dev-'))
+  for (const [name, text] of Object.entries(FILES)) await writeFile(join(cwd, name), text)
+  const flags = '--port 0 --queue jobs slow-jobs.fifo --env-file .env --env-file .env.local'.split(' ')
+  const argv = [source('cli/bin.ts'), 'dev', 'ship.mjs', ...flags, '--', process.execPath, 'app.mjs']
+  const dev = spawn(process.execPath, argv, { cwd, env: { ...process.env, OF_SHELL: 'shell' } })
+  const ended = once(dev, 'exit')
+  onTestFinished(async () => void (dev.kill() && (await ended)))
+  let [out, err] = ['', '']
+  dev.stdout.on('data', (text) => (out += text))
+  dev.stderr.on('data', (text) => (err += text))
+
+  const expected = [
+    /^app: hello jobs$/m,
+    /^pino: hello,later file,shell,local$/m,
+    ...['a thread', 'a fork', 'a child'].map((part) => new RegExp(`^${part} has run$`, 'm')),
+    /shipping\/ship \(\d+ ms\): done/,
+    /QueueDoesNotExist.*\nA queue is missing. Start this command with --queue/,
+  ]
+  const describe = (): string => `${expected.filter((line) => !line.test(out))} in ${out}${err}`
+  await waitFor(() => expected.every((line) => line.test(out)), { timeoutMs: 100_000, describe })
+  expect(err).toContain('only DynamoDB and SQS run on this machine')
+})
+
+it.each([
+  [['--queue', 'https://example.com/1/jobs'], '--queue must be the name of a queue'],
+  [['--queue', 'pool.fifo'], 'which dev uses for a consumer'],
+  [['--env-file', 'src'], 'There is no file src. Check --env-file.'],
+])('dev refuses %j', async (flags, message) => {
+  const { code, err } = await runCommand(['dev', 'src/base/pool.ts', ...flags])
+  expect([code, err]).toEqual([EXIT.refused, expect.stringContaining(message)])
+})

@@ -1,0 +1,51 @@
+import { expect, it } from 'vitest'
+import { DEFAULT_BACKOFF } from '../../../../src/base/backoff.ts'
+import { createJournal } from '../../../../src/console/dev/journal.ts'
+import { createTerminal } from '../../../../src/console/dev/terminal.ts'
+import { on } from '../../../../src/consumer/index.ts'
+import type { Claim } from '../../../../src/ledger/decide-claim.ts'
+import type { Run } from '../../../../src/testing/lambda/function.ts'
+import { type SqsEvent, sqsRecord } from '../../../../src/testing/lambda-events.ts'
+import { bodyOf } from '../../../support/consumer-kit.ts'
+import { createFailureKit } from '../../../support/failure-kit.ts'
+
+function open() {
+  const kit = createFailureKit({ handlers: [on('order.placed', 'pay', () => {})] })
+  const lines: string[] = []
+  const terminal = createTerminal(kit.clock, (text) => lines.push(text.slice(9).trim()), false)
+  const journal = createJournal(kit.table, terminal)
+  const ledger = kit.newLedger()
+  const claim = async (): Promise<Claim> => {
+    const rules = { round: 0, lease: kit.clock.now() + 1000, alone: false, maxAttempts: 3, backoff: DEFAULT_BACKOFF }
+    return Object(await ledger.claim({ ...kit.key({ n: 1 }), ...rules })).claim
+  }
+  const invoke = (run: Run<SqsEvent>): Promise<unknown> =>
+    journal.observe(run)({
+      event: { Records: [sqsRecord({ body: bodyOf({ n: 1 }) })] },
+      functionName: 'shop',
+      requestId: kit.clock.id(),
+      deadline: kit.clock.now() + 30_000,
+      ended: new AbortController().signal,
+    })
+  return { ...kit, lines, journal, ledger, claim, invoke }
+}
+
+it('a message that comes back before its invocation has ended gets a line for each, and no crash', async () => {
+  const { clock, ledger, lines, claim, invoke } = open()
+  let next: Promise<unknown> | undefined
+  await invoke(async () => {
+    await ledger.release(await claim(), { due: clock.now(), reason: 'busy' })
+    next = invoke(async () => ledger.complete(await claim()))
+    await clock.advance(0)
+  })
+  await next
+  expect(lines).toEqual(['shop/pay (0 ms): waiting, no attempt used up: busy', 'shop/pay (0 ms): done'])
+})
+
+it('a row that still runs is a crash only if its invocation did not answer', async () => {
+  const { lines, claim, invoke } = open()
+  await invoke(claim)
+  expect(lines).toEqual([])
+  await expect(invoke(() => Promise.reject(new Error('SIGKILL')))).rejects.toThrow('SIGKILL')
+  expect(lines).toEqual(['shop/pay (0 ms): retrying after a minute, its process crashed'])
+})
