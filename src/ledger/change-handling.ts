@@ -1,6 +1,7 @@
 import type { Update } from '@aws-sdk/client-dynamodb'
-import { OutboxError } from '../base/errors.ts'
+import { errorName, OutboxError } from '../base/errors.ts'
 import { given } from '../base/options.ts'
+import { pagesOf } from '../base/pages.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
 import { readHold, readPosition, readRows } from './dynamo-reads.ts'
 import { changeHold, type ItemChange, setPosition, tombstone, toUpdate, transact } from './dynamo-transactions.ts'
@@ -20,7 +21,9 @@ import {
   toRedriven,
   toRenamed,
   toReopened,
+  toStopped,
   toUnsent,
+  type Unfinished,
 } from './transitions.ts'
 
 /* What operators write to the rows and letters of a ledger. */
@@ -80,6 +83,52 @@ export async function discardTogether(
   )
   const [first] = handlings
   return first !== undefined && updates.length < MAX_ACTIONS && transact(first.ledger, [], [...updates, update])
+}
+
+/** With the parts of their letters, so many rows fit into a transaction. */
+const ROWS_TOGETHER = 25
+/** The transaction was too large, or kept meeting other writes. */
+const TOO_MUCH: ReadonlySet<string> = new Set(['ValidationException', 'TransactionCanceledException'])
+
+/** `last`: the row as it was read last. If it is closed, that was before the write, and only its pages can be newer. */
+export type Stopped = { readonly last: Handling; readonly isClosed: boolean }
+
+/**
+ * Discards rows, and creates those that are missing: 25 in a transaction, and singly after a refusal. `takes` is asked
+ * again for a row that has changed. The results are in the order of `rows`.
+ */
+export async function stopHandlings(
+  rows: readonly Unfinished[],
+  act: HistoryEntry,
+  takes: (found: Handling) => boolean,
+): Promise<readonly Stopped[]> {
+  const stopOne = async (one: Unfinished): Promise<Stopped> => {
+    const isOpen = (found: Handling): boolean => !isDone(found.row) && takes(found)
+    const last = await changeHandling(one, (found) =>
+      isOpen(found) ? toStopped({ ...one, ...found }, act, one.ledger.clock.now()) : [],
+    )
+    return { last: last ?? one, isClosed: last !== undefined && (isOpen(last) || stateOf(last.row) === 'discarded') }
+  }
+  const stopTogether = async (some: readonly Unfinished[]): Promise<readonly Stopped[]> => {
+    const updates = some.flatMap((one) =>
+      toStopped(one, act, one.ledger.clock.now()).map((change) => toUpdate(one.ledger.tableName, change)),
+    )
+    const [first] = some
+    const isWritten =
+      first !== undefined &&
+      (await transact(first.ledger, [], updates).catch((error: unknown) => {
+        if (TOO_MUCH.has(errorName(error))) return false
+        throw error
+      }))
+    return isWritten ? some.map((last) => ({ last, isClosed: true })) : allEnded(some.map(stopOne))
+  }
+  return (await allEnded(pagesOf(rows, ROWS_TOGETHER).map(stopTogether))).flat()
+}
+
+/** Like `Promise.all`, but no write goes on after it has rejected. */
+async function allEnded<Result>(writes: readonly Promise<Result>[]): Promise<Result[]> {
+  await Promise.allSettled(writes)
+  return Promise.all(writes)
 }
 
 /** The mark of a redrive. `undo` takes it back, unless somebody has changed the row. */

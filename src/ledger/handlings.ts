@@ -1,7 +1,7 @@
 import { OutboxError } from '../base/errors.ts'
 import { type HistoryEntry, readHistory } from '../table/history.ts'
-import { isTombstone, readPartition } from './dynamo-reads.ts'
-import { type Item, type LedgerTable, parsePartKey } from './items.ts'
+import { isTombstone, readItems, readPartition } from './dynamo-reads.ts'
+import { type Item, type LedgerTable, parsePartKey, rowKey } from './items.ts'
 import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
 import { type Letter, unpackLetter } from './letter.ts'
 import { redrivenAt } from './state.ts'
@@ -81,6 +81,14 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
 
 export async function readHandling(ledger: LedgerTable, { id, name }: LedgerKey): Promise<Handling | undefined> {
   return (await readEvent(ledger, id)).handlings.find((one) => one.name === name)
+}
+
+/** Reads those of these rows that exist, 100 in a request. It reads no letters, so `letter` returns nothing. */
+export async function readHandlings(ledger: LedgerTable, keys: readonly LedgerKey[]): Promise<readonly Handling[]> {
+  const items = (await readItems(ledger, keys.map(rowKey))).filter((item) => item !== undefined)
+  return items
+    .flatMap((item) => eventFrom(ledger, String(item['pk']), [item]).handlings)
+    .map((found) => ({ ...found, parts: found.row?.letter ?? 0 }))
 }
 
 function handlerState(item: Item): HandlerState[] {

@@ -316,13 +316,27 @@ function closingRound({ id, row }: Found, as: Closing['as'], now: number): numbe
 }
 
 /** What `discard` does. For a letter without a row, the condition is that no redrive has marked it since it was read. */
-export function toDiscarded(found: Handling, act: HistoryEntry, now: number): readonly ItemChange[] {
+export function toDiscarded(found: Handling, act: HistoryEntry, now: number, more: Item = {}): readonly ItemChange[] {
   const { row, event, redrivenAt: due } = found
-  const set = { history: withEntry(row?.history ?? [], act), ...given({ event }) }
+  const set = { history: withEntry(row?.history ?? [], act), ...given({ event }), ...more }
   const first = partKey(found, 0).sk
   return toClosed(found, { as: 'discarded', now, set }).map((change) =>
     row === undefined && change.key.sk === first ? { ...change, expect: { due } } : change,
   )
+}
+
+/** A handler that has not finished an event. `dueAt`: when the event is sent, in ms since 1970. `keepSeconds`: of its ledger. */
+export type Unfinished = Handling & { readonly dueAt: number; readonly keepSeconds: number }
+
+/**
+ * From `none` or an unfinished state to `discarded`, while the event may still be on its way. The row notes when its
+ * message is due. A new one must outlive that message, even if the event is scheduled for next year.
+ */
+export function toStopped(found: Unfinished, act: HistoryEntry, now: number): readonly ItemChange[] {
+  if (found.row !== undefined) return toDiscarded(found, act, now, { due: nextMessage(found.row, now) })
+  const due = Math.max(now, found.dueAt)
+  const keep = Math.max(KEEP_SECONDS, found.keepSeconds)
+  return toDiscarded(found, act, now, { due, keep, expires: seconds(due) + keep })
 }
 
 /**

@@ -1,0 +1,52 @@
+import { expect, it } from 'vitest'
+import { stopHandlings } from '../../../src/ledger/change-handling.ts'
+import { noHandling, readHandlings } from '../../../src/ledger/handlings.ts'
+import { messageDue, stateOf } from '../../../src/ledger/state.ts'
+import { asks } from '../../support/wire.ts'
+import { DAY, openWiredShop } from '../../support/wired-shop.ts'
+
+function open(ids: readonly string[], shop = openWiredShop(), { inMs = 0, keepDays = 7 } = {}) {
+  const ledger = { client: shop.system.dynamo, tableName: shop.ledgerTable, clock: shop.clock }
+  const keys = ids.map((id) => ({ id, name: 'c/pay' }))
+  const now = shop.clock.now()
+  const rows = keys.map((key) => ({ ...noHandling(ledger, key), dueAt: now + inMs, keepSeconds: keepDays * 86_400 }))
+  return {
+    now,
+    stop: () => stopHandlings(rows, { action: 'discard', by: 'ann', at: now }, () => true),
+    read: async () => (await readHandlings(ledger, keys)).flatMap(({ row }) => row ?? []),
+    transactions: () => shop.operator.requests.filter(asks('TransactWrite')).length,
+  }
+}
+
+it('creates 25 discarded rows in a transaction', async () => {
+  const { stop, read, transactions } = open(Array.from({ length: 60 }, (_, n) => `event-${n}`))
+  expect((await stop()).filter(({ isClosed }) => isClosed)).toHaveLength(60)
+  expect((await read()).map((row) => stateOf(row))).toEqual(Array(60).fill('discarded'))
+  expect(transactions()).toBe(3)
+})
+
+it('leaves a row that was handled meanwhile, and writes the others singly', async () => {
+  const shop = openWiredShop()
+  shop.fix()
+  const [handled] = await shop.order([1])
+  const { stop, read } = open([handled, 'other'], shop)
+  expect((await stop()).map(({ isClosed, last }) => [isClosed, stateOf(last.row)])).toEqual([
+    [false, 'handled'],
+    [true, 'none'],
+  ])
+  expect((await read()).map((row) => stateOf(row))).toEqual(['handled', 'discarded'])
+})
+
+it.each([
+  [7, 30],
+  [90, 90],
+])(
+  'a ledger that keeps rows for %i days keeps a new one for %i days after its event is due',
+  async (keepDays, days) => {
+    const { stop, read, now } = open(['later'], undefined, { inMs: 200 * DAY, keepDays })
+    await stop()
+    expect((await read()).map((row) => [messageDue(row), row.expires])).toEqual([
+      [now + 200 * DAY, Math.floor((now + (200 + days) * DAY) / 1000)],
+    ])
+  },
+)
