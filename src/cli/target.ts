@@ -1,5 +1,6 @@
 import { given } from '../base/options.ts'
 import { nameInCounts } from '../ops/state-names.ts'
+import { createTally, type Tally } from '../ops/tally.ts'
 import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Block, exact, indented, tell } from './report.ts'
@@ -10,27 +11,6 @@ export type Target = {
   readonly region: string
   /** Consumers that may belong to another outbox, each with the flag that includes it. */
   readonly leftAlone: readonly { readonly name: string; readonly ledgerTable: string; readonly flag: string }[]
-}
-
-/** Counts events by handler and state. */
-export type Tally = {
-  readonly add: (handler: string, state: string, events?: number) => void
-  readonly counts: () => Readonly<Record<string, Readonly<Record<string, number>>>>
-}
-
-export function createTally(): Tally {
-  const handlers = new Map<string, Map<string, number>>()
-  const sorted = <Value>(map: ReadonlyMap<string, Value>): [string, Value][] =>
-    [...map].sort(([a], [b]) => (a < b ? -1 : 1))
-  return {
-    add: (handler, state, events = 1) => {
-      if (events === 0) return
-      const states = handlers.get(handler) ?? new Map<string, number>()
-      handlers.set(handler, states.set(state, (states.get(state) ?? 0) + events))
-    },
-    counts: () =>
-      Object.fromEntries(sorted(handlers).map(([handler, states]) => [handler, Object.fromEntries(sorted(states))])),
-  }
 }
 
 /** Names the system before a change that may take long, so that you can still press Ctrl-C. */

@@ -57,3 +57,10 @@ function size(bytes: number): string {
     ? `${Math.ceil(bytes / 1024)} KB`
     : `${megabytes.toLocaleString('en', { maximumFractionDigits: 1 })} MB`
 }
+
+/** For example `1,200 handled, 3 dead`. */
+export function countsText(counts: Readonly<Record<string, number>>): string {
+  return Object.entries(counts)
+    .map(([name, amount]) => `${amount.toLocaleString('en')} ${name}`)
+    .join(', ')
+}

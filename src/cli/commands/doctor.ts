@@ -8,6 +8,7 @@ import { inRegion, sentenceOf } from '../../ops/doctor/deployment.ts'
 import { readVersions } from '../../ops/doctor/versions.ts'
 import { checkRoutes } from '../../ops/status/wiring-notes.ts'
 import { checkSystem } from '../../ops/system.ts'
+import { createTally } from '../../ops/tally.ts'
 import { count } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
@@ -15,7 +16,7 @@ import { readDeployment } from '../doctor/read-deployment.ts'
 import { describeVersions, mixNotes } from '../doctor/render-versions.ts'
 import { type Io, usageError } from '../io.ts'
 import { type Block, exact, fields, tell, toPaste } from '../report.ts'
-import { createTally, describeTarget, withTarget } from '../target.ts'
+import { describeTarget, withTarget } from '../target.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean; readonly strict?: boolean }
 

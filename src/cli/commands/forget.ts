@@ -4,6 +4,7 @@ import type { NamedEvent } from '../../ops/forget/describe.ts'
 import { type ForgetReport, forget, isGroup } from '../../ops/forget/forget.ts'
 import type { Remnant } from '../../ops/forget/remains.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
+import { createTally, type Tally } from '../../ops/tally.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
@@ -11,7 +12,7 @@ import { type Io, showProgress, usageError } from '../io.ts'
 import { namesText } from '../render-chain.ts'
 import { describeEvent } from '../render-event.ts'
 import { type Block, exact, firstOf, notChecked } from '../report.ts'
-import { announce, createTally, describeTarget, type Tally, withTarget } from '../target.ts'
+import { announce, describeTarget, withTarget } from '../target.ts'
 
 type Options = NameFlags & ActFlags & { readonly undelivered?: boolean; readonly related?: boolean }
 

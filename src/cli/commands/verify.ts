@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
 import { checkSystem } from '../../ops/system.ts'
+import { createTally } from '../../ops/tally.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
@@ -8,7 +9,7 @@ import { collect, perSecondOf, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
 import { describeVerified } from '../render-verified.ts'
-import { announce, createTally, describeTarget, withTarget } from '../target.ts'
+import { announce, describeTarget, withTarget } from '../target.ts'
 
 type Options = ActFlags & {
   readonly repair?: boolean

@@ -166,7 +166,7 @@ function ownId(id: string, names: EventNames | undefined): string {
   return names?.id ?? id.replace(/@[0-9a-f]{16}$/, '')
 }
 
-function rowKeyOf(id: string, names: EventNames): RowKey {
+export function rowKeyOf(id: string, names: EventNames): RowKey {
   const { source, key = ownId(id, names), group, sequence } = names
   return rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
 }

@@ -17,8 +17,10 @@ import { countMessages, type DeadLetterQueue, deadLetterQueues, peek } from '../
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
-import { type Owed, readProgress } from '../wiring/owed.ts'
+import { type Owed, progressAmong } from '../wiring/owed.ts'
+import { readRecipients } from '../wiring/recipients.ts'
 import { NO_LEDGER } from './list-retries.ts'
+import { type EffectTotals, readTotals } from './totals.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
 
 export type ShowOptions = SearchOptions & {
@@ -28,12 +30,15 @@ export type ShowOptions = SearchOptions & {
   readonly page?: number
   /** Events on a page of `chain`, 1–1000. Default: 50. */
   readonly pageSize?: number
+  /** Also counts the effects, up to 50,000. That takes about three requests for a hundred. Default: false. */
+  readonly totals?: boolean
 }
 
 const OPTIONS = {
   data: true,
   page: true,
   pageSize: true,
+  totals: true,
   scanLedgers: true,
   onEstimate: true,
   signal: true,
@@ -61,6 +66,8 @@ export type EventView = MaybeUnchecked &
     readonly pauses?: readonly PauseState[]
     /** What caused it, and what it caused. */
     readonly chain?: Chain
+    /** How far all its effects are. Only with the option `totals`, and if it has effects. */
+    readonly totals?: EffectTotals
     readonly forgotten?: true
     /** Only if nothing is left of it but a loss that the verifier has stored. `sentAt` is in ms since 1970. */
     readonly lost?: { readonly sentAt?: number }
@@ -81,7 +88,7 @@ export async function showEvent(
   options: ShowOptions = {},
 ): Promise<EventView | undefined> {
   checkOptions('showEvent', options, OPTIONS)
-  checkSwitches(options, ['data', 'scanLedgers'])
+  checkSwitches(options, ['data', 'scanLedgers', 'totals'])
   checkRef('showEvent', ref)
   const checked = checkSystem('showEvent', system)
   const paging = {
@@ -94,11 +101,13 @@ export async function showEvent(
   const { id, names, row, handlings, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
   if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
-  const findProgress = await readProgress(checked, unchecked)
-  const [chain, blockers, pauses] = await Promise.all([
+  const recipients = await readRecipients(checked, [], new Set())
+  const findProgress = progressAmong(checked, recipients, unchecked)
+  const [chain, blockers, pauses, totals] = await Promise.all([
     readChain(checked, event, { ...options, ...paging }, findProgress),
     findBlockers(checked, event, unchecked),
     readPauses(checked, unchecked),
+    options.totals ? readTotals(checked, event, { ...options, recipients, findProgress }) : undefined,
   ])
   const letters = handlings.filter(({ parts }) => parts > 0)
   const isWaitedFor = ({ name }: PauseState): boolean => {
@@ -117,7 +126,7 @@ export async function showEvent(
       ...letters.map((one) => storedLetter(checked, one).item).filter(({ state }) => state !== 'done'),
       ...copies.flatMap(({ kind, items }) => (kind === 'only' ? items : [])),
     ],
-    ...given({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain }),
+    ...given({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain, totals }),
     ...given({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
   }
 }

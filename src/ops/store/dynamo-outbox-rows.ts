@@ -13,7 +13,7 @@ import type { ExpectedRow } from '../../table/guard.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../../table/heartbeat.ts'
 import { type GroupRange, groupQuery } from '../../table/queries.ts'
 import { bodyOf, identify, keyOf, numberOf, storedIdOf } from '../../table/read-row.ts'
-import { groupKey, itemKey, type RowKey, rowKey, rowNames, rowState } from '../../table/row.ts'
+import { groupKey, itemKey, keyText, type RowKey, rowKey, rowNames, rowState } from '../../table/row.ts'
 import { readSent, type Sent } from '../../table/sent.ts'
 import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -89,6 +89,22 @@ export async function readSummaries(system: CheckedSystem, keys: readonly RowKey
     ...PROJECTION,
   })
   return items.flatMap(summaryOf)
+}
+
+/** Like {@link readSummaries}, and also says where each row was sent. A key may be given twice. */
+export async function readRowsWithoutData(
+  system: CheckedSystem,
+  keys: readonly RowKey[],
+): Promise<readonly FoundRow[]> {
+  const { dynamo: client, outboxTable: tableName, clock } = system
+  if (tableName === undefined) return []
+  const distinct = new Map(keys.map((key) => [keyText(key), itemKey(key)]))
+  const items = await batchRead({ client, tableName, clock }, [...distinct.values()], {
+    ConsistentRead: true,
+    ProjectionExpression: `${PROJECTION.ProjectionExpression}, #sent`,
+    ExpressionAttributeNames: { ...PROJECTION.ExpressionAttributeNames, '#sent': 'sent' },
+  })
+  return items.flatMap(foundRow)
 }
 
 /**

@@ -72,10 +72,14 @@ const LONGEST_IN_QUEUE_MS = 14 * 86_400_000
  * `unchecked`.
  */
 export async function readProgress(system: CheckedSystem, unchecked: Unchecked): Promise<FindProgress> {
-  const recipients = await readRecipients(system, [], new Set())
+  return progressAmong(system, await readRecipients(system, [], new Set()), unchecked)
+}
+
+/** The same for recipients that were read before. */
+export function progressAmong(system: CheckedSystem, recipients: Recipients, unchecked: Unchecked): FindProgress {
   return (event, unread = new Set()) => {
     const { id, names, row } = event
-    const content = eventIn(row?.body)
+    const content = row?.body === undefined ? undefined : eventIn(row.body)
     const handlings = event.handlings.filter((one) => isOf({ id, ...given({ life: content?.life }) }, one.row ?? {}))
     const { source = row?.summary.source, type = row?.summary.type ?? '' } = content ?? names ?? {}
     const found: Case = { recipients, unchecked, row: row?.summary, source, type, handlings }
@@ -134,8 +138,7 @@ function missingHandlers({ taker, first }: Way, found: Case, now: number): reado
   const { type, row, unchecked } = found
   const traces = ownHandlings(taker, found).map(traceOf)
   const verdict = judgeDelivery({ type, first, expires: Number.POSITIVE_INFINITY }, traces, taker, { now, afterMs: 0 })
-  if (verdict.status === 'ignored')
-    unchecked.add(notStarted(taker, 'one of its versions ignores the type, and another one handles it'))
+  if (verdict.status === 'ignored') unchecked.add(notStarted(taker, IGNORED))
   if (verdict.lacksManifest) unchecked.add(notStarted(taker, taker.current ? VERSION_UNKNOWN : NEVER_STORED))
   // The row of a worker's event names the finished handlers, because it can outlive their ledger rows.
   const isMissing = (name: string): boolean => !traces.some((one) => one.name === name) && !row?.accepted.includes(name)
@@ -161,6 +164,23 @@ const NEVER_STORED =
   'it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger'
 const VERSION_UNKNOWN = 'the version that took the event has not stored its handlers'
 
+const IGNORED = 'one of its versions ignores the type, and another one handles it'
+const TOO_OLD = 'the event is older than its ledger remembers'
+const NO_ROW = 'that needs the event’s row in the outbox table'
+const NO_ROUTES =
+  'which consumers get an event that is not sent yet: no sweeper has stored the routes. All that take its type are named'
+const WHICH_WORKER = 'takes this source'
+
+/** Whether an entry of `unchecked` only leaves open which of the known handlers of a type get the event. */
+export function isAboutKnownHandlers(entry: string): boolean {
+  return [IGNORED, TOO_OLD, NO_ROW, NO_ROUTES, WHICH_WORKER, VERSION_UNKNOWN].some((why) => entry.endsWith(why))
+}
+
+/** The entry of `unchecked` for a consumer whose handlers are not known. */
+export function neverStored(taker: Pick<Taker, 'name'>): string {
+  return notStarted(taker, NEVER_STORED)
+}
+
 function notStarted({ name }: Pick<Taker, 'name'>, why: string): string {
   return `which handlers of ${name} have not started: ${why}`
 }
@@ -178,7 +198,7 @@ function waysOf(system: CheckedSystem, { row: stored }: StoredEvent, found: Case
     const why = taker.unknown ?? whyUnknown({ first }, taker, system.clock.now())
     if (why === 'denied') unchecked.add(notStarted(taker, `that needs dynamodb:Query on table ${taker.ledgerTable}`))
     if (why === 'decoded') unchecked.add(notStarted(taker, 'only its `decode` knows the id and type of an event'))
-    if (why === 'too-old') unchecked.add(notStarted(taker, 'the event is older than its ledger remembers'))
+    if (why === 'too-old') unchecked.add(notStarted(taker, TOO_OLD))
     return why === undefined
   })
 }
@@ -194,7 +214,7 @@ function waysOfRow(row: RowSummary, sentTo: readonly string[] | undefined, found
     unchecked.add(
       isSent
         ? 'handlers that have not started: the relay has not stored where it sent the event. It may have an older version of this package'
-        : 'which consumers get an event that is not sent yet: no sweeper has stored the routes. All that take its type are named',
+        : NO_ROUTES,
     )
   const assumed = hashes === undefined && !isSent ? recipients.all.filter((one) => mayTake(one, found)) : []
   const reached = recipients.all.filter((one) => versionedRows(one, found).length > 0)
@@ -216,7 +236,7 @@ function waysWithoutRow(found: Case): readonly Way<Recipient>[] {
       round === 0 ? [since ?? changed] : [],
     )
     if (times.length > 0) return [{ taker, first: Math.min(...times) - LONGEST_IN_QUEUE_MS }]
-    if (mayTake(taker, found)) found.unchecked.add(notStarted(taker, 'that needs the event’s row in the outbox table'))
+    if (mayTake(taker, found)) found.unchecked.add(notStarted(taker, NO_ROW))
     return []
   })
 }
@@ -254,6 +274,6 @@ function waysOfWorkers(found: Case): readonly Way[] {
       'handlers of workers that have not started: no known ledger has a worker for this type. It has not run yet, or you need to name its ledger (--ledger-table), with dynamodb:Query on it',
     )
   if (reached.length === 0 && fitting.length > 1)
-    found.unchecked.add(`which of the workers ${fitting.map(({ name }) => name).join(', ')} takes this source`)
+    found.unchecked.add(`which of the workers ${fitting.map(({ name }) => name).join(', ')} ${WHICH_WORKER}`)
   return fitting.map((taker) => ({ taker, first: NOT_YET }))
 }
