@@ -13,6 +13,9 @@ export type Clock = {
   readonly id: () => string
 }
 
+/** Aborts a sleep that is no longer needed. One shared value saves creating an error for each one. */
+export const ENDED: Error = new Error('the wait has ended')
+
 /** The clock of the machine. */
 export const systemClock: Clock = {
   now: () => Date.now(),

@@ -1,9 +1,7 @@
-import type { Clock } from './clock.ts'
+import { type Clock, ENDED } from './clock.ts'
 
 /** The time is counted in steps. So if the whole process stands still, the work loses only one step. */
 const STEPS = 10
-/** The reason that stops the timer. It is created only once, because it is never read. */
-const ENDED = new Error('the work has ended')
 
 /**
  * Waits for `work` for `ms`, and after that returns or throws what `late` does. Nothing ends a worker's process as

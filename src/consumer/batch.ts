@@ -41,7 +41,7 @@ export async function runBatch(
   const { queue, clock, ledger, registry } = dependencies
   const [lost] = await Promise.all([
     holdMessages(queue, messages, invocation.lease - clock.now()),
-    ledger.pauses?.refresh(registry.handlers.map(({ name }) => `${registry.name}/${name}`)),
+    ledger.pauses.refresh(registry.handlers.map(({ name }) => `${registry.name}/${name}`)),
   ])
   const held = messages.filter((message) => !lost.has(message))
   const { suspect, looked } = await findSuspect(dependencies, held, invocation)
@@ -79,7 +79,7 @@ async function findSuspect(
       taskOf({ message, invocation, alone: false, soFar: { progress: false, late: false } }, job),
     )
     // In a held group, the message runs the event at the head.
-    const held = job.holds ? await ledger.letters?.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
+    const held = job.holds ? await ledger.letters.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
     const parked = held?.row
     return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
   }

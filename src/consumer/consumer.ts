@@ -5,6 +5,7 @@ import { lacksVariable, readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers } from '../deployment/patterns.ts'
 import { expandSettings, isLocal, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { warnOfText } from '../event/number-warning.ts'
+import { completeLedger } from '../handler/complete-ledger.ts'
 import { currentParts } from '../handler/former-options.ts'
 import type { Around, Handler } from '../handler/handler.ts'
 import { beginInvocation } from '../handler/invocation.ts'
@@ -167,5 +168,5 @@ function connect(options: ConsumerOptions) {
   checkRegistry(options, ledger, outbox)
   const retention = options.retentionSeconds ?? optionalNumber(expandSettings(), VARIABLES.queueRetentionSeconds)
   const retentionSeconds = inRange('retentionSeconds', retention, RETENTION)
-  return { ledger, queue, clock, registry: options, outbox, retentionSeconds, logErrorMessages }
+  return { ledger: completeLedger(ledger), queue, clock, registry: options, outbox, retentionSeconds, logErrorMessages }
 }

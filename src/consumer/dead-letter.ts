@@ -3,7 +3,8 @@ import { given } from '../base/options.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
 import { notWritten } from '../handler/ledger-writes.ts'
-import { type AttemptDependencies, claimRequest, type Task, type TaskOutcome, waitNumber } from '../handler/task.ts'
+import { type AttemptDependencies, claimRequest, type Task, type TaskOutcome } from '../handler/task.ts'
+import { waitNumber } from '../handler/waits.ts'
 import type { Exhausted } from '../ledger/decide-claim.ts'
 import type { Letter } from '../ledger/letter.ts'
 import { unavailable, wasDenied } from '../ledger/unavailable.ts'
@@ -28,25 +29,24 @@ export async function deadLetter(
 ): Promise<TaskOutcome> {
   const { queue, ledger, clock, logger, telemetry } = dependencies
   const { id: eventId, name: handler, attempts } = exhausted
-  const stored = await ledger.letters?.store({ ...claimRequest(task), ...exhausted }, letter).catch(unavailable)
-  if (stored?.status === 'forgotten') {
+  const stored = await ledger.letters.store({ ...claimRequest(task), ...exhausted }, letter).catch(unavailable)
+  if (stored.status === 'forgotten') {
     logger.warn('event was given up; it is forgotten, so it does not become a dead letter', { eventId, handler })
     return { status: 'done' }
   }
-  if (stored?.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !task.job.holds) {
-    const forgotten = await ledger.letters?.isForgotten(eventId).catch(unavailable)
+  if (stored.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !task.job.holds) {
+    const forgotten = await ledger.letters.isForgotten(eventId).catch(unavailable)
     // A forgotten event gets no copy. Its message waits until its row can be closed.
     if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
       return notWritten(dependencies, task, exhausted, stored)
     const warning =
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })
-  } else if (stored !== undefined && stored.status !== 'written')
-    return notWritten(dependencies, task, exhausted, stored)
+  } else if (stored.status !== 'written') return notWritten(dependencies, task, exhausted, stored)
   const sent = await queue.deadLetter(deadLetterCopy(letter, exhausted))
   if (sent.status === 'failed') {
     const fields = { eventId, handler, reason: sent.reason }
-    const givenUpAt = stored?.status === 'written' ? stored.givenUpAt : undefined
+    const givenUpAt = stored.status === 'written' ? stored.givenUpAt : undefined
     if (givenUpAt === undefined || !(await leaveOutCopy(dependencies, exhausted, letter, givenUpAt, sent.reason))) {
       telemetry.count('deferred')
       logger.warn('event could not be sent to the dead-letter queue', fields)
@@ -84,7 +84,7 @@ async function leaveOutCopy(
   const { ledger, clock, logger } = dependencies
   const mustEnd = isExpiring(dependencies, letter)
   if (!mustEnd && clock.now() - givenUpAt < (LASTING.test(reason) ? COPY_REFUSED_MS : COPY_OUTAGE_MS)) return false
-  const failed = await ledger.letters?.raiseAlarm?.(exhausted).catch(unavailable)
+  const failed = await ledger.letters.raiseAlarm(exhausted).catch(unavailable)
   if (!failed) return true
   const fields = { eventId: exhausted.id, handler: exhausted.name, reason: failed.reason, table: ledger.tableName }
   logger.warn('the alarm for dead letters could not be raised; allow dynamodb:GetItem on the ledger', fields)

@@ -4,7 +4,6 @@ import type { Held } from '../ledger/dynamo-reads.ts'
 import type { Hold } from '../ledger/items.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import type { Letter } from '../ledger/letter.ts'
-import type { Letters } from '../ledger/letters.ts'
 import { isDead } from '../ledger/state.ts'
 import { deadLetterCopy } from './dead-letter.ts'
 import { type Message, readMessage } from './message.ts'
@@ -18,8 +17,6 @@ import {
   taskOf,
 } from './run-job.ts'
 
-type HoldDependencies = ConsumerDependencies & { readonly letters: Letters }
-
 const DONE = { status: 'done' } as const
 
 /** Half of the time for which the dead-letter queue keeps a copy. */
@@ -31,8 +28,12 @@ const COPY_AGAIN_MS = 7 * 86_400_000
  * If the group is held, the event is parked first. Then the parked events run, from the head. The message in flight
  * locks its FIFO group, so no later event overtakes them. It stays in the queue as long as any of them can run.
  */
-export async function runHolding(dependencies: HoldDependencies, received: Received, job: Job): Promise<JobOutcome> {
-  const { letters } = dependencies
+export async function runHolding(
+  dependencies: ConsumerDependencies,
+  received: Received,
+  job: Job,
+): Promise<JobOutcome> {
+  const { letters } = dependencies.ledger
   const { message, soFar } = received
   const parking = await letters.park(claimRequest(taskOf(received, job)), message, isReplayed(message))
   if (parking.status === 'deferred') return { status: 'retry', due: parking.until }
@@ -51,7 +52,7 @@ export async function runHolding(dependencies: HoldDependencies, received: Recei
 
 /** The hold moves on only after `done`. */
 async function runHead(
-  dependencies: HoldDependencies,
+  dependencies: ConsumerDependencies,
   received: Received,
   hold: Hold,
   { id, name, row, letter }: Held,
@@ -70,7 +71,7 @@ async function runHead(
 }
 
 /** A parked event, as if the message in flight had brought it. That one is what waits, and what SQS may delete. */
-function parkedMessage({ registry }: HoldDependencies, inFlight: Message, row: LedgerRow, letter: Letter): Message {
+function parkedMessage({ registry }: ConsumerDependencies, inFlight: Message, row: LedgerRow, letter: Letter): Message {
   const { messageId, body, attributes: messageAttributes, queueArn: eventSourceARN } = letter
   const attributes = {
     ApproximateReceiveCount: String(inFlight.receiveCount),
@@ -86,13 +87,13 @@ function parkedMessage({ registry }: HoldDependencies, inFlight: Message, row: L
 
 /** The alarm watches the dead-letter queue, which forgets a copy after 14 days. If this fails, the next event tries. */
 async function keepAlarmOn(
-  { queue, letters, clock }: HoldDependencies,
+  { queue, ledger, clock }: ConsumerDependencies,
   hold: Hold,
   row: LedgerRow,
   letter: Letter,
 ): Promise<void> {
   if (clock.now() - Math.max(hold.copied, row.changed) < COPY_AGAIN_MS) return
   const sent = await queue.deadLetter(deadLetterCopy(letter, { failure: 'no reason stored', ...row }))
-  if (sent.status === 'sent') await letters.markCopied(hold)
-  else await letters.raiseAlarm?.(row).catch(() => {})
+  if (sent.status === 'sent') await ledger.letters.markCopied(hold)
+  else await ledger.letters.raiseAlarm(row).catch(() => {})
 }

@@ -43,9 +43,8 @@ export async function runMessage(dependencies: ConsumerDependencies, received: R
 
 async function startJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
   const { message } = received
-  const { letters } = dependencies.ledger
   if (!hasTimeFor(received, job)) return makeRoom(dependencies, received)
-  if (!job.holds || letters === undefined) return runJob(dependencies, received, job)
+  if (!job.holds) return runJob(dependencies, received, job)
   if (!isFifo(message.queueArn)) {
     const reason = "onDeadLetter: 'hold' needs a FIFO queue; use one, or remove the option"
     dependencies.logger.error(reason, { eventId: message.id, handler: job.name })
@@ -55,7 +54,7 @@ async function startJob(dependencies: ConsumerDependencies, received: Received, 
   const hasNoGroup = message.groupId === message.id && message.content.ok && message.content.event.group === undefined
   if (hasNoGroup) return runJob(dependencies, received, { ...job, holds: false })
   try {
-    return await runHolding({ ...dependencies, letters }, received, job)
+    return await runHolding(dependencies, received, job)
   } catch (error) {
     return waitForLedger(dependencies, taskOf(received, job), unavailable(error))
   }
@@ -77,7 +76,7 @@ async function closeMoved(
     round,
   } = message.rerun
   if (id === message.id && jobs.some((job) => job.name === name)) return undefined
-  const failed = await dependencies.ledger.letters?.closeMoved({ id, name }, round).catch(unavailable)
+  const failed = await dependencies.ledger.letters.closeMoved({ id, name }, round).catch(unavailable)
   if (!failed) return undefined
   reportUnavailable(dependencies, failed, { eventId: message.id, handler: name })
   return dependencies.clock.now() + waitSeconds(message.receiveCount) * 1000

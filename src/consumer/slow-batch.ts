@@ -1,3 +1,4 @@
+import { ENDED } from '../base/clock.ts'
 import { isFifo } from '../base/options.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import type { Message } from './message.ts'
@@ -10,9 +11,6 @@ const SLOW_MS = 1000
 const GATHER_MS = 100
 /** The longest pause after a request that failed, in ms. */
 const LONGEST_PAUSE_MS = 10_000
-
-/** The reason that stops the timer. It is created only once, because it is never read. */
-const ENDED = new Error('the batch has ended')
 
 const NOT_FREED = 'SQS did not delete or give back messages of a slow batch; their groups may have to wait for it'
 

@@ -4,7 +4,7 @@ import { callHandler } from './call-handler.ts'
 import { decideResult, failure } from './decide-result.ts'
 import { endAttempt } from './end-attempt.ts'
 import { giveBack } from './ledger-writes.ts'
-import { keyedRate, startWithinLimit } from './rate-limit.ts'
+import { type Slot, waitForSlot } from './rate-limit.ts'
 import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task.ts'
 
 /**
@@ -16,18 +16,12 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
   if (attempt.status !== 'begun') return attempt
   const { job } = attempt
   if (job.kind !== 'run') return giveUp(dependencies, attempt)
-  const start = async (): Promise<TaskOutcome> => {
-    // That can change during the claim, and while the handler waits for its slot.
-    if (attempt.time.isStopped?.() || dependencies.ledger.pauses?.until(job.name))
-      return stepBack(dependencies, attempt)
-    const end = await callHandler(dependencies, attempt, job)
-    return endAttempt(dependencies, attempt, decideResult(dependencies, attempt, end))
-  }
-  const { limits } = dependencies.ledger
-  if (job.rate === undefined || limits === undefined) return start()
-  const rate = await keyedRate(job, job.rate).catch((error) => failure(dependencies, error))
-  if ('status' in rate) return endAttempt(dependencies, attempt, rate)
-  return startWithinLimit({ ...dependencies, limits }, attempt, rate, start)
+  const slot = await waitForSlot(dependencies, attempt, job)
+  if (slot.status !== 'free') return slot
+  // Nothing may be awaited between this check and the call.
+  if (!mayStart(dependencies, attempt, slot)) return stepBack(dependencies, attempt)
+  const end = await callHandler(dependencies, attempt, job)
+  return endAttempt(dependencies, attempt, decideResult(dependencies, attempt, end))
 }
 
 /** Ends an attempt that has no handler to run. Its event becomes a dead letter. */
@@ -36,12 +30,13 @@ export function giveUp(dependencies: AttemptDependencies, attempt: Attempt): Pro
   return endAttempt(dependencies, attempt, failure(dependencies, permanentError(reason)))
 }
 
+/** A stop or a pause can begin during the claim or the wait for a slot. And a busy handler can make another miss its slot. */
+function mayStart({ ledger, clock }: AttemptDependencies, { job, time }: Attempt, { startBy }: Slot): boolean {
+  return !time.isStopped?.() && ledger.pauses.until(job.name) === 0 && clock.now() <= startBy
+}
+
 async function stepBack(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
-  await giveBack(
-    dependencies,
-    attempt,
-    attempt.claim,
-    'its handler was paused, or its process stopped, before it could start',
-  )
+  const reason = 'its handler was paused, or its process was busy or stopped, before it could start'
+  await giveBack(dependencies, attempt, attempt.claim, reason)
   return { status: 'retry', due: dependencies.clock.now(), because: 'stored' }
 }

@@ -18,9 +18,9 @@ import {
   type Retry,
   type Task,
   type TaskOutcome,
-  waitNumber,
 } from './task.ts'
 import { readBeforeStart } from './tombstone.ts'
+import { waitNumber } from './waits.ts'
 
 const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 
@@ -34,7 +34,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const { id, event } = task.arrival
   const pauses = givesUpEarly(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
-  const pauseFailure = (): Unavailable | undefined => pauses?.failure?.(name)
+  const pauseFailure = (): Unavailable | undefined => pauses?.failure(name)
   // Unless a pause or a failed read is known, the read runs beside the claim, and takes no time of its own.
   const askedAt = clock.now()
   const refreshed = pauses?.refresh([name])
@@ -99,7 +99,7 @@ const AFTER_PAUSE_SECONDS = 180
 /** The event asks again after the usual wait at the latest, because an operator may end the pause at any time. */
 function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: Task): Retry {
   telemetry.count('deferred')
-  const left = ((ledger.pauses?.until(task.job.name) ?? 0) - clock.now()) / 1000
+  const left = (ledger.pauses.until(task.job.name) - clock.now()) / 1000
   const number = waitNumber(task)
   const seconds = Math.min(waitSeconds(number), left + AFTER_PAUSE_SECONDS)
   return { status: 'retry', due: spread(Math.max(seconds, yieldSeconds(number)), clock), because: 'pause' }

@@ -50,7 +50,7 @@ export async function callHandler(
     isOutOfTime = true
     logger.warn(OUT_OF_TIME, {})
     // Only the end of a run that is alone can become the reason of a dead letter.
-    if (claim.status === 'alone') void ledger.noteOutOfTime?.(claim)
+    if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
   const begun = clock.now()
   const running = run()

@@ -25,7 +25,6 @@ export function planRequest(
   }
   const guards = (written?: Written): readonly InternalWrite[] => {
     if (cursor === undefined) return [ledger.completion(claim, written?.events, written?.lastDeliverAt)]
-    if (ledger.nextPage === undefined) throw new OutboxError('INVALID_USE', '`next` needs a ledger of createLedger.')
     return ledger.nextPage(claim, { cursor, receives }, written)
   }
   // The request is sent a moment later, and the handler may go on changing its objects.

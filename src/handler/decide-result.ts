@@ -14,7 +14,8 @@ import { deniedAction } from '../outbox/failures/explain-refusal.ts'
 import type { CommitState } from './commit-context.ts'
 import type { AttemptResult, FailedResult, WaitResult } from './end-attempt.ts'
 import { planWait } from './retry-later.ts'
-import { type Attempt, type AttemptDependencies, waitNumber } from './task.ts'
+import type { Attempt, AttemptDependencies } from './task.ts'
+import { waitNumber } from './waits.ts'
 
 /** What a handler has done. */
 export type HandlerEnd = {

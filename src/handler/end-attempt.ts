@@ -88,7 +88,7 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
   const { due, pauseUntil } = wait
   const { reason } = wait.status === 'asked' ? allowedTexts(wait, await readBeforeTexts(dependencies, attempt)) : wait
   const written = await persist(dependencies, time.deadline, async () => {
-    const failed = pauseUntil && (await ledger.pauses?.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
+    const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
     if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
     return ledger.release(claim, { due, reason })
   })

@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts'
+import { type Clock, ENDED } from '../base/clock.ts'
 
 /**
  * How long a lease lasts after the end of the process, in ms. It is more than clocks differ, and little enough for a
@@ -13,9 +13,6 @@ const RESERVE_MS = 1000
 
 /** How long a handler may wait in its process for a slot of its rate limit, in ms. At most a quarter of the whole time. */
 const SLEEP_MS = 2000
-
-/** The reason that stops the timer. It is created only once, because it is never read. */
-const ENDED = new Error('the invocation has ended')
 
 /** The time of one invocation. */
 export type Invocation = {

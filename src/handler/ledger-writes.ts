@@ -6,7 +6,8 @@ import type { LedgerWriteOutcome } from '../ledger/ledger.ts'
 import type { LedgerKey } from '../ledger/ledger-row.ts'
 import { committedBy, isDead, isDone, nextTry } from '../ledger/state.ts'
 import { type Unavailable, unavailable } from '../ledger/unavailable.ts'
-import { type AttemptDependencies, type Retry, type Task, type TaskOutcome, waitNumber } from './task.ts'
+import type { AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
+import { waitNumber } from './waits.ts'
 
 /* What both ends of an attempt write, and what they do if the ledger does not answer or refuses a write. */
 
@@ -55,7 +56,7 @@ export async function dropLetter(
   { id, name }: LedgerKey,
   outcome: TaskOutcome,
 ): Promise<TaskOutcome> {
-  const failed = await dependencies.ledger.letters?.drop({ id, name }).catch(unavailable)
+  const failed = await dependencies.ledger.letters.drop({ id, name }).catch(unavailable)
   return failed ? waitForLedger(dependencies, task, failed) : outcome
 }
 

@@ -1,11 +1,11 @@
-import type { Clock } from '../base/clock.ts'
+import { type Clock, ENDED } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { given } from '../base/options.ts'
 import type { Logger } from '../base/telemetry.ts'
 import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
 import { sha256 } from '../event/event.ts'
 import { MANIFEST_EVERY_MS, type Running } from '../ledger/dynamo-manifests.ts'
-import type { Ledger } from '../ledger/ledger.ts'
+import type { CompleteLedger } from './complete-ledger.ts'
 
 const described = new WeakMap<ConsumerDeclaration, Running>()
 
@@ -27,7 +27,7 @@ function sorted(outline: ConsumerOutline): ConsumerOutline {
   return { ...outline, handlers, ignore: outline.ignore.toSorted() }
 }
 
-type ManifestDependencies = { readonly ledger: Ledger; readonly clock: Clock; readonly logger: Logger }
+type ManifestDependencies = { readonly ledger: CompleteLedger; readonly clock: Clock; readonly logger: Logger }
 
 /** Stores the manifest if that is due. Never rejects: after a failure, the next call tries again. */
 export type ManifestWriter = (dependencies: ManifestDependencies, queueUrl?: () => string | undefined) => Promise<void>
@@ -36,7 +36,7 @@ export function createManifestWriter(declaration: ConsumerDeclaration): Manifest
   let quietUntil = 0
   return async ({ ledger, clock, logger }, queueUrl) => {
     try {
-      await ledger.noteManifest?.({ ...describeRunning(declaration), ...given({ queueUrl: queueUrl?.() }) })
+      await ledger.noteManifest({ ...describeRunning(declaration), ...given({ queueUrl: queueUrl?.() }) })
     } catch (error) {
       if (clock.now() < quietUntil) return
       quietUntil = clock.now() + MANIFEST_EVERY_MS
@@ -51,7 +51,6 @@ export function createManifestWriter(declaration: ConsumerDeclaration): Manifest
 
 /** How long an invocation that has finished its batch waits for its manifest, in ms. */
 const LAST_WAIT_MS = 1000
-const ENDED = new Error('the manifest is written')
 
 /** Lambda freezes a process after its answer. So wait for the write, but never let the function time out for it. */
 export async function awaitManifest(writing: Promise<unknown>, clock: Clock, deadline: number): Promise<void> {

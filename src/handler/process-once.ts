@@ -8,6 +8,7 @@ import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { runAttempt } from './attempt.ts'
 import { checkResult } from './check-result.ts'
+import { completeLedger } from './complete-ledger.ts'
 import type { HandlerContext } from './handler.ts'
 
 export type ProcessOnceOptions = {
@@ -141,7 +142,7 @@ export async function processOnce<Result>(
       throw error
     }
   }
-  const dependencies = { ledger: currentLedger(ledger), ...unfailing(options), clock, outbox }
+  const dependencies = { ledger: completeLedger(currentLedger(ledger)), ...unfailing(options), clock, outbox }
   const { signal = new AbortController().signal } = options
   const outcome = await runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run },

@@ -1,16 +1,17 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
 import { invalidSetting } from '../base/options.ts'
 import { type KeyedRate, toleranceOf } from '../ledger/dynamo-limits.ts'
-import type { Ledger } from '../ledger/ledger.ts'
 import type { Rate } from '../ledger/ledger-row.ts'
 import { unavailable } from '../ledger/unavailable.ts'
+import { failure } from './decide-result.ts'
+import { endAttempt } from './end-attempt.ts'
 import type { HandlerJob } from './jobs.ts'
 import { notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
 import { spread } from './retry-later.ts'
 import type { Attempt, AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
 
 /** The limit of a job, for its event. Rejects with what the user's `key` throws. */
-export async function keyedRate({ rateKey }: HandlerJob, rate: Rate): Promise<KeyedRate> {
+async function keyedRate({ rateKey }: HandlerJob, rate: Rate): Promise<KeyedRate> {
   const key = (await rateKey?.()) ?? ''
   // All objects would have the same text.
   if (typeof key === 'object' || typeof key === 'function')
@@ -18,61 +19,72 @@ export async function keyedRate({ rateKey }: HandlerJob, rate: Rate): Promise<Ke
   return { ...rate, key: String(key) }
 }
 
-type LimitDependencies = AttemptDependencies & Required<Pick<Ledger, 'limits'>>
+/** The handler may start until `startBy`, in ms since 1970. */
+export type Slot = { readonly status: 'free'; readonly startBy: number }
+
+const UNLIMITED: Slot = { status: 'free', startBy: Number.POSITIVE_INFINITY }
+
+/** Waits until the rate limit lets the handler start. If no slot is near, or `key` throws, it ends the attempt instead. */
+export async function waitForSlot(
+  dependencies: AttemptDependencies,
+  attempt: Attempt,
+  job: HandlerJob,
+): Promise<Slot | TaskOutcome> {
+  if (job.rate === undefined) return UNLIMITED
+  const rate = await keyedRate(job, job.rate).catch((error) => failure(dependencies, error))
+  if ('status' in rate) return endAttempt(dependencies, attempt, rate)
+  try {
+    return await takeSlot(dependencies, attempt, rate)
+  } catch (error) {
+    return releaseUnchecked(dependencies, attempt, attempt.claim, unavailable(error))
+  }
+}
 
 /** How many slots an attempt may miss before its event goes back into the line. */
 const MAX_SLOTS = 3
 
-/**
- * Calls `start` at a slot of the rate limit, in the same turn of the event loop in which it has checked the time. If no slot
- * is near, the event is given back until its turn.
- */
-export async function startWithinLimit(
-  dependencies: LimitDependencies,
+/** Rejects if the ledger does not answer. */
+async function takeSlot(
+  dependencies: AttemptDependencies,
   attempt: Attempt,
   rate: KeyedRate,
-  start: () => Promise<TaskOutcome>,
-): Promise<TaskOutcome> {
-  const { limits, clock } = dependencies
+): Promise<Slot | TaskOutcome> {
+  const { ledger, clock } = dependencies
   const { claim, time } = attempt
   const { sleepMs = 0 } = time
   const latest = clock.now() + sleepMs
-  try {
-    // Every event takes a turn, so that a new one does not pass those that wait.
-    const turn = claim.turn?.at ?? (await limits.takeTurn(rate))
-    if (turn > latest - (claim.turn === undefined ? sleepMs / 2 : 0))
-      return awaitTurn(dependencies, attempt, rate, turn)
-    for (let slots = 0; slots < MAX_SLOTS; slots++) {
-      const slot = await limits.takeSlot(rate, latest)
-      if (slot === undefined) break
-      if (clock.now() < slot) attempt.onTimeUsed?.()
-      // A timer can fire early.
-      while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
-      // With a long period, the tolerance outlasts the lease.
-      if (clock.now() <= Math.min(slot + toleranceOf(rate), time.deadline)) return start()
-      if (clock.now() > latest) break
-    }
-    // An event that keeps losing its turn must not use up the receives that SQS allows.
-    const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
-    return awaitTurn(dependencies, attempt, rate, await limits.takeTurn(rate), least)
-  } catch (error) {
-    return releaseUnchecked(dependencies, attempt, claim, unavailable(error))
+  // Every event takes a turn, so that a new one does not pass those that wait.
+  const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
+  if (turn > latest - (claim.turn === undefined ? sleepMs / 2 : 0)) return awaitTurn(dependencies, attempt, rate, turn)
+  for (let slots = 0; slots < MAX_SLOTS; slots++) {
+    const slot = await ledger.limits.takeSlot(rate, latest)
+    if (slot === undefined) break
+    if (clock.now() < slot) attempt.onTimeUsed?.()
+    // A timer can fire early.
+    while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
+    // With a long period, the tolerance outlasts the lease.
+    const startBy = Math.min(slot + toleranceOf(rate), time.deadline)
+    if (clock.now() <= startBy) return { status: 'free', startBy }
+    if (clock.now() > latest) break
   }
+  // An event that keeps losing its turn must not use up the receives that SQS allows.
+  const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
+  return awaitTurn(dependencies, attempt, rate, await ledger.limits.takeTurn(rate), least)
 }
 
 /** The event comes back a little before its turn, because a queue counts in whole seconds. `leastMs`: its shortest wait. */
 async function awaitTurn(
-  dependencies: LimitDependencies,
+  dependencies: AttemptDependencies,
   attempt: Attempt,
   { key: _, ...rate }: KeyedRate,
   turn: number,
   leastMs = 0,
 ): Promise<TaskOutcome> {
-  const { limits, clock, telemetry } = dependencies
+  const { ledger, clock, telemetry } = dependencies
   const { claim, time } = attempt
   const at = Math.ceil(turn)
   const due = Math.ceil(Math.max(clock.now() + leastMs, at - (time.sleepMs ?? 0) / 2))
-  const written = await persist(dependencies, time.deadline, () => limits.awaitTurn(claim, { ...rate, at }, due))
+  const written = await persist(dependencies, time.deadline, () => ledger.limits.awaitTurn(claim, { ...rate, at }, due))
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
   telemetry.count('deferred')
   return lookAgain(dependencies, attempt, due)
@@ -91,7 +103,7 @@ export function lookAgain({ clock }: AttemptDependencies, { arrival }: Task, due
 export async function isTurnLost({ ledger }: AttemptDependencies, { job }: Task, givenAt: number): Promise<boolean> {
   try {
     const rate = job.kind === 'run' && job.rate !== undefined ? await keyedRate(job, job.rate) : undefined
-    return rate !== undefined && (await ledger.limits?.isTurnLost(rate, givenAt)) === true
+    return rate !== undefined && (await ledger.limits.isTurnLost(rate, givenAt))
   } catch {
     return false
   }

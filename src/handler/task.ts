@@ -2,17 +2,16 @@ import type { Clock } from '../base/clock.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { Event } from '../event/event.ts'
 import type { Claim, ClaimRequest, Exhausted } from '../ledger/decide-claim.ts'
-import type { Ledger } from '../ledger/ledger.ts'
 import { type LedgerRow, nameEvent } from '../ledger/ledger-row.ts'
 import type { Ordered } from '../ledger/open-index.ts'
-import { cursorOf } from '../ledger/state.ts'
 import type { Committer } from '../outbox/commit.ts'
+import type { CompleteLedger } from './complete-ledger.ts'
 import type { Invocation } from './invocation.ts'
 import type { Job } from './jobs.ts'
 import type { Reporter } from './local-report.ts'
 
 export type AttemptDependencies = {
-  readonly ledger: Ledger
+  readonly ledger: CompleteLedger
   readonly outbox?: Committer | undefined
   readonly clock: Clock
   readonly logger: Logger
@@ -94,25 +93,4 @@ export const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? 
 /** Such a job waits for nothing: not for its row to be due, a pause, or the answer whether the event is forgotten. */
 export function givesUpEarly(job: Job): boolean {
   return job.kind === 'give-up' && job.early === true
-}
-
-/**
- * One message brings all parked events of a hold, and each wait of any of them is a receive of that message. So a parked
- * event waits by its own runs, until these receives are used up. The rest of SQS's 1,000 still last for 14 days.
- */
-const SHARED_RECEIVES = 500
-
-/** Under a rate limit, an event is received several times although nothing is wrong. */
-const PLANNED_RECEIVES = 10
-
-/** The number with which a wait grows that uses up no attempt. `claim`: if the handler has asked for it or caused it. */
-export function waitNumber({ job, arrival: { receiveCount, parked } }: Task, claim?: Claim): number {
-  // Waits grow from the last page.
-  const paged = cursorOf(claim?.row) === undefined ? undefined : claim?.row?.paged
-  const runs = (claim?.runs ?? 1) - (paged?.runs ?? 0)
-  if (receiveCount === undefined) return Math.max(1, runs)
-  if (parked !== undefined && claim !== undefined) return Math.max(1, runs, receiveCount - SHARED_RECEIVES)
-  const before =
-    paged !== undefined && paged.round === claim?.round && paged.receives <= receiveCount ? paged.receives - 1 : 0
-  return Math.max(1, receiveCount - before - (rateOf(job) === undefined ? 0 : PLANNED_RECEIVES))
 }

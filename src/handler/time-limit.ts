@@ -1,10 +1,8 @@
-import type { Clock } from '../base/clock.ts'
+import { type Clock, ENDED } from '../base/clock.ts'
 import type { Task } from './task.ts'
 
 /** How long a handler may go on after its signal has aborted, in ms. */
 const GRACE_MS = 2000
-/** The reason that stops the timer. It is created only once, because it is never read. */
-const ENDED = new Error('the handler has ended')
 
 /** The `timeoutSeconds` of one run. */
 export type TimeLimit = {

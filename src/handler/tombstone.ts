@@ -10,10 +10,10 @@ type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavaila
 
 const NONE = { status: 'none' } as const
 
-function ask(read: Promise<boolean> | undefined): Promise<Tombstone> | Tombstone {
+function ask(read: Promise<boolean>): Promise<Tombstone> {
   const refused = (failure: Unavailable): Tombstone => (wasDenied(failure) ? { status: 'denied' } : failure)
   const answered = (isForgotten: boolean): Tombstone => (isForgotten ? { status: 'forgotten' } : NONE)
-  return read?.then(answered, (error) => refused(unavailable(error))) ?? NONE
+  return read.then(answered, (error) => refused(unavailable(error)))
 }
 
 const FRESH_MS = 5000
@@ -28,7 +28,7 @@ export async function readBeforeStart(
 ): Promise<Tombstone> {
   const age = clock.now() - sentAt
   const hasWaited = receiveCount > 1 || redriven || (sentAt > 0 && age > FRESH_MS && age <= OLDEST_MS)
-  return hasWaited && parked === undefined && !givesUpEarly(job) ? ask(ledger.letters?.isEnded(id)) : NONE
+  return hasWaited && parked === undefined && !givesUpEarly(job) ? ask(ledger.letters.isEnded(id)) : NONE
 }
 
 /** How long a failed read is repeated after a run, in ms. */
@@ -42,7 +42,7 @@ export async function readBeforeTexts(
   const { ledger, clock } = dependencies
   if (givesUpEarly(job)) return NONE
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
-  const tombstone = await persist(dependencies, deadline, async () => ask(ledger.letters?.isForgotten(arrival.id)))
+  const tombstone = await persist(dependencies, deadline, () => ask(ledger.letters.isForgotten(arrival.id)))
   // The role of a user's own loop needs no reads, and the reason is all that is known of its failure.
   return tombstone.status === 'denied' && job.kind === 'own-loop' ? NONE : tombstone
 }

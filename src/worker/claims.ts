@@ -195,13 +195,13 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)
       const isFull = (): boolean =>
         found.length >= limit || (single !== undefined && open.has(single)) || (suspect !== undefined && open.size > 0)
-      await ledger.pauses?.refresh([name])
-      const failure = ledger.pauses?.failure?.(name)
+      await ledger.pauses.refresh([name])
+      const failure = ledger.pauses.failure(name)
       if (failure !== undefined) {
         reportUnavailable(table, failure, { handler: name })
         return []
       }
-      if (isFull() || (ledger.pauses?.until(name) ?? 0) > 0) return []
+      if (isFull() || ledger.pauses.until(name) > 0) return []
       const destination = { paused: () => false, send: (row: PendingRow) => claimRow(row, found) }
       const run = await table.begin(destination, isFull)
       const due: readonly Work[] = suspect === undefined ? await table.look(run) : [[suspect]]

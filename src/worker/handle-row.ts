@@ -136,7 +136,7 @@ async function runJob(
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
   // During a pause, an event waits as long as it is old. So its row is read less and less often.
   const age = clock.now() - (row.created ?? 0)
-  const pauseEnd = worker.ledger.pauses?.until(job.name) ?? 0
+  const pauseEnd = worker.ledger.pauses.until(job.name)
   return { ...outcome, due: Math.max(outcome.due, Math.min(clock.now() + age, pauseEnd)) }
 }
 
@@ -161,7 +161,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   if (finished.length === jobs.length) {
     // The event may have been dead because it had no handler. If that ledger row stays open, it only expires later.
     const unhandled = { id, name: `${worker.registry.name}/-` }
-    const closing = row.redrives > 0 && ledger.letters?.closeMoved(unhandled, roundFrom(life, row.redrives))
+    const closing = row.redrives > 0 && ledger.letters.closeMoved(unhandled, roundFrom(life, row.redrives))
     if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
     return { status: 'accepted' }
   }

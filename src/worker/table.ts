@@ -12,6 +12,7 @@ import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
 import { warnOfText, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { isName } from '../event/validate.ts'
+import { completeLedger } from '../handler/complete-ledger.ts'
 import type { AttemptDependencies } from '../handler/task.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
@@ -125,7 +126,7 @@ export function openTable(options: TableOptions): WorkerTable {
   const isFree = (key: RowKey, now: number): boolean => (held.get(workName(key)) ?? 0) <= now
 
   return {
-    ledger,
+    ledger: completeLedger(ledger),
     clock,
     logger,
     telemetry,

@@ -89,7 +89,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
   const table = openTable(options)
   const { clock, logger } = table
-  checkRegistry(options, table.ledger, outbox)
+  checkRegistry(options, options.ledger ?? table.ledger, outbox)
   readVariables(table.ledger, outbox)
   logPatterns(logger, [...patternsInRoutes([options]), ...patternsInHandlers(options)])
   const holding = options.handlers.findIndex(({ onDeadLetter }) => onDeadLetter === 'hold')

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
+import { completeLedger } from '../../../src/handler/complete-ledger.ts'
 import { notWritten } from '../../../src/handler/ledger-writes.ts'
 import type { Task } from '../../../src/handler/task.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../src/ledger/ledger.ts'
@@ -35,7 +36,7 @@ it.each<[string, Unwritten, seconds: number]>([
     telemetry: silentTelemetry,
     logger: silent,
     clock: testClock(NOW),
-    ledger: { tableName: 'ledger' } as Ledger,
+    ledger: completeLedger({ tableName: 'ledger' } as Ledger),
   }
   const task = { job: { name: 'c/h' }, arrival: { id: 'e', receiveCount: 1 } } as Task
   const because = outcome.status === 'unavailable' ? 'ledger' : 'row'

@@ -1,0 +1,54 @@
+import { OutboxError } from '../base/errors.ts'
+import type { Pauses } from '../ledger/dynamo-pauses.ts'
+import type { Ledger } from '../ledger/ledger.ts'
+import type { Letters } from '../ledger/letters.ts'
+
+/** A ledger with all its optional parts. */
+export type CompleteLedger = Required<Ledger> & {
+  readonly letters: Required<Letters>
+  readonly pauses: Required<Pauses>
+}
+
+const nothing = async (): Promise<undefined> => undefined
+const no = async (): Promise<boolean> => false
+const refuse = (option: string) => (): never => {
+  throw new OutboxError('INVALID_USE', `\`${option}\` needs a ledger of createLedger.`)
+}
+/** `checkRegistry` refuses these options before a handler runs. */
+const [noHolds, noLimits] = [refuse('onDeadLetter'), refuse('rateLimit')]
+
+/** What stands in for each part that a user's own ledger may lack. */
+const MISSING = {
+  nextPage: refuse('next'),
+  noteOutOfTime: async () => ({ status: 'written' }),
+  noteManifest: nothing,
+  limits: { takeTurn: noLimits, takeSlot: noLimits, isTurnLost: no, awaitTurn: noLimits },
+  pauses: { refresh: nothing, until: () => 0, failure: () => undefined, extend: nothing },
+  letters: {
+    ...{ isForgotten: no, isEnded: no, raiseAlarm: nothing, drop: nothing, closeMoved: nothing },
+    ...{ park: noHolds, holdOf: noHolds, head: noHolds, advance: noHolds, markCopied: noHolds },
+    store: async () => ({ status: 'written' }),
+  },
+} satisfies Partial<CompleteLedger>
+
+/** Fills in the parts that a user's own ledger lacks. A ledger of `createLedger` is returned as it is. */
+export function completeLedger(ledger: Ledger): CompleteLedger {
+  return withDefaults(ledger, MISSING) as CompleteLedger
+}
+
+/** It copies no member, because `own` can be an instance of a class, or have getters. */
+function withDefaults(own: object, defaults: object): object {
+  const added = new Map<PropertyKey, unknown>()
+  for (const [name, standIn] of Object.entries(defaults)) {
+    const member = Reflect.get(own, name)
+    const whole = member && typeof standIn === 'object' ? withDefaults(member, standIn) : (member ?? standIn)
+    if (whole !== member) added.set(name, whole)
+  }
+  if (added.size === 0) return own
+  return new Proxy(Object.create(own), {
+    get: (_, name) => {
+      const member = added.get(name) ?? Reflect.get(own, name)
+      return typeof member === 'function' ? member.bind(own) : member
+    },
+  })
+}
