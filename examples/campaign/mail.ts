@@ -21,9 +21,12 @@ export const fanOut = on(CampaignStarted, 'fan-out', async ({ data }, ctx) => {
     Limit: 40,
   })
   await ctx.commit(
-    Items.map(({ sk }) => putMail(data.campaignId, sk, 'queued')),
+    Items.map(({ email }) => putMail(data.campaignId, email, 'queued')),
     {
-      events: Items.map(({ sk }) => MailRequested.create({ source: 'mail', data: { ...data, to: sk } })),
+      // The key finds one recipient's mail. Commands print it, so it has an id and no address.
+      events: Items.map(({ sk, email }) =>
+        MailRequested.create({ source: 'mail', key: `${data.campaignId}/${sk}`, data: { ...data, to: email } }),
+      ),
       next: LastEvaluatedKey,
     },
   )

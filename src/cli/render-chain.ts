@@ -60,7 +60,7 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
     ),
     events.length === 0 && 'The chain ends before this page.',
     troubled.length > 0 &&
-      `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead.`,
+      `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead${page > 1 || more ? ' on this page alone' : ''}.`,
     more && `There are more events. Add --page ${page + 1}.`,
   ]
 }

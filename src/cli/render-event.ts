@@ -15,10 +15,11 @@ import { count, shellWord, time } from '../ops/words.ts'
 import { rowNames } from '../table/row.ts'
 import type { Field } from './render.ts'
 import { describeChain, namesText } from './render-chain.ts'
+import { describeTotals } from './render-totals.ts'
 import { type Block, exact, fields, notChecked } from './report.ts'
 
 export function describeEvent(view: EventView): Block {
-  const { id, row, event, body, handlers, deadLetters, chain, owedBy, waitsBehind = [], pauses = [] } = view
+  const { id, row, event, body, handlers, deadLetters, chain, totals, owedBy, waitsBehind = [], pauses = [] } = view
   const { source, key, group, sequence, type }: Names = event ?? { ...(row && rowNames(row)) }
   const head: readonly Field[] = [
     ['event', shellWord(id), 'exact'],
@@ -47,6 +48,7 @@ export function describeEvent(view: EventView): Block {
     view.lost && LOST_TEXT,
     isUnseen && 'No known handler has started it.',
     chain && describeChain(chain, id),
+    totals && totals.effects > 1 && describeTotals(totals, id),
     view.unchecked?.length && notChecked(view),
     body !== undefined && exact(body),
   ]

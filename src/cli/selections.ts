@@ -1,10 +1,14 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { given } from '../base/options.ts'
+import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
+import { isSmallTable } from '../ops/find/search.ts'
+import type { OnlyQueued } from '../ops/letters/only-queued.ts'
 import { FILTER_NAMES, type Filter, isSelected, type Selectable } from '../ops/selection.ts'
 import { valuesOf } from '../ops/several.ts'
-import { shellWord } from '../ops/words.ts'
+import type { OutboxSystem } from '../ops/system.ts'
+import { count, shellWord } from '../ops/words.ts'
 import { collect, withoutLineEnd } from './flags.ts'
-import type { Io } from './io.ts'
+import { type Io, usageError } from './io.ts'
 
 /* Flags that select events, if they are repeated or have a comma. `collect` reads one that takes several values. */
 
@@ -86,4 +90,30 @@ export function filterHints(flags: Filter, items: readonly Selectable[], lists: 
     unmatchedIn(items, valuesOf(flags[flag]), (item, name) => isSelected({ [flag]: name }, item)),
   ])
   return unmatchedHints(Object.fromEntries(unmatched), lists)
+}
+
+/** The flag `--cause`. */
+export function causeOption(command: Command): Option {
+  return new Option('--cause <id>', 'only this event and all its effects').argParser(onlyOnce(command, 'cause'))
+}
+
+/** The whole id that `--cause` names. */
+export async function readCause(
+  system: OutboxSystem,
+  flags: { readonly cause?: string; readonly scan?: boolean },
+  io: Io,
+): Promise<string | undefined> {
+  if (flags.cause === undefined) return undefined
+  if (flags.cause.trim() === '') throw usageError('--cause needs the id of an event.')
+  const options = { signal: io.signal, scanLedgers: flags.scan ?? false, onEstimate: isSmallTable }
+  return oneId(await resolveIds(system, [flags.cause], options))
+}
+
+/** Says what a selection of ledger rows cannot see, and which commands can. */
+export function onlyQueuedNotes(queues: readonly OnlyQueued[] = []): readonly string[] {
+  if (queues.length === 0) return []
+  const amounts = queues.map(({ consumer, messages }) => `${count(messages, 'more message')} for ${consumer}`)
+  return [
+    `! This command cannot see events that are only queued, and they can still run: about ${amounts.join(', ')}. If one event has caused them, \`show\` with its id counts them, and \`discard\` with its id and --related stops them.`,
+  ]
 }

@@ -26,6 +26,11 @@ export {
 } from '../deprecated/ops.ts'
 export type { HandlerState } from '../ledger/handlings.ts'
 export {
+  type DiscardRelatedOptions,
+  type DiscardRelatedSummary,
+  discardRelated,
+} from './dead-letters/discard-related.ts'
+export {
   type DeadGroup,
   type DeadLetters,
   listDeadLetters,

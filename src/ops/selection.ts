@@ -19,12 +19,17 @@ export type Selection = {
   readonly source?: string | readonly string[]
   /** The group of the events. */
   readonly group?: string | readonly string[]
+  /** The whole id of an event. Selects it and all its effects, and theirs. That takes about one request for a hundred. */
+  readonly cause?: string
   /** Selects every dead letter. */
   readonly all?: true
 }
 
 /** The part of a selection that narrows a listing. Each filter is a flag too. */
-export type Filter = Omit<Selection, 'ids' | 'all'>
+export type Filter = Omit<Selection, 'ids' | 'cause' | 'all'>
+
+/** A selection whose `cause` was looked up. `tree`: the ids of that event and of its effects. */
+export type ReadSelection = Selection & { readonly tree?: ReadonlySet<string> }
 
 /** An item of any listing. It fits no filter for which it lacks the member. */
 export type Selectable = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group'>> & {
@@ -54,12 +59,13 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
 
 export const FILTER_NAMES = Object.keys(FILTERS) as readonly (keyof Filter)[]
 
-const SELECTION = Object.fromEntries(['ids', ...FILTER_NAMES, 'all'].map((name) => [name, true as const]))
+const SELECTION = Object.fromEntries(['ids', 'cause', ...FILTER_NAMES, 'all'].map((name) => [name, true as const]))
 
 /** Throws `INVALID_SETTING` for an empty selection, so that an empty variable does not select everything. */
 export function checkSelection(owner: string, selection: Selection): void {
   checkOptions(owner, selection, SELECTION)
-  const { ids, all } = selection
+  const { ids, cause, all } = selection
+  if (cause !== undefined && !isText(cause)) throw invalidSetting(`${owner}.cause`, 'must be the id of one event')
   if (ids !== undefined && !(Array.isArray(ids) && ids.length > 0 && ids.every(isText)))
     throw invalidSetting(`${owner}.ids`, 'must be a list with at least one event id')
   for (const field of FILTER_NAMES)
@@ -68,11 +74,12 @@ export function checkSelection(owner: string, selection: Selection): void {
     })
   if (all !== undefined && all !== true) throw invalidSetting(`${owner}.all`, 'must be true, or left out')
   if (Object.values(selection).every((value) => value === undefined))
-    throw invalidSetting(owner, 'must have ids, a handler, a failure, a source, a group, or all: true')
+    throw invalidSetting(owner, 'must have ids, a cause, a handler, a failure, a source, a group, or all: true')
 }
 
 /** Whether an item of any listing fits the selection. */
-export function isSelected(selection: Selection, item: Selectable): boolean {
+export function isSelected(selection: ReadSelection, item: Selectable): boolean {
+  if (selection.cause !== undefined && !selection.tree?.has(item.id)) return false
   if (selection.ids !== undefined && !selection.ids.includes(item.id)) return false
   return FILTER_NAMES.every((field) => anyOf(selection[field], (value) => FILTERS[field].fits(item, value)))
 }

@@ -5,30 +5,39 @@ import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-d
 import type { Filter } from '../../ops/selection.ts'
 import { nameInListing } from '../../ops/state-names.ts'
 import { holdText } from '../../ops/status/concerns.ts'
+import { eventIn } from '../../ops/store/row-event.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
+import { namesText } from '../render-chain.ts'
 import { type Block, entries, firstOf, nextPage, notChecked, toPaste } from '../report.ts'
-import { addFilter, filterHints, filterOf } from '../selections.ts'
+import { addFilter, causeOption, filterHints, filterOf, readCause } from '../selections.ts'
 
-type Options = Filter & { readonly each?: boolean; readonly limit?: string; readonly after?: string }
+type Options = Filter & {
+  readonly cause?: string
+  readonly data?: boolean
+  readonly each?: boolean
+  readonly limit?: string
+  readonly after?: string
+}
 
 export function deadLettersCommand(io: Io): Command {
   const about = {
     name: 'dead-letters',
-    summary: 'list the dead letters by cause',
+    summary: 'list the dead letters by kind of failure',
     ignores: ['--worker-source'] as const,
     examples: ['dead-letters', 'dead-letters --each --handler shop/send-mail', 'dead-letters --limit 20 --json'],
   }
   const command = systemCommand<Options>(about, io, async ({ system, options }) => {
     const limit = options.limit === undefined ? undefined : wholeNumber('--limit', options.limit, 1)
-    const { after, each = (limit ?? after) !== undefined } = options
-    const progress = showProgress(io, 'dead letters seen')
+    const { after, data, each = (limit ?? after ?? data) !== undefined } = options
+    const cause = await readCause(system, options, io)
+    const progress = showProgress(io, cause === undefined && !data ? 'dead letters seen' : 'rows and messages read')
     let seen = 0
     const found = await listDeadLetters(system, {
-      select: { all: true, ...filterOf(options) },
-      ...given({ limit, after }),
+      select: { all: true, ...filterOf(options), ...given({ cause }) },
+      ...given({ limit, after, data }),
       signal: io.signal,
       onProgress: (read) => {
         seen = read
@@ -38,12 +47,14 @@ export function deadLettersCommand(io: Io): Command {
     const { items, ...rest } = found
     return {
       json: each ? found : { ...rest, total: items.length },
-      text: [each ? describeEach(found) : describeGroups(found), describeSummary(found, { each, seen })],
+      text: [each ? describeEach(found) : describeGroups(found), describeSummary(found, { each, seen, cause })],
       hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
       ok: items.length + found.hidden === 0,
     }
   })
-  return addFilter(command.option('--each', 'show each dead letter, not only each cause'))
+  return addFilter(command.option('--each', 'show each dead letter, not only each kind of failure'))
+    .option('--data', 'show each dead letter with its event’s data')
+    .addOption(causeOption(command))
     .option('--limit <number>', 'show a page of so many dead letters')
     .option('--after <cursor>', 'show the next page')
 }
@@ -63,24 +74,35 @@ function describeEach({ items }: DeadLetters): Block {
     .map((item) => ({
       cells: [shellWord(item.id), time(item.since), nameInListing(item)],
       text: `${item.handler}: ${item.reason}`,
+      ...given({ exact: item.body === undefined ? undefined : dataLine(item) }),
     }))
   return entries(['event', 'since', 'state'], lines)
 }
 
-export const SEE_ALL = '`dead-letters` without a selection shows the names and causes of all.'
+/** The event's names, and its data as JSON. For a message that is not an event: its whole body, as a JSON string. */
+function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
+  const event = eventIn(body)
+  return [namesText(names), JSON.stringify((event === undefined ? body : event.data) ?? null)].filter(Boolean).join(' ')
+}
 
-/** `seen` also counts dead letters that were not selected. */
-function describeSummary(found: DeadLetters, { each, seen }: { readonly each: boolean; readonly seen: number }): Block {
+export const SEE_ALL = '`dead-letters` without a selection shows the names and failures of all.'
+
+/** `seen` also counts dead letters that were not selected, and the effects of a `cause`. */
+type Asked = { readonly each: boolean; readonly seen: number; readonly cause: string | undefined }
+
+function describeSummary(found: DeadLetters, { each, seen, cause }: Asked): Block {
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
   const parked = items.filter(({ state }) => state === 'parked').length
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
   const redriven = items.filter((item) => item.redriven).length
   const nothing =
-    seen === 0
-      ? 'No dead letters.'
-      : `Nothing matches, but ${count(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
+    cause !== undefined
+      ? `No selected dead letter is ${shellWord(cause)}, or one of its effects.`
+      : seen === 0
+        ? 'No dead letters.'
+        : `Nothing matches, but ${count(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
   const none = hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : nothing
-  const some = `${count(items.length - parked, 'dead letter')} with ${count(groups.length, 'cause')}${parked > 0 ? `, and ${count(parked, 'parked event')}` : ''}.`
+  const some = `${count(items.length - parked, 'dead letter')} with ${count(groups.length, 'kind of failure', 'kinds of failure')}${parked > 0 ? `, and ${count(parked, 'parked event')}` : ''}.`
   return [
     items.length === 0 ? none : some,
     retried > 0 && `${count(retried, 'is', 'are')} being tried again.`,

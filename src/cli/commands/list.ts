@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
+import { readOnlyQueued } from '../../ops/letters/only-queued.ts'
 import { headwayText } from '../../ops/planned-waits.ts'
 import { listRetries, type RetryList } from '../../ops/show/list-retries.ts'
 import { LISTED_STATES, listRows, type RowList } from '../../ops/show/list-rows.ts'
@@ -14,7 +15,7 @@ import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan, renderEntries, renderTable, widthOf } from '../render.ts'
 import { namesText } from '../render-chain.ts'
 import { type Block, entries, nextPage, notChecked, tell, toPaste } from '../report.ts'
-import { filterHints, unmatchedHints, unmatchedIn } from '../selections.ts'
+import { filterHints, onlyQueuedNotes, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 type Options = {
   readonly state: readonly string[]
@@ -71,6 +72,7 @@ export function listCommand(io: Io): Command {
       const retries = wantsRetries ? await listRetries(system, { limit, ...given({ handler, after }) }) : undefined
       const title = (state: string): Block => options.state.length > 1 && `State ${state}:`
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
+      const onlyQueued = isWhole ? await readOnlyQueued(system, handler, retries.items) : []
       const unmatched = {
         'worker-source': lists.flatMap(([state, { rows, more }]) =>
           state === 'worker' && !more
@@ -79,10 +81,15 @@ export function listCommand(io: Io): Command {
         ),
       }
       return {
-        json: { ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))), ...retries },
+        json: {
+          ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))),
+          ...retries,
+          ...given({ onlyQueued: ifAny(onlyQueued) }),
+        },
         text: [
           lists.map(([state, list]) => [title(flagValue(state)), describeRows(list)]),
           retries && [title('retrying'), describeRetries(retries)],
+          onlyQueuedNotes(onlyQueued),
           states.has('dead') && toPaste('dead-letters', 'For events that a handler has given up: '),
         ],
         hints: [isWhole && filterHints(options, retries.items, 'repeat'), unmatchedHints(unmatched, 'repeat')],

@@ -8,22 +8,25 @@ import { readPauses } from '../../ops/pause/pause.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { valuesOf } from '../../ops/several.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
-import { createTally, type Tally } from '../../ops/tally.ts'
+import { addOne, createTally, type Tally } from '../../ops/tally.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
-import { count, groupText, shellWord } from '../../ops/words.ts'
+import { count, countsText, groupText, shellWord } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import { perSecondOf } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { type Block, entries, firstOf, notChecked, toPaste } from '../report.ts'
-import { addFilter, filterHints, filterOf, lastOf } from '../selections.ts'
+import { addFilter, causeOption, filterHints, filterOf, lastOf, onlyQueuedNotes, readCause } from '../selections.ts'
 import { announce, describeTarget, isLeftAlone, withTarget } from '../target.ts'
 import { queueNotes, SEE_ALL } from './dead-letters.ts'
+import { discardRelatedReport, NEEDS_REASON } from './discard-related.ts'
 
 type Options = Filter &
   ActFlags & {
     readonly all?: true
+    readonly cause?: string
+    readonly related?: boolean
     readonly as?: string
     readonly perSecond?: string
     readonly retrying?: boolean
@@ -47,8 +50,12 @@ const COMMANDS = {
     act: discard,
     done: 'discarded',
     lists: 'one-by-one',
-    summary: 'give dead letters up, with a reason (needs --yes)',
-    examples: ['discard 3fa9c1 --reason "a test"', 'discard --handler shop/mail --reason "a test"'],
+    summary: 'give dead letters up, or stop a fan-out (needs --yes)',
+    examples: [
+      'discard 3fa9c1 --reason "a test"',
+      'discard --handler shop/mail --reason "a test"',
+      'discard 3fa9c1 --related --reason "wrong campaign"',
+    ],
   },
 } as const
 
@@ -61,26 +68,27 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
     { name, ...about, changes: true },
     io,
     async ({ system, target, systemFlags, options, args }) => {
+      if (options.related) return discardRelatedReport({ system, target }, args, options, io)
       const { all, as, retrying, parked, reason, yes = false } = options
       const renamed = as === undefined ? undefined : lastOf(io, 'handler', valuesOf(options.handler))
       const filter = filterOf({ ...options, ...given({ handler: renamed }) })
-      const isNarrowed = args.length + Object.keys(filter).length > 0
+      const isNarrowed = args.length + Object.keys(filter).length > 0 || options.cause !== undefined
       if (!isNarrowed && !all)
         throw usageError(
           `Select dead letters by id, --handler, --failure, --group or --all. To see them: ${pastable('dead-letters', systemFlags)}`,
         )
-      if (name === 'discard' && reason === undefined)
-        throw usageError('discard needs --reason. Say why you give these events up. The reason is recorded.')
+      if (name === 'discard' && reason === undefined) throw usageError(NEEDS_REASON)
       const perSecond = perSecondOf(options.perSecond)
       const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
+      const cause = await readCause(system, options, io)
       if (yes) announce(io, target)
       // The beginning of an id may no longer find a closed row, and the hold behind it may still have to be woken.
       if (yes && name === 'discard' && ids?.some((id) => args.some((typed) => id !== typed && id.startsWith(typed))))
         io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
       const outcomes: RedriveOutcome[] = []
-      const progress = showProgress(io, 'dead letters read')
+      const progress = showProgress(io, cause === undefined ? 'dead letters read' : 'effects and dead letters read')
       const summary = await act(system, {
-        select: { ...filter, ...given({ ids, all }) },
+        select: { ...filter, ...given({ ids, cause, all }) },
         by: whoActs(options.by, io),
         ...given({ reason, as, retrying, parked, perSecond }),
         dryRun: !yes,
@@ -102,6 +110,11 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
           !summary.spared &&
           summary.missing &&
           'For an event that is retrying or waiting, add --retrying.',
+        name === 'discard' &&
+          !summary.spared &&
+          summary.missing &&
+          'For an event that is only queued, or to stop its effects, add --related.',
+        onlyQueuedNotes(summary.onlyQueued),
         ...sparedNotes(summary.spared, ids !== undefined),
         summary.woken !== undefined && `${count(summary.woken, 'held group goes', 'held groups go')} on.`,
         ...(name === 'redrive'
@@ -115,6 +128,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const text = [
         firstOf(outcomes, (first) => describeOutcomes(first, done)),
         name === 'redrive' && describeOrder(outcomes, { as, consumers: system.consumers }),
+        !yes && describeTypes(outcomes),
         describeTarget(target, tally),
         sentence(counts, yes ? done : `would be ${done}`, left),
         queueNotes(summary),
@@ -133,10 +147,12 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
     },
   )
   addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists)
+    .addOption(causeOption(command))
     .option('--all', 'all dead letters')
     .option('--scan', SCAN_HELP)
   if (name === 'discard') {
     command
+      .option('--related', 'one event and all its effects, also those that are queued or scheduled')
       .option('--retrying', 'also events that are running, retrying, waiting or redriven')
       .option('--parked', 'also events that are parked in a held group')
     return addActOptions(command)
@@ -158,6 +174,13 @@ function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
   const tally = createTally()
   for (const one of outcomes) if (one.outcome !== 'kept') tally.add(one.handler, itemState(one))
   return tally
+}
+
+/** The list above shows only the first ones, and a selection can take more than its author has in mind. */
+function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
+  const types = new Map<string, number>()
+  for (const { type = 'unknown', outcome } of outcomes) if (outcome === 'planned') addOne(types, type)
+  return types.size > 0 && `Types: ${countsText(Object.fromEntries(types))}.`
 }
 
 function totalOf(counts: HandlerCounts = {}): number {

@@ -55,7 +55,7 @@ export function showCommand(io: Io): Command {
     if (ref === 'expired') throw usageError(TIMER_ENDED)
     if (isGroup(ref)) return reportGroup(system, ref, { ...options, ...paging }, io)
     const progress = showProgress(io, 'rows and messages read')
-    const request = { ...search, ...paging, ...given({ data: options.data }), onProgress: progress.seen }
+    const request = { ...search, ...paging, totals: true, ...given({ data: options.data }), onProgress: progress.seen }
     const view = await showEvent(system, ref, request).finally(progress.end)
     if (view === undefined) throw usageError(timer === undefined ? notFound(args, options) : TIMER_ENDED)
     return { json: view, text: describeEvent(view), ok: true }

@@ -4,10 +4,11 @@ import { eachAtOnce } from '../../base/pool.ts'
 import { tidy } from '../../ledger/change-handling.ts'
 import { readHandling } from '../../ledger/handlings.ts'
 import type { HistoryEntry } from '../../table/history.ts'
-import type { DeadItem } from '../letters/dead-item.ts'
+import { type DeadItem, itemState } from '../letters/dead-item.ts'
 import { eachCopy, type RemoveCopies } from '../letters/each-copy.ts'
 import { stalledHolds, wakeHolds } from '../letters/holds.ts'
 import { type Copy, storeCopy } from '../letters/judge-copy.ts'
+import { type OnlyQueued, readOnlyQueued } from '../letters/only-queued.ts'
 import { createOrderCheck, type Overtaken } from '../letters/overtaken.ts'
 import { readPagesAhead } from '../letters/paged-letters.ts'
 import { createRedrive, REFUSED, type Resolution, type Target } from '../letters/resolve-letters.ts'
@@ -39,6 +40,15 @@ export type Result = Resolution & {
   readonly pages?: number
 }
 
+/** What a pass has found or done besides its outcomes. */
+type Rest = {
+  readonly hidden: number
+  readonly leftover: number
+  readonly cleared?: number
+  readonly woken?: number
+  readonly onlyQueued?: readonly OnlyQueued[]
+}
+
 const AT_ONCE = 10
 const LEFT: Result = { outcome: 'left' }
 const SPARED: Result = { outcome: 'spared' }
@@ -50,12 +60,10 @@ const SPARED: Result = { outcome: 'spared' }
  * is deleted right afterwards. So the alarm stays on for what an interrupted pass has left, and messages without a
  * letter keep their place in the group. Letters whose copies are gone or hidden follow at the end.
  */
-export async function actOnLetters(
-  pass: Pass,
-  act: HistoryEntry,
-): Promise<{ readonly hidden: number; readonly leftover: number; readonly cleared?: number; readonly woken?: number }> {
+export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest> {
   const { system, select, dryRun, signal, report } = pass
   const stored = await readStored(system, { ...pass, ids: select.ids })
+  const onlyQueued = await findOnlyQueued(pass, stored)
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
   const judge = createJudge(pass, stored)
   const resolve = pass.action === 'redrive' ? createRedrive(system, act, pass.as) : createDiscard(pass, act, judge)
@@ -151,7 +159,7 @@ export async function actOnLetters(
   if (stored.isExact && dryRun) return { hidden: 0, leftover: 0 }
   const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, visit)
   await actOn(line.takeAll())
-  if (dryRun) return rest
+  if (dryRun) return { ...rest, onlyQueued }
   const woken = pass.action === 'discard' ? await wakeSelected(pass, stored, [...resolved.values()]) : 0
   for (const { leave } of rest.queues) undeleted += await leave([...resolved.values()])
   await eachAtOnce(signal?.aborted ? [] : stored.finished, AT_ONCE, async (letter) => {
@@ -159,7 +167,21 @@ export async function actOnLetters(
     if (found !== undefined) await tidy(found)
   })
   const counts = given({ cleared: cleared || undefined, woken: woken || undefined })
-  return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...counts }
+  return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...counts, onlyQueued }
+}
+
+/** Who discards events that are not dead wants to stop them all. So the result says what stays in the queue. */
+async function findOnlyQueued(
+  { system, select, retrying, parked }: Pass,
+  stored: Stored,
+): Promise<readonly OnlyQueued[]> {
+  if (!(retrying || parked) || select.ids !== undefined) return []
+  const queued = stored.letters.filter(({ item }) => !['dead', 'parked', 'unknown'].includes(itemState(item)))
+  return readOnlyQueued(
+    system,
+    select.handler,
+    queued.map(({ item }) => item),
+  )
 }
 
 const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }

@@ -1,18 +1,23 @@
+import { isOutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { given } from '../../base/options.ts'
+import { eachAtOnce } from '../../base/pool.ts'
+import { readHandling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { failureKind } from '../failure-kind.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
 import type { DeadItem } from '../letters/dead-item.ts'
 import { eachCopy } from '../letters/each-copy.ts'
-import { type HeldGroup, heldGroups, readStored, storedLetter } from '../letters/stored-letters.ts'
+import { type DeadLetter, type HeldGroup, heldGroups, readStored, storedLetter } from '../letters/stored-letters.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { checkSelection, isSelected, type Selection, selectsRowsOnly } from '../selection.ts'
 import { handlerRanges } from '../several.ts'
+import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
+import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
@@ -22,16 +27,19 @@ export type DeadLetterOptions = ProgressOptions &
   PageOptions & {
     /** Which dead letters. Default: all. */
     readonly select?: Selection
+    /** Also returns the `body` of each item, which contains the event's data. That takes a request for each. Default: false. */
+    readonly data?: boolean
   }
 
-const OPTIONS = { select: true, limit: true, after: true, signal: true, onProgress: true } satisfies Record<
+const OPTIONS = { select: true, data: true, limit: true, after: true, signal: true, onProgress: true } satisfies Record<
   keyof DeadLetterOptions,
   true
 >
 
 export type DeadLetters = MaybeUnchecked & {
-  readonly items: readonly DeadItem[]
-  /** The causes of `items`, without parked events. */
+  /** `body` is the event as CloudEvents JSON, or any other message as it came. Only with `data`, and if it is still there. */
+  readonly items: readonly (DeadItem & { readonly body?: string })[]
+  /** `items` by handler and kind of failure, without parked events. */
   readonly groups: readonly DeadGroup[]
   /**
    * Messages in the dead-letter queues that no stored dead letter accounts for, and that SQS did not show: ten older ones
@@ -64,8 +72,14 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
   checkOptionsLeniently('listDeadLetters', options, OPTIONS)
   const { select: typed = { all: true }, limit, after, signal, onProgress } = options
   checkSelection('listDeadLetters.select', typed)
-  const select = await readPastedSelection(checked, typed, signal)
+  checkSwitches(options, ['data'])
+  const unchecked: Unchecked = new Set()
   let seen = 0
+  const onEffects = (read: number): void => {
+    seen = read
+    onProgress?.(seen)
+  }
+  const select = await readPastedSelection(checked, typed, { ...given({ signal }), unchecked, onProgress: onEffects })
   const wants = (item: DeadItem): boolean => {
     seen += 1
     onProgress?.(seen)
@@ -76,12 +90,14 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     select,
     wants,
     signal,
-    unchecked: new Set(),
+    unchecked,
+    bodies: options.data ? new Map() : undefined,
   }
   const isPaged = limit !== undefined || after !== undefined
   const { leftover, ...found } = await (isPaged ? listPage(listing, options) : listAll(listing))
   return {
     ...found,
+    items: await withBodies(found.items, listing, () => onProgress?.(++seen)),
     groups: groupDeadLetters(found.items.filter(({ state }) => state !== 'parked')),
     ...given({
       leftover: leftover || undefined,
@@ -97,6 +113,40 @@ type Listing = {
   readonly wants: (item: DeadItem) => boolean
   readonly signal: AbortSignal | undefined
   readonly unchecked: Unchecked
+  /** Only with `data`: how to read the body of each item that was seen. */
+  readonly bodies: Map<DeadItem, () => Promise<string | undefined>> | undefined
+}
+
+const BODIES_AT_ONCE = 8
+
+async function withBodies(
+  items: readonly DeadItem[],
+  { bodies, signal, unchecked }: Listing,
+  onRead: () => void,
+): Promise<DeadLetters['items']> {
+  if (bodies === undefined) return items
+  const read = new Map<DeadItem, string | undefined>()
+  await eachAtOnce(items, BODIES_AT_ONCE, async (item) => {
+    if (signal?.aborted) return
+    const damaged = (error: unknown): undefined => {
+      if (!isOutboxError(error)) throw error
+      unchecked.add(`the data of ${item.id}: ${error.message.replace(/\.$/, '')}`)
+    }
+    read.set(item, await bodies.get(item)?.().catch(damaged))
+    onRead()
+  })
+  return items.map((item) => ({ ...item, ...given({ body: read.get(item) }) }))
+}
+
+async function itemOfRow(listing: Listing, row: RowSummary): Promise<DeadItem> {
+  const { item } = await nameRow(listing, row)
+  listing.bodies?.set(item, async () => (await readRow(listing.system, row))?.body)
+  return item
+}
+
+function itemOfLetter({ bodies }: Listing, letter: DeadLetter): DeadItem {
+  bodies?.set(letter.item, async () => (await readHandling(letter.ledger, letter))?.letter()?.body)
+  return letter.item
 }
 
 type UngroupedLetters = Omit<DeadLetters, 'groups'>
@@ -105,8 +155,7 @@ async function listAll(listing: Listing): Promise<UngroupedLetters> {
   const { system, wants, signal } = listing
   const rows: DeadItem[] = []
   const addRows = async (page: readonly RowSummary[]): Promise<void> => {
-    const named = await Promise.all(page.map((row) => nameRow(listing, row)))
-    rows.push(...named.map(({ item }) => item).filter(wants))
+    rows.push(...(await Promise.all(page.map((row) => itemOfRow(listing, row)))).filter(wants))
   }
   await eachDeadRow(system, addRows, signal)
   const stored = await readStored(system, listing)
@@ -114,7 +163,11 @@ async function listAll(listing: Listing): Promise<UngroupedLetters> {
   const held = new Set(chosen.map(({ hold }) => hold))
   const holds = ifAny(heldGroups(stored.letters.filter(({ hold }) => held.has(hold))))
   const copies = await listCopies(listing, stored)
-  return { ...copies, items: [...rows, ...chosen.map(({ item }) => item), ...copies.items], ...given({ holds }) }
+  return {
+    ...copies,
+    items: [...rows, ...chosen.map((letter) => itemOfLetter(listing, letter)), ...copies.items],
+    ...given({ holds }),
+  }
 }
 
 /** Lists what the dead-letter queues have besides the copies of stored letters. */
@@ -128,7 +181,11 @@ async function listCopies(
     for (const copy of copies) {
       if (copy.kind === 'resolved' || listed.has(copy.letter.tag)) continue
       listed.add(copy.letter.tag)
-      items.push(...copy.items.filter(listing.wants))
+      const { Body } = copy.message
+      for (const item of copy.items.filter(listing.wants)) {
+        items.push(item)
+        listing.bodies?.set(item, async () => Body)
+      }
     }
   })
   return { items, hidden, leftover }
@@ -143,7 +200,7 @@ async function listPage(
   const rowsOf = (shard: string): ListPart<DeadItem> =>
     async function* (start) {
       for await (const [row, position] of deadRowsOf(system, shard, limit + 1, start)) {
-        const { item } = await nameRow(listing, row)
+        const item = await itemOfRow(listing, row)
         if (wants(item)) yield [item, position]
       }
     }
@@ -151,7 +208,7 @@ async function listPage(
     async function* (start) {
       const range = { list: 'dead', handler, after: start, pageSize: 2 * (limit + 1), signal } as const
       for await (const entry of openEntries(ledger, range, unchecked)) {
-        const { item } = storedLetter(system, { ...entry, ledger })
+        const item = itemOfLetter(listing, storedLetter(system, { ...entry, ledger }))
         if (entry.parts > 0 && entry.state !== 'done' && wants(item)) yield [item, entry.cursor]
       }
     }

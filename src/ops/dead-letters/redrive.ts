@@ -2,12 +2,20 @@ import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../bas
 import { eachAtOnce } from '../../base/pool.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../letters/dead-item.ts'
+import type { OnlyQueued } from '../letters/only-queued.ts'
 import { createOrderCheck } from '../letters/overtaken.ts'
 import { createWaitCheck } from '../letters/waiting-ahead.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../row-summary.ts'
-import { checkSelection, isSelected, refuseLists, type Selection, selectsRowsOnly } from '../selection.ts'
+import {
+  checkSelection,
+  isSelected,
+  type ReadSelection,
+  refuseLists,
+  type Selection,
+  selectsRowsOnly,
+} from '../selection.ts'
 import { valuesOf } from '../several.ts'
 import { redriveDeadRow } from '../store/dynamo-row-changes.ts'
 import { checkSwitches } from '../switches.ts'
@@ -89,6 +97,8 @@ export type RedriveSummary = MaybeUnchecked &
     readonly counts?: HandlerCounts
     /** What matched the selection of `discard`, and is `left` because of its state. See `retrying` and `parked`. */
     readonly spared?: HandlerCounts
+    /** With `retrying` or `parked`: messages that `discard` cannot see. `discardRelated` reaches those of a fan-out. */
+    readonly onlyQueued?: readonly OnlyQueued[]
     /** Held groups that go on after `discard`. */
     readonly woken?: number
     /**
@@ -146,11 +156,21 @@ export async function discard(system: OutboxSystem, options: RedriveOptions & Di
   return act('discard', system, options)
 }
 
+/** `discard` for a `cause` whose effects are known. */
+export function discardInTree(
+  system: OutboxSystem,
+  tree: ReadonlySet<string>,
+  options: RedriveOptions & DiscardOptions,
+): Promise<RedriveSummary> {
+  return act('discard', system, options, tree)
+}
+
 /** Acts first on messages, then on rows. */
 async function act(
   action: Pass['action'],
   outbox: OutboxSystem,
   options: RedriveOptions & RenameOptions & DiscardOptions,
+  tree?: ReadonlySet<string>,
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
@@ -159,7 +179,16 @@ async function act(
   inRange('perSecond', perSecond, PER_SECOND)
   checkSwitches(options, ['dryRun', 'retrying'])
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
-  const select = await readPastedSelection(system, options.select, signal)
+  const unchecked = new Set<string>()
+  let effects = 0
+  const onEffects = (read: number): void => {
+    effects = read
+    onProgress?.(read)
+  }
+  const reading = { ...given({ signal }), unchecked, onProgress: onEffects }
+  const select: ReadSelection = tree
+    ? { ...options.select, tree }
+    : await readPastedSelection(system, options.select, reading)
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
   const [taken, spared] = [createCounts(), createCounts()]
   const missing = new Set(select.ids)
@@ -172,23 +201,33 @@ async function act(
       missing.delete(item.id)
       onOutcome?.({ ...item, ...more, outcome })
     }
-    onProgress?.(counts.done + counts.kept + counts.planned + counts.left)
+    onProgress?.(effects + counts.done + counts.kept + counts.planned + counts.left)
   }
   const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
   const checkWaits = createWaitCheck(system, select.ids !== undefined)
-  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, unchecked: new Set() }
+  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, unchecked }
   const { as } = options
   const [from = ''] = valuesOf(select.handler)
   const warnings = as === undefined ? [] : await checkNewName(system, { from, as }, pass.unchecked)
   // Does not read the queues without need, because that hides their messages from others.
-  const { hidden, leftover, cleared, woken } = selectsRowsOnly(select)
-    ? { hidden: 0, leftover: 0 }
-    : await actOnLetters(pass, entry)
+  const {
+    hidden,
+    leftover,
+    cleared,
+    woken,
+    onlyQueued = [],
+  } = selectsRowsOnly(select) ? { hidden: 0, leftover: 0 } : await actOnLetters(pass, entry)
   await actOnRows(pass, entry)
   return {
     ...counts,
     hidden,
-    ...given({ counts: taken.read(), spared: spared.read(), woken, warnings: ifAny(warnings) }),
+    ...given({
+      counts: taken.read(),
+      spared: spared.read(),
+      woken,
+      warnings: ifAny(warnings),
+      onlyQueued: ifAny(onlyQueued),
+    }),
     ...given({ cleared, leftover: leftover || undefined, missing: ifAny(missing), unchecked: ifAny(pass.unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }

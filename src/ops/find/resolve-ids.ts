@@ -1,9 +1,12 @@
 import { OutboxError } from '../../base/errors.ts'
 import { given, invalidSetting, isText } from '../../base/options.ts'
-import type { Selection } from '../selection.ts'
+import type { ProgressOptions } from '../progress.ts'
+import type { ReadSelection, Selection } from '../selection.ts'
 import { readEverywhere } from '../store/read-event.ts'
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
+import type { Unchecked } from '../unchecked.ts'
+import { readTree } from './effects.ts'
 import { eventIdOf, mayHaveOtherId, onlyId } from './find-event.ts'
 import { isOwnId, spellingsOf, splitIds } from './pasted-id.ts'
 import {
@@ -47,15 +50,16 @@ function readPastedIds(
   )
 }
 
-/** The same for the ids in a selection. */
+/** The same for the ids in a selection. It also reads the effects of its `cause`. */
 export async function readPastedSelection(
   system: CheckedSystem,
   select: Selection,
-  signal: AbortSignal | undefined,
-): Promise<Selection> {
-  return select.ids === undefined
-    ? select
-    : { ...select, ids: await readPastedIds(system, select.ids, given({ signal })) }
+  reading: ProgressOptions & { readonly unchecked: Unchecked },
+): Promise<ReadSelection> {
+  const search = given({ signal: reading.signal })
+  const ids = select.ids && (await readPastedIds(system, select.ids, search))
+  const cause = select.cause && oneId(await readPastedIds(system, [select.cause], search))
+  return { ...select, ...given({ ids }), ...(cause && { tree: await readTree(system, cause, reading) }) }
 }
 
 /** The same for a reference to one event. Throws `INVALID_SETTING` if its id is a list. */

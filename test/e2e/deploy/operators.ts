@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { systemClock } from '../../../src/base/clock.ts'
-import type { OutboxStatus } from '../../../src/ops/index.ts'
+import type { EventView, OutboxStatus } from '../../../src/ops/index.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { deleteShopItem, expectEffects, output, putShopItem, requestMails } from './sample.ts'
@@ -18,6 +18,7 @@ const LONG = 'long'.repeat(200)
 export async function followPagesForOperators(shop: string): Promise<void> {
   await followAboutDeadLetters(shop)
   await followAboutDeadRows(shop)
+  await followAboutFanOut(shop)
 
   const [table, ledger, relay] = [await output('OutboxTable'), await output('OrdersLedger'), await output('Relay')]
   const names = { '<relay>': relay, '<outbox table>': table, '<ledger table>': ledger, '<table>': 'outbox' }
@@ -84,4 +85,17 @@ async function followAboutDeadRows(shop: string): Promise<void> {
   await limit('1048576')
   await follow('docs/operate/runbook.md#newdeadrows-deadrows', shop)
   await expectEffects({ [LONG]: 'MAIL 1' })
+}
+
+/** The mail cannot be sent until the stop, so its event is still unfinished then. */
+async function followAboutFanOut(shop: string): Promise<void> {
+  await putShopItem('BLOCKED#order/20')
+  await requestMails('order/20', ['order/20'])
+  await follow('docs/operate/runbook.md#stop-a-fan-out', shop, { 'campaigns spring': 'shop order/20' })
+  await deleteShopItem('BLOCKED#order/20')
+  const { handlers, owedBy } = (await outbox<EventView>('show', 'shop', 'order/20')).json
+  assert.deepEqual(
+    [handlers.map(({ name, closed }) => `${name} ${closed}`), owedBy],
+    [['shop/send-confirmation discarded'], []],
+  )
 }

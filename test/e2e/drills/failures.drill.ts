@@ -55,7 +55,7 @@ it('a dead letter stands behind ten others of its group', async () => {
   for (const n of upTo(11)) await drill.write({ key: `${n}`, group: 'g', ...(n < 11 && { type: 'mail' }) })
   await drill.run()
   const next = await drill.read(DEAD_LETTERS, PAY)
-  expect((await next('dead-letters', 1)).words).toContain('11 dead letters with 2 causes')
+  expect((await next('dead-letters', 1)).words).toContain('11 dead letters with 2 kinds of failure')
   provider.isDown = false
   expect((await next('redrive')).words).toMatch(/1 dead letter redriven.* 1 copy of resolved/)
   await drill.run()

@@ -77,7 +77,7 @@ describe('commands that only read', () => {
     const { code, out } = await run('dead-letters')
     expect(code).toBe(EXIT.incomplete)
     expect(out).toMatch(/2 +│ shop\/send-confirmation-mail/)
-    expect(out).toContain('4 dead letters with 3 causes.')
+    expect(out).toContain('4 dead letters with 3 kinds of failure.')
     const { groups, total } = await json('dead-letters', '--handler', 'shop/reserve-stock')
     expect([groups, total]).toEqual([[expect.objectContaining({ count: 1 })], 1])
     const each = await run('dead-letters', '--each', '--failure', 'mailbox')
@@ -113,11 +113,11 @@ describe('commands that only read', () => {
     const { name, ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[0] ?? expect.fail()
     const [queue, deadLetterQueue] = [queueUrl, deadLetterQueueUrl].map((url) => url.split('/').at(-1))
     const consumer = ['--consumer', `${name}=${ledgerTable},${queue},${deadLetterQueue}`]
-    expect((await runCommand(['dead-letters', ...consumer])).out).toContain('3 dead letters with 2 causes.')
+    expect((await runCommand(['dead-letters', ...consumer])).out).toContain('3 dead letters with 2 kinds of failure.')
     expect((await runCommand(['show', idOf(3), ...consumer])).out).toMatch(/status +dead/)
     const names = { LEDGER_TABLE: ledgerTable, QUEUE_URL: queueUrl, DEAD_LETTER_QUEUE_URL: deadLetterQueueUrl }
     const env = { ...names, OUTBOX_TABLE: world.system.outboxTable ?? '' }
-    expect((await runCommand(['dead-letters'], env)).out).toContain('4 dead letters with 3 causes.')
+    expect((await runCommand(['dead-letters'], env)).out).toContain('4 dead letters with 3 kinds of failure.')
     const status = await runCommand(['status', ...consumer])
     expect(status.out).toMatch(/! 3 dead letters/)
     expect(status.out).not.toMatch(/sweeper|pending/)

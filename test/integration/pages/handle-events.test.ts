@@ -118,10 +118,10 @@ it('with a key, each tenant has the whole limit', async () => {
 })
 
 it('a fan-out requests a mail for each recipient', async () => {
-  const { aws, open, put } = await openPage(PAGE, { recipients: ['campaign', 'email'] })
-  for (const n of upTo(100)) await put('recipients', { campaign: 'spring', email: `${n}@example.org` })
+  const { aws, open, put } = await openPage(PAGE, { recipients: ['campaign', 'id'] })
+  for (const n of upTo(100)) await put('recipients', { campaign: 'spring', id: `r${n}`, email: `${n}@example.org` })
   const { events } = await aws.runHandler((await open('fan-out.ts')).fanOut, { key: 'spring', data: {} })
-  expect(events).toHaveLength(100)
+  expect(events.map(({ key }) => key).sort()).toEqual(Array.from(upTo(100), (n) => `spring/r${n}`).sort())
 })
 
 it.each([

@@ -1,0 +1,81 @@
+import { isOutboxError } from '../../base/errors.ts'
+import { given } from '../../base/options.ts'
+import { type DiscardRelatedSummary, discardRelated } from '../../ops/dead-letters/discard-related.ts'
+import { isGroup } from '../../ops/forget/forget.ts'
+import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
+import { valuesOf } from '../../ops/several.ts'
+import { createTally } from '../../ops/tally.ts'
+import { count, countsText } from '../../ops/words.ts'
+import { type ActFlags, whoActs } from '../command.ts'
+import { readEventName, searchOptions } from '../event-name.ts'
+import { explainError } from '../explain-error.ts'
+import type { FoundSystem } from '../find-system.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { type Block, notChecked, type Report } from '../report.ts'
+import { announce, describeTarget, withTarget } from '../target.ts'
+
+type Options = Filter & ActFlags & { readonly all?: true; readonly cause?: string; readonly scan?: boolean }
+
+/** Runs `discard <id> --related`. */
+export async function discardRelatedReport(
+  { system, target }: Pick<FoundSystem, 'system' | 'target'>,
+  args: readonly string[],
+  options: Options,
+  io: Io,
+): Promise<Report> {
+  const { reason, yes = false } = options
+  const other = [...FILTER_NAMES, 'cause' as const, 'all' as const].find(
+    (flag) => flag !== 'handler' && options[flag] !== undefined,
+  )
+  if (other !== undefined) throw usageError(`--related cannot be combined with --${other}. Only --handler narrows it.`)
+  if (args.length === 0 || args.length > 2)
+    throw usageError('--related needs one event: its id, or its source and key. For several, run it once for each.')
+  if (reason === undefined) throw usageError(NEEDS_REASON)
+  const search = searchOptions(io, options)
+  const ref = await readEventName(system, args, {}, search)
+  if (isGroup(ref)) throw usageError('--related needs one event, not a group.')
+  if (yes) announce(io, target)
+  const progress = showProgress(io, 'effects read')
+  const summary = await discardRelated(system, ref, {
+    ...{ ...search, by: whoActs(options.by, io), reason, dryRun: !yes, onProgress: progress.seen },
+    ...given({ handler: valuesOf(options.handler)[0] }),
+  })
+    .finally(progress.end)
+    .catch((error: unknown) => {
+      // Exit code 2 means that nothing was done, but a write without an answer may have been applied.
+      if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
+      io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
+    })
+  if (summary === undefined) return { ok: false }
+  const tally = createTally()
+  for (const [handler, states] of Object.entries(summary.counts))
+    for (const [state, rows] of Object.entries(states)) tally.add(handler, state, rows)
+  return {
+    json: withTarget(summary, target, tally),
+    text: [describeTarget(target, tally), describeStop(summary, yes)],
+    ok: summary.stopped,
+  }
+}
+
+export const NEEDS_REASON = 'discard needs --reason. Say why you give these events up. The reason is recorded.'
+
+function describeStop(summary: DiscardRelatedSummary, isDone: boolean): Block {
+  const { effects, rows, types, running, spared = {}, woken, leftover, problems = [] } = summary
+  const what = `${count(rows, 'row')} ${isDone ? '' : 'would be '}discarded, one for each event and handler.`
+  return [
+    rows > 0 && `Types: ${countsText(types)}.`,
+    `The event has ${count(effects, 'effect')}${isDone ? '' : ' so far'}. ${what}${isDone || rows === 0 ? '' : ' Add --yes to do it.'}`,
+    isDone &&
+      rows > 0 &&
+      'Their messages leave the queue without a run when they are next received, or after `resume`.',
+    isDone &&
+      running > 0 &&
+      `! ${count(running, 'handler was', 'handlers were')} running. Such a handler can no longer commit, but its call may finish.`,
+    Object.entries(spared).map(([handler, states]) => `Left alone in ${handler}: ${countsText(states)}.`),
+    woken !== undefined && `${count(woken, 'held group goes', 'held groups go')} on.`,
+    leftover !== undefined &&
+      `${count(leftover, 'message')} in the dead-letter queues could not be read or deleted. The next redrive or discard deletes those of these events.`,
+    notChecked(summary),
+    problems.map((problem) => `! ${problem}`),
+  ]
+}

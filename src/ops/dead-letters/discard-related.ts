@@ -1,0 +1,235 @@
+import { OutboxError } from '../../base/errors.ts'
+import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
+import { stopHandlings } from '../../ledger/change-handling.ts'
+import type { Handling } from '../../ledger/handlings.ts'
+import { isGivenUp, placeInHold, stateOf } from '../../ledger/state.ts'
+import { hasWritten, walkAllEffects } from '../find/effects.ts'
+import { checkRef, type EventRef, type FoundEvent, findEvent, readKnown } from '../find/find-event.ts'
+import { readPastedRef } from '../find/resolve-ids.ts'
+import type { SearchOptions } from '../find/search.ts'
+import { rowItem } from '../letters/dead-item.ts'
+import { nameOfRow } from '../planned-waits.ts'
+import { type HistoryEntry, historyEntry } from '../row-summary.ts'
+import { nameInListing } from '../state-names.ts'
+import type { StoredEvent } from '../store/read-event.ts'
+import { checkSwitches } from '../switches.ts'
+import { type CheckedSystem, checkSystem, covers, type OutboxSystem } from '../system.ts'
+import { addOne, createTally } from '../tally.ts'
+import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { isAboutKnownHandlers } from '../wiring/owed.ts'
+import { readRecipients } from '../wiring/recipients.ts'
+import { shellWord } from '../words.ts'
+import { discardInTree } from './redrive.ts'
+import { createFindUnfinished } from './rows-to-close.ts'
+
+export type DiscardRelatedOptions = SearchOptions & {
+  /** Who does this. Recorded in each row. 1–64 printable ASCII characters. */
+  readonly by: string
+  /** Why. Recorded too. 1–128 bytes. */
+  readonly reason: string
+  /** Only this handler, as `consumer/handler`, or this `consumer`. Default: all. */
+  readonly handler?: string
+  /** Reports what would be done, and changes nothing. Default: false. */
+  readonly dryRun?: boolean
+}
+
+const OPTIONS = {
+  by: true,
+  reason: true,
+  handler: true,
+  dryRun: true,
+  scanLedgers: true,
+  onEstimate: true,
+  signal: true,
+  onProgress: true,
+} satisfies Record<keyof DiscardRelatedOptions, true>
+
+export type DiscardRelatedSummary = MaybeUnchecked & {
+  /** The id of the event. */
+  readonly id: string
+  /** None of the selected handlers starts one of these events any more. In a dry run: nothing speaks against that. */
+  readonly stopped: boolean
+  /** Why it is not `stopped`, and what to do. */
+  readonly problems?: readonly string[]
+  /** How many effects the event has, so far. */
+  readonly effects: number
+  /** The rows that were discarded, or would be. Each stands for one event in one handler. */
+  readonly rows: number
+  /** These rows by handler, and then by the state that they had: `{ 'mail/send': { 'not started': 80 } }`. */
+  readonly counts: Readonly<Record<string, Readonly<Record<string, number>>>>
+  /** These rows by the type of their event. */
+  readonly types: Readonly<Record<string, number>>
+  /** Those of them that were running. Such a handler can no longer commit, but its call may finish. */
+  readonly running: number
+  /** With `handler`: what the other handlers have not finished, like `counts`. */
+  readonly spared?: Readonly<Record<string, Readonly<Record<string, number>>>>
+  /** Held groups that go on. */
+  readonly woken?: number
+  /** Messages that stay in the dead-letter queues for now. Those of discarded rows do not run again. */
+  readonly leftover?: number
+  /** The signal has ended the call early. */
+  readonly aborted?: true
+}
+
+const MAX_PASSES = 5
+
+/**
+ * Stops a fan-out: gives up all that is not finished of an event and of its effects, also if it is queued, pending or
+ * scheduled. The messages stay in their queues until they are next received. Check `stopped` in the result.
+ *
+ * You can stop it at any time and run it again. Throws `INVALID_SETTING`, also if it does not find the event,
+ * `UNAVAILABLE`, and errors of the AWS SDK unchanged. What was discarded before the error stays discarded.
+ */
+export async function discardRelated(
+  outbox: OutboxSystem,
+  ref: EventRef,
+  options: DiscardRelatedOptions,
+): Promise<DiscardRelatedSummary> {
+  checkOptions('discardRelated', options, OPTIONS)
+  checkSwitches(options, ['dryRun', 'scanLedgers'])
+  checkRef('discardRelated', ref)
+  const system = checkSystem('discardRelated', outbox)
+  const { by, reason, handler, signal } = options
+  if (reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
+  if (handler !== undefined && !isText(handler))
+    throw invalidSetting('handler', 'must be the name of one handler, as "consumer/handler"')
+  const act = historyEntry('discard', { by, reason, at: system.clock.now() })
+  const search = { ...options, unchecked: new Set<string>() }
+  const event = await findEvent(system, await readPastedRef(system, ref, options), search)
+  signal?.throwIfAborted()
+  if (event === undefined || (event.row === undefined && event.handlings.length === 0 && event.names === undefined))
+    throw new OutboxError('INVALID_SETTING', NOT_FOUND)
+  return stop(system, event, act, options)
+}
+
+const NOT_FOUND =
+  'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key. For several events, discard each on its own.'
+
+/**
+ * A dead letter, and any other head of a hold, must outlast the events that are parked behind it. Otherwise they run if
+ * the command is interrupted. So these rows are left to the usual `discard`, after each pass.
+ */
+function goesLast({ row, parts }: Handling): boolean {
+  if (parts === 0 || stateOf(row) === 'parked') return false
+  return row === undefined || placeInHold(row) !== undefined || (isGivenUp(row) && stateOf(row) !== 'redriven')
+}
+
+const stateName = ({ row, parts }: Handling): string =>
+  row === undefined ? (parts > 0 ? 'unknown' : 'not started') : nameOfRow(row)
+
+async function stop(
+  system: CheckedSystem,
+  first: FoundEvent,
+  act: HistoryEntry,
+  { by, reason, handler, dryRun = false, signal, onProgress }: DiscardRelatedOptions,
+): Promise<DiscardRelatedSummary> {
+  const { id } = first
+  const unchecked: Unchecked = new Set()
+  const recipients = await readRecipients(system, [], unchecked)
+  const findUnfinished = createFindUnfinished(system, recipients, unchecked)
+  const isSelected = ({ name }: Handling): boolean => handler === undefined || covers(handler, name)
+  const [tally, types] = [createTally(), new Map<string, number>()]
+  const note = (name: string, state: string, type = 'unknown'): void => {
+    tally.add(name, state)
+    addOne(types, type)
+  }
+  /** Effects that are finished or closed, and have none of their own. No later pass has to read them. */
+  const settled = new Set<string>()
+  const writers = new Set<string>()
+  let isMatched = handler === undefined
+  let seen = 0
+
+  /** Closes each event before it reads its effects. `found`: something was not finished. */
+  const pass = async (root: StoredEvent) => {
+    const spared = createTally()
+    let found = false
+    const visit = async (events: readonly StoredEvent[]): Promise<readonly Handling[]> => {
+      const plans = events.map((event) => ({ event, open: findUnfinished(event) }))
+      const typeOf = new Map(events.map((event) => [event.id, event.names?.type ?? event.row?.summary.type]))
+      const { own = [], other = [] } = Object.groupBy(
+        plans.flatMap(({ open }) => open),
+        (one) => (isSelected(one) ? 'own' : 'other'),
+      )
+      for (const one of other) spared.add(one.name, stateName(one))
+      found ||= own.length > 0
+      isMatched ||= found || events.some(({ handlings }) => handlings.some(isSelected))
+      const now = own.filter((one) => !goesLast(one))
+      const results = dryRun
+        ? own.map((last) => ({ last, isClosed: true }))
+        : await stopHandlings(now, act, (one) => !goesLast(one))
+      for (const { last, isClosed } of results) if (isClosed) note(last.name, stateName(last), typeOf.get(last.id))
+      for (const { row } of dryRun && handler === undefined ? events : [])
+        if (row?.summary.state === 'dead') note(rowItem(row.summary).handler, 'dead', row.summary.type)
+      const tried = new Set<Handling>(dryRun ? own : now)
+      const sameRow = (a: Handling) => (b: Handling) => a.name === b.name && a.ledger.tableName === b.ledger.tableName
+      const written = Map.groupBy(results, ({ last }) => last.id)
+      return plans.flatMap(({ event, open }) => {
+        const latest = (written.get(event.id) ?? []).map(({ last }) => last)
+        const causes = [...event.handlings.filter((one) => !latest.some(sameRow(one))), ...latest].filter(hasWritten)
+        for (const { name } of causes) writers.add(name)
+        const isClosed =
+          open.every((one) => tried.has(one)) && (written.get(event.id) ?? []).every((one) => one.isClosed)
+        if (isClosed && causes.length === 0) settled.add(event.id)
+        return causes
+      })
+    }
+    const progress = (effects: number): void => {
+      seen = Math.max(seen, effects)
+      onProgress?.(seen)
+    }
+    const walk = { system, recipients, withOwed: true, settled, onProgress: progress, ...given({ signal }) }
+    const { ids } = await walkAllEffects(walk, await visit([root]), visit)
+    return { ids, found, spared: spared.counts() }
+  }
+
+  const rest = { woken: 0, leftover: 0 }
+  /** Also takes dead rows, deletes copies, and wakes the holds that an interrupted run has left. */
+  const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
+    const summary = await discardInTree(system, new Set([id, ...ids]), {
+      ...{ by, reason, retrying: true, parked: true, select: { cause: id, ...given({ handler }) } },
+      ...given({ signal }),
+      onOutcome: (one) => one.outcome === 'done' && note(one.handler, nameInListing(one), one.type),
+    })
+    rest.woken += summary.woken ?? 0
+    rest.leftover = summary.hidden + (summary.leftover ?? 0)
+  }
+
+  let last = await pass(first)
+  for (let passes = 1; !dryRun && isMatched && !signal?.aborted; passes += 1) {
+    if (last.found || passes === 1) await discardLetters(last.ids)
+    if (!last.found || passes === MAX_PASSES || signal?.aborted) break
+    const again = await readKnown(system, id, first.names)
+    last = await pass({ ...again, row: again.row ?? first.row })
+  }
+
+  const canRun = (states: object): boolean => Object.keys(states).some((state) => state !== 'dead')
+  const writing = Object.entries(last.spared).filter(
+    ([name, states]) => isMatched && writers.has(name) && canRun(states),
+  )
+  const problems = [
+    !isMatched && `No handler of these events has the name ${shellWord(handler ?? '')}.`,
+    ...writing.map(([name]) => `${name} is spared, and still writes effects. Discard it first, or wait until it ends.`),
+    !dryRun && last.found && !signal?.aborted && writing.length === 0 && STILL_FOUND,
+    ![...unchecked].every(isAboutKnownHandlers) && UNKNOWN_HANDLERS,
+    signal?.aborted && 'It was stopped before the end. Run it again.',
+  ].filter(isText)
+  const counts = tally.counts()
+  const sum = (amounts: Iterable<number>): number => [...amounts].reduce((all, amount) => all + amount, 0)
+  return {
+    id,
+    stopped: problems.length === 0,
+    effects: seen,
+    rows: sum(types.values()),
+    counts,
+    types: Object.fromEntries(types),
+    running: sum(Object.values(counts).map((states) => states['running'] ?? 0)),
+    ...(Object.keys(last.spared).length > 0 && { spared: last.spared }),
+    ...given({ woken: rest.woken || undefined, leftover: rest.leftover || undefined }),
+    ...given({ problems: ifAny(problems), unchecked: ifAny(unchecked) }),
+    ...(signal?.aborted && { aborted: true }),
+  }
+}
+
+const STILL_FOUND = `Each of ${MAX_PASSES} passes found something that was not finished. Run it again. If that does not help, pause the handlers, and look at the event with \`show\`.`
+const UNKNOWN_HANDLERS =
+  'Handlers that are not known here can still run these events. Stop them where they run, or let their consumer store its handlers and run this again.'

@@ -1,0 +1,27 @@
+import { valuesOf } from '../several.ts'
+import { readQueueDepth } from '../store/sqs-queues.ts'
+import type { OutboxSystem } from '../system.ts'
+import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
+
+/** About so many messages in the queue of a consumer have no open ledger row. So no selection of rows reaches them. */
+export type OnlyQueued = { readonly consumer: string; readonly messages: number }
+
+/**
+ * Compares the queues of the selected handlers with the open rows that have a message there. A name that fits no consumer
+ * stands for all. A queue that cannot be read is left out.
+ */
+export async function readOnlyQueued(
+  system: OutboxSystem,
+  handler: string | readonly string[] | undefined,
+  rows: readonly { readonly id: string; readonly handler: string }[],
+): Promise<readonly OnlyQueued[]> {
+  const named = valuesOf(handler).map((name) => matchConsumer(system.consumers, { name }).consumers)
+  const consumers = named.length > 0 && named.every(({ length }) => length > 0) ? named.flat() : system.consumers
+  const queues = new Map(consumers.map(({ queueUrl, name }) => [queueUrl, name]))
+  const read = async ([queueUrl, consumer]: readonly [string, string]): Promise<OnlyQueued> => {
+    const { visible, inFlight } = await readQueueDepth(system.sqs, queueUrl)
+    const own = rows.filter((row) => (consumerOf(system, { name: row.handler })?.queueUrl ?? queueUrl) === queueUrl)
+    return { consumer, messages: visible + inFlight - new Set(own.map(({ id }) => id)).size }
+  }
+  return (await Promise.all([...queues].map(read))).filter(({ messages }) => messages > 0)
+}

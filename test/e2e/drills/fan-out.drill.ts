@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest'
+import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { openDrill } from './drill.ts'
+
+it('a mistaken campaign is stopped, and the password reset is still sent', async () => {
+  const sent: string[] = []
+  let isSlow = true
+  const fanOut = on('campaign.started', 'fan-out', async (_, ctx) => {
+    const page: number = ctx.cursor ?? 0
+    const events = Array.from({ length: 10 }, (_, n) => ({
+      ...{ source: 'mail', type: 'mail.requested', group: `g${n % 2}` },
+      ...{ key: `spring/${page * 10 + n}`, data: { to: `${page * 10 + n}@example.org` } },
+    }))
+    await ctx.commit([], { events, next: page < 2 && page + 1 })
+  })
+  const send = on('mail.requested', 'send', ({ key = '' }) => {
+    if (key === 'spring/0') throw permanentError('no such address')
+    if (isSlow) throw retryLater({ seconds: 600 })
+    sent.push(key)
+  })
+  const drill = await openDrill({ mail: { handlers: [fanOut, send] } })
+  const id = await drill.write({ source: 'campaigns', type: 'campaign.started', key: 'spring' })
+  await drill.write({ source: 'accounts', type: 'mail.requested', key: 'reset' })
+  await drill.run()
+
+  const { words: rowsOnly } = await drill.type('discard --handler mail/send --retrying --reason "wrong list"')
+  expect(rowsOnly).toContain('Types: 4 mail.requested.')
+  expect(rowsOnly).toMatch(/only queued.* 27 more messages for mail.*--related/)
+  expect((await drill.type(`dead-letters --each --data --cause ${id}`, 1)).words).toContain('{"to":"0@example.org"}')
+
+  const next = await drill.read('operate/runbook.md#stop-a-fan-out')
+  expect((await next('show')).words).toMatch(/30 effects in all.* 1 dead, 27 not started, 2 waiting.*1 effect is dead/)
+  expect((await next('discard', 0, 'dry')).words).toContain('30 effects so far. 30 rows would be discarded')
+  await drill.type(`discard ${id} --related --handler mail/sned --reason "wrong list" --yes`, 1)
+  expect((await next('discard')).words).toContain('30 rows discarded')
+  isSlow = false
+  await drill.run(3_600_000)
+  expect(sent).toEqual(['reset'])
+  expect((await drill.json(`show ${id}`)).totals).toMatchObject({ unfinished: 0, dead: 0 })
+  await drill.type('dead-letters')
+  await drill.type('verify')
+})

@@ -1,0 +1,238 @@
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { discard, forget, listDeadLetters, redrive, verify } from '../../../../src/ops/index.ts'
+import { TRIES_ALL } from '../../../model/runs.ts'
+import { openFanOut } from '../../../support/fan-out.ts'
+import { asks, atEachRequest, precededBy, readsIndex, unanswered } from '../../../support/wire.ts'
+import { ANN, DAY, HOUR, WHY } from '../../../support/wired-shop.ts'
+
+const broken = (): never => {
+  throw new Error('the provider is down')
+}
+const later = (): never => {
+  throw retryLater({ seconds: 600 })
+}
+const of = (campaign: string, keys: readonly string[]) => keys.filter((key) => key.startsWith(campaign))
+
+/** The first mail of each campaign is dead, and its other mails are parked. */
+async function openHeld() {
+  const world = openFanOut({ pages: 1, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
+  world.onSend = broken
+  const id = await world.start()
+  await world.start('b')
+  await world.shop.run()
+  world.onSend = () => {}
+  return Object.assign(world, { id })
+}
+
+describe('discardRelated', () => {
+  it('stops queued, waiting and pending mails, and leaves another campaign in the same groups alone', async () => {
+    const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}`, source: 'https://mail.example/a' }) })
+    const { shop } = world
+    world.onSend = (key) => ['a/0', 'a/1'].includes(key) || later()
+    const id = await world.start()
+    await world.start('b')
+    await shop.run()
+    const pending = await world.start('c')
+    const planned = await world.stop(id, { dryRun: true })
+    expect(planned).toMatchObject({ stopped: true, effects: 20, rows: 18, types: { 'mail.due': 18 } })
+    expect(planned.counts).toEqual({ 'c/send': { 'not started': 16, waiting: 2 } })
+    expect(await world.stop(id)).toEqual(planned)
+    expect(await world.stop(pending)).toMatchObject({ stopped: true, rows: 20 })
+    expect(await world.stop(id)).toMatchObject({ stopped: true, rows: 0 })
+    world.started.length = 0
+    world.onSend = () => {}
+    await shop.run(HOUR)
+    expect([world.started.length, of('b', world.started).length]).toEqual([20, 20])
+    expect(await world.totals(id)).toMatchObject({
+      unfinished: 0,
+      handlers: { 'c/send': { discarded: 18, handled: 2 } },
+    })
+  })
+
+  it('stops a mail that is due months later', async () => {
+    const world = openFanOut({ pages: 1, mail: () => ({ deliverAt: new Date(world.shop.clock.now() + 200 * DAY) }) })
+    const id = await world.start()
+    expect(await world.totals(id)).toMatchObject({ unfinished: 5, outbox: { scheduled: 5 } })
+    await world.stop(id)
+    const rows = world.shop.rows.items().filter(({ sk }) => sk?.S === 'c/send')
+    const days = rows.map(({ expires }) => Math.round((Number(expires?.N) * 1000 - world.shop.clock.now()) / DAY))
+    expect(days).toEqual(Array(5).fill(230))
+  })
+
+  it('finds a page that is written between its read and its write', async () => {
+    const world = openFanOut()
+    const { shop } = world
+    world.beforePage = (page) => page === 1 && later()
+    const id = await world.start()
+    expect(await world.totals(id)).toMatchObject({ effects: 5, writing: ['c/fan'] })
+    world.beforePage = (page) => page === 3 && later()
+    const goOn = async () => {
+      shop.skip(HOUR)
+      await shop.deliver()
+    }
+    shop.operator.once(asks('TransactWrite'), precededBy(goOn))
+    expect(await world.stop(id)).toMatchObject({ stopped: true, effects: 15, rows: 16 })
+    world.beforePage = () => {}
+    await shop.run(HOUR)
+    expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 15])
+  })
+
+  it('counts a running handler, which can no longer commit', async () => {
+    const world = openFanOut()
+    const results: unknown[] = []
+    const id = await world.shop.write({ key: 'a' })
+    world.beforePage = async (page) => page === 2 && results.push(await world.stop(id))
+    await world.shop.run(HOUR)
+    expect(results).toMatchObject([{ stopped: true, running: 1, effects: 10 }])
+    expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 10])
+  })
+
+  it('ignores an event that only names the campaign in its headers', async () => {
+    const world = openFanOut({ pages: 1 })
+    const id = await world.start()
+    await world.shop.write({ type: 'mail.due', key: 'reset', headers: { correlationid: id, causationid: id } })
+    await world.stop(id)
+    await world.shop.run()
+    expect(world.started).toEqual(['reset'])
+  })
+
+  it('never lets a parked mail run, wherever it is interrupted, and wakes the other campaign', async () => {
+    await atEachRequest(
+      openHeld,
+      ({ shop }) => shop.operator,
+      (world) => world.stop(world.id),
+      async (world, match, where) => {
+        world.shop.operator.once(match, unanswered)
+        await world.stop(world.id).catch(() => {})
+        await world.shop.run(HOUR)
+        expect((await world.stop(world.id)).stopped, where).toBe(true)
+        await world.shop.run(HOUR)
+        expect([of('a', world.started), of('b', world.started).length], where).toEqual([['a/0'], 5])
+        expect(await world.shop.listed(), where).toEqual([])
+      },
+      (request) => readsIndex(request) || asks('BatchGet')(request),
+    )
+  })
+
+  it('with a handler, lets the audit get everything', async () => {
+    const world = openFanOut({ audit: true })
+    const result = await world.stop(await world.start(), { handler: 'c/send' })
+    expect(result).toMatchObject({ stopped: true, rows: 20, spared: { 'c/audit': { 'not started': 20 } } })
+    await world.shop.run()
+    expect([world.started.length, world.audited.length]).toEqual([0, 20])
+  })
+
+  it('is not stopped if a spared handler still writes effects, or the name matches nothing', async () => {
+    const world = openFanOut()
+    world.beforePage = (page) => page === 1 && later()
+    const id = await world.start()
+    const failure = (text: string) => ({ stopped: false, problems: [expect.stringContaining(text)] })
+    expect(await world.stop(id, { handler: 'c/sned' })).toMatchObject(failure('has the name c/sned'))
+    expect(await world.stop(id, { handler: 'c/send' })).toMatchObject(failure('c/fan is spared'))
+  })
+
+  it('is not stopped if a destination is unknown, or a consumer has never stored its handlers', async () => {
+    const world = openFanOut()
+    const first = await world.shop.write({ key: 'first' })
+    await world.shop.relayPending()
+    expect(await world.stop(first, { onEstimate: () => true })).toMatchObject({
+      stopped: false,
+      unchecked: [expect.stringContaining('never stored')],
+    })
+    const id = await world.start()
+    await world.shop.relayPending()
+    for (const row of world.shop.outboxRows.items().filter(({ type }) => type?.S === 'mail.due'))
+      world.shop.outboxRows.put({ ...row, sent: { S: `${row['sent']?.S} 1234567` } })
+    expect(await world.stop(id)).toMatchObject({
+      stopped: false,
+      rows: 20,
+      unchecked: [expect.stringContaining('bus')],
+    })
+  })
+
+  it('leaves rows from which forget knows that the message is still queued, and verify that nothing is lost', async () => {
+    const world = openFanOut({ pages: 1 })
+    const id = await world.start()
+    await world.shop.relayPending()
+    await world.stop(id)
+    const { remains } = await forget(world.shop.system, { source: 'mail', key: 'a/3' }, WHY)
+    expect(remains).toContainEqual(
+      expect.objectContaining({ where: 'queue', text: expect.stringContaining('without a run') }),
+    )
+    await world.shop.run(DAY)
+    expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
+  })
+
+  it('stops a forgotten mail that is still queued', async () => {
+    const world = openFanOut({ pages: 1 })
+    const id = await world.start()
+    await world.shop.relayPending()
+    await forget(world.shop.system, { source: 'mail', key: 'a/3' }, WHY)
+    expect(await world.stop(id)).toMatchObject({ stopped: true, rows: 5 })
+    await world.shop.run()
+    expect(world.started).toEqual([])
+  })
+
+  it.each([{ reason: undefined }, { handler: '' }, { handler: ['a'] }, { dryRun: 'no' }, { related: true }])(
+    'refuses %o',
+    async (options) => {
+      const world = openFanOut({ pages: 1 })
+      await expect(world.stop(await world.start(), options as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    },
+  )
+
+  // FAN_OUT_PAGES=2000 tries 100,000 effects.
+  const pages = Number(process.env['FAN_OUT_PAGES'] ?? (TRIES_ALL ? 200 : 40))
+  it('needs at most 1,500 requests for 10,000 effects, and the totals 600', { timeout: 600_000 }, async () => {
+    const world = openFanOut({ pages, perPage: 50 })
+    const id = await world.start()
+    await world.shop.relayPending()
+    const { requests } = world.shop.operator
+    const share = (pages * 50) / 10_000
+    const totals = await world.totals(id)
+    expect([totals?.effects, totals?.more]).toEqual(pages > 1000 ? [50_000, true] : [pages * 50, undefined])
+    const forTotals = requests.splice(0).length
+    expect(await world.stop(id)).toMatchObject({ stopped: true, rows: pages * 50 })
+    // The first page of the chain takes about 150 requests at any size.
+    expect(forTotals - 150).toBeLessThanOrEqual(450 * share)
+    expect(requests.length).toBeLessThanOrEqual(1500 * share)
+  })
+})
+
+describe('the dead letters of a cause', () => {
+  it('are counted, listed with their data, and redriven without those of another campaign', async () => {
+    const world = openFanOut()
+    const { system } = world.shop
+    world.onSend = (key) => key.endsWith('7') && broken()
+    const id = await world.start()
+    await world.start('b')
+    await world.shop.run()
+    expect(await world.totals(id)).toMatchObject({
+      effects: 20,
+      dead: 2,
+      handlers: { 'c/send': { dead: 2, handled: 18 } },
+    })
+    for (const paging of [{}, { limit: 10 }]) {
+      const { items } = await listDeadLetters(system, { select: { cause: id }, data: true, ...paging })
+      expect(items.map(({ key, body = '' }) => `${key} ${JSON.parse(body).data.n}`).sort()).toEqual([
+        'a/17 17',
+        'a/7 7',
+      ])
+    }
+    expect((await listDeadLetters(system)).items.some((item) => 'body' in item)).toBe(false)
+    world.onSend = () => {}
+    expect(await redrive(system, { select: { cause: id }, ...ANN })).toMatchObject({ done: 2 })
+    await world.shop.run()
+    expect(await world.shop.listed()).toEqual(['b/17 dead', 'b/7 dead'])
+  })
+})
+
+it('discard with retrying says how many messages it cannot see', async () => {
+  const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}` }) })
+  world.onSend = later
+  await world.start()
+  await world.shop.run()
+  const summary = await discard(world.shop.system, { select: { handler: 'c/send' }, retrying: true, ...WHY })
+  expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
+})

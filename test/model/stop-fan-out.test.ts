@@ -1,0 +1,78 @@
+import { expect, it } from 'vitest'
+import { verify } from '../../src/ops/index.ts'
+import { openFanOut } from '../support/fan-out.ts'
+import { precededBy, refused, type Trouble, unanswered } from '../support/wire.ts'
+import { DAY, HOUR } from '../support/wired-shop.ts'
+import { runs } from './runs.ts'
+import { chance } from './stage/chance.ts'
+
+const { numRuns, seed: first } = runs(60)
+const MAILS = 20
+
+/* Two campaigns share their groups. One is stopped at a random moment, while relay and consumer go on between the requests. */
+it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
+  'after a stop, no mail starts, the other campaign is whole, and nothing is lost (seed %i)',
+  async (seed) => {
+    let draws = 0
+    const luck = (): number => chance(seed, draws++)
+    const groups = Math.floor(luck() * 4)
+    const world = openFanOut({
+      send: { maxAttempts: 2, ...(luck() < 0.5 && { onDeadLetter: 'hold' }) },
+      mail: (n) => (groups === 0 ? {} : { group: `g${n % groups}` }),
+    })
+    const { shop } = world
+    let isRough = true
+    const sent = new Set<string>()
+    // Only mails of the stopped campaign fail. Kills are so few that none uses up the attempts of another mail.
+    let kills = 1
+    const mayKill = () => isRough && luck() < 0.1 && kills-- > 0 && shop.crash()
+    world.beforePage = mayKill
+    world.onSend = async (key) => {
+      await mayKill()
+      if (key.startsWith('a') && chance(seed, key) < 0.25) throw new Error('refused')
+      sent.add(key)
+    }
+    shop.consumer.always(
+      () => true,
+      (send, request) => (isRough && luck() < 0.04 ? unanswered(send, request) : send()),
+    )
+    const step = async (): Promise<void> => {
+      if (luck() < 0.6) await shop.relayPending()
+      await shop.deliver(1 + Math.floor(luck() * 10))
+      if (luck() < 0.3) shop.skip(luck() * HOUR)
+    }
+    isRough = false
+    await world.start('z')
+    await shop.run()
+    isRough = true
+    const id = await shop.write({ key: 'a' })
+    await shop.write({ key: 'b' })
+    for (let steps = Math.floor(luck() * 12); steps > 0; steps -= 1) await step()
+
+    let interruptions = Math.floor(luck() * 3)
+    let steps: Promise<void> = Promise.resolve()
+    let isStopping = true
+    const trouble: Trouble = (send, request) => {
+      const weight = request.action.startsWith('Transact') ? 0.3 : 0.01
+      if (!isStopping) return send()
+      if (luck() < weight && interruptions-- > 0) return (luck() < 0.5 ? unanswered : refused())(send, request)
+      return luck() < weight ? precededBy(() => (steps = steps.then(step)))(send, request) : send()
+    }
+    shop.operator.always(() => true, trouble)
+    for (let tries = 1; !(await world.stop(id).catch(() => undefined))?.stopped; tries += 1) {
+      expect(tries).toBeLessThan(5)
+      steps = steps.then(step)
+      await steps
+    }
+    isStopping = false
+    const before = world.started.length
+    await steps
+    isRough = false
+    await shop.run(DAY)
+
+    expect(world.started.slice(before).filter((key) => key.startsWith('a'))).toEqual([])
+    expect([...sent].filter((key) => key.startsWith('b'))).toHaveLength(MAILS)
+    expect([await shop.listed(), (await world.totals(id))?.unfinished ?? 0]).toEqual([[], 0])
+    expect(await verify(shop.direct, { onEstimate: () => true })).toMatchObject({ ok: true })
+  },
+)
