@@ -45,6 +45,8 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof ShowOptions, true>
 
+const NO_TOTALS = 'the totals of its effects: that needs dynamodb:BatchGetItem on the outbox table and the ledgers'
+
 const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
 const PAGE_SIZE = { min: 1, max: 1000, default: 50, unit: 'events' }
 
@@ -107,7 +109,9 @@ export async function showEvent(
     readChain(checked, event, { ...options, ...paging }, findProgress),
     findBlockers(checked, event, unchecked),
     readPauses(checked, unchecked),
-    options.totals ? readTotals(checked, event, { ...options, recipients, findProgress }) : undefined,
+    options.totals
+      ? ifAllowed(readTotals(checked, event, { ...options, recipients, findProgress }), NO_TOTALS, unchecked)
+      : undefined,
   ])
   const letters = handlings.filter(({ parts }) => parts > 0)
   const isWaitedFor = ({ name }: PauseState): boolean => {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
-import { discard, forget, listDeadLetters, redrive, verify } from '../../../../src/ops/index.ts'
+import { discard, forget, listDeadLetters, redrive, showEvent, verify } from '../../../../src/ops/index.ts'
 import { TRIES_ALL } from '../../../model/runs.ts'
 import { openFanOut } from '../../../support/fan-out.ts'
-import { asks, atEachRequest, precededBy, readsIndex, unanswered } from '../../../support/wire.ts'
+import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
 import { ANN, DAY, HOUR, WHY } from '../../../support/wired-shop.ts'
 
 const broken = (): never => {
@@ -235,4 +235,15 @@ it('discard with retrying says how many messages it cannot see', async () => {
   await world.shop.run()
   const summary = await discard(world.shop.system, { select: { handler: 'c/send' }, retrying: true, ...WHY })
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
+})
+
+it('show works without totals if the role may not read them', async () => {
+  const world = openFanOut({ pages: 1 })
+  const id = await world.start()
+  world.shop.operator.always(asks('BatchGet', 'c/send'), refused('AccessDeniedException'))
+  const view = await showEvent(world.shop.system, { id }, { totals: true })
+  expect([view?.totals, view?.unchecked]).toEqual([
+    undefined,
+    expect.arrayContaining([expect.stringContaining('totals')]),
+  ])
 })
