@@ -15,8 +15,27 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  list:
+    name: Name the jobs
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: bash .ci/run --list | jq -Rrn '"jobs=\([inputs | split(" ")[0]])"' >> "$GITHUB_OUTPUT"
+
   linux:
-    name: Everything, on Linux
+    name: ${{ matrix.job }}
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        job: ${{ fromJSON(needs.list.outputs.jobs) }}
     runs-on: ubuntu-latest
     timeout-minutes: 60
     env:
@@ -27,7 +46,7 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # the tests of upgrades run released commits
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.job }}
 
   package:
     name: Package

@@ -11,7 +11,7 @@ export const ROOT = join(import.meta.dirname, '../../..')
 /** How long things may take. These values suit an emulator. */
 export const pace = {
   /** A command, or a change of a stack or an index. */
-  changeSeconds: 300,
+  changeSeconds: 900,
   /** An event or a setting to show up. */
   waitSeconds: 240,
   /** Between two attempts. */

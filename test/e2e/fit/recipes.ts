@@ -13,7 +13,8 @@ try {
   const recipes = guide.split(/^## /m).filter((part) => part.startsWith('Add '))
   if (recipes.length === 0) throw new Error('CONTRIBUTING.md has no recipe. The title of each begins with "Add".')
   for (const recipe of recipes) await follow(recipe)
-  await type('npm run check', folder)
+  // Only what a recipe can break. Its own `npm run fix` has run the linter.
+  await type('npx tsc -p . && npm run check:project', folder)
 } finally {
   await rm(folder, { recursive: true, force: true })
 }

@@ -1,0 +1,129 @@
+# Runs named jobs, goes on after a failure, and ends with a table. `.ci/run` declares the jobs.
+
+# Guards against a hang, and leaves room for a busy machine.
+limit_seconds=${JOB_LIMIT_SECONDS:-2700}
+
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+setups=() all_jobs=()
+declare -A command_of=() needs_of=() about=() group_of=() result_of=() seconds_of=() running=()
+groups=0 pairing=
+
+# setup <name> <command>: runs once before the jobs, if one of them needs it.
+setup() {
+  setups+=("$1")
+  command_of[$1]=$2
+}
+
+# job <name> <the setups that it needs> <command> <what it checks>
+job() {
+  all_jobs+=("$1")
+  needs_of[$1]=$2 command_of[$1]=$3 about[$1]=$4
+  [ -n "$pairing" ] || groups=$((groups + 1))
+  group_of[$1]=$groups
+}
+
+# The jobs below begin when those above have ended. They run two at a time, or alone.
+in_pairs() { pairing=yes groups=$((groups + 1)); }
+one_by_one() { pairing=; }
+
+# start <name> <where its output goes: screen or log>
+start() {
+  printf '\n== %s starts\n' "$1"
+  seconds_of[$1]=$SECONDS
+  (
+    [ "$2" = screen ] || exec >"$scratch/$1.log" 2>&1
+    exec timeout --kill-after 60 "$limit_seconds" bash -euo pipefail -c "${command_of[$1]}"
+  ) </dev/null &
+  running[$1]=$!
+}
+
+# Waits until at most this many are running. Prints the output and the result of each that ends.
+wait_until() {
+  local name code
+  while ((${#running[@]} > $1)); do
+    sleep 0.1
+    for name in "${!running[@]}"; do
+      kill -0 "${running[$name]}" 2>/dev/null && continue
+      code=0
+      wait "${running[$name]}" || code=$?
+      unset "running[$name]"
+      seconds_of[$name]=$((SECONDS - ${seconds_of[$name]}))
+      result_of[$name]=FAILED
+      ((code != 0)) || result_of[$name]=passed
+      if [ -s "$scratch/$name.log" ]; then printf '\n== %s printed\n' "$name" && cat "$scratch/$name.log"; fi
+      ((code == 0 || ${seconds_of[$name]} < limit_seconds)) || echo "$name was stopped, because it did not end in $limit_seconds s."
+      printf -- '-- %s: %s, %s s\n' "$name" "${result_of[$name]}" "${seconds_of[$name]}"
+    done
+  done
+}
+
+# run_together <how many at a time> <name…>
+run_together() {
+  local at_once=$1 output=log name
+  shift
+  (($# > 1)) || output=screen
+  for name; do
+    wait_until $((at_once - 1))
+    start "$name" "$output"
+  done
+  wait_until 0
+}
+
+# Ctrl-C does not reach the jobs, because `timeout` gives each its own process group.
+interrupt() {
+  kill "${running[@]}" 2>/dev/null || true
+  wait
+  exit 130
+}
+
+is_ready() {
+  local need
+  for need in ${needs_of[$1]}; do [ "${result_of[$need]}" = passed ] || return 1; done
+}
+
+# report <name…>: prints the table. Returns 1 unless all have passed.
+report() {
+  local name failed=()
+  printf '\n%-10s %-8s %7s\n' job result seconds
+  for name; do
+    printf '%-10s %-8s %7s\n' "$name" "${result_of[$name]:-not run}" "${seconds_of[$name]:--}"
+    [ "${result_of[$name]:-}" = passed ] || failed+=("$name")
+  done
+  ((${#failed[@]} > 0)) || { printf '\nAll passed in %s s.\n' "$SECONDS" && return; }
+  printf '\nNot passed, after %s s: %s\n' "$SECONDS" "${failed[*]}"
+  return 1
+}
+
+# run_jobs [--list | <name…>]: without a name, runs all.
+run_jobs() {
+  local name group wanted=() needs=' ' needed=() ready
+  if [ "$*" = --list ]; then
+    for name in "${all_jobs[@]}"; do printf '%-10s %s\n' "$name" "${about[$name]}"; done
+    return
+  fi
+  for name; do
+    [[ -n $name && -n ${group_of[$name]:-} ]] && continue
+    echo "There is no job \"$name\". Name some of these, or use --list: ${all_jobs[*]}" >&2
+    return 2
+  done
+  for name in "${all_jobs[@]}"; do
+    if [[ $# = 0 || " $* " = *" $name "* ]]; then wanted+=("$name") needs+="${needs_of[$name]} "; fi
+  done
+  for name in "${setups[@]}"; do
+    if [[ $needs = *" $name "* ]]; then needed+=("$name"); fi
+  done
+
+  trap interrupt INT TERM HUP
+  # Setups mostly wait for downloads, so all run at once.
+  run_together "${#needed[@]}" "${needed[@]}"
+  for ((group = 1; group <= groups; group++)); do
+    ready=()
+    for name in "${wanted[@]}"; do
+      if ((${group_of[$name]} == group)) && is_ready "$name"; then ready+=("$name"); fi
+    done
+    run_together 2 "${ready[@]}"
+  done
+  report "${needed[@]}" "${wanted[@]}"
+}

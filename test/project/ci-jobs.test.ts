@@ -1,0 +1,67 @@
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+
+const ROOT = join(import.meta.dirname, '../..')
+
+const JOBS = `
+  setup tools 'echo installs tools'
+  setup missing 'exit 1'
+  job first tools 'false; echo goes on' 'fails alone'
+  in_pairs
+  job waits tools "until [ -e $scratch/sign ]; do sleep 0.05; done" 'needs its neighbor'
+  job second tools "touch $scratch/sign; echo the reason >&2; exit 3" 'fails beside another'
+  one_by_one
+  job lacks 'tools missing' 'echo lacks nothing' 'needs a setup that fails'
+  job last tools 'echo is last' 'passes'`
+
+const bash = (jobs: string, names: readonly string[]): string[] => [
+  ...['-euo', 'pipefail', '-c', `source ${join(ROOT, '.ci/jobs.sh')}\n${jobs}\nrun_jobs "$@"`, 'run'],
+  ...names,
+]
+
+function run(names: readonly string[], jobs = JOBS, env = {}) {
+  const ran = spawnSync('bash', bash(jobs, names), { encoding: 'utf8', env: { ...process.env, ...env } })
+  const rows = ran.stdout.matchAll(/^(\w+) +(passed|FAILED|not run) +(?:\d+|-)$/gm)
+  return { ...ran, table: Array.from(rows, ([, name, result]) => `${name} ${result}`) }
+}
+
+it('goes on after a failure, names each job that has not passed, and exits with 1', () => {
+  const { status, stdout, table } = run([])
+  expect([status, table.join(', ')]).toEqual([
+    1,
+    'tools passed, missing FAILED, first FAILED, waits passed, second FAILED, lacks not run, last passed',
+  ])
+  expect(stdout).toMatch(/== second printed\nthe reason\n.*is last.*Not passed, .*: missing first second lacks\n$/s)
+  expect(stdout).not.toMatch(/goes on|lacks nothing/)
+  expect(stdout.match(/installs tools/g)).toHaveLength(1)
+})
+
+it('runs only the named jobs, and the setups that they need', () => {
+  expect(run(['last'])).toMatchObject({ status: 0, table: ['tools passed', 'last passed'] })
+  expect(run(['last', 'first'])).toMatchObject({ status: 1, table: ['tools passed', 'first FAILED', 'last passed'] })
+})
+
+it.each(['lats', 'tools', ''])('runs nothing if "%s" is among the names', (name) => {
+  expect(run(['last', name])).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining('first waits') })
+})
+
+const HANGS = `job hangs '' 'echo has begun; tail -f /dev/null | cat' 'never ends'`
+
+it('stops a job that hangs, with its processes', () => {
+  const { status, stdout } = run([], HANGS, { JOB_LIMIT_SECONDS: '1' })
+  expect([status, stdout]).toEqual([1, expect.stringContaining('hangs was stopped')])
+})
+
+it('stops its jobs on Ctrl-C', async () => {
+  const child = spawn('bash', bash(HANGS, []))
+  child.stdout.on('data', (line) => String(line).includes('has begun') && child.kill('SIGINT'))
+  // The output closes only when all processes of the job have ended.
+  expect(await once(child, 'close')).toEqual([130, null])
+})
+
+it('--list names the jobs of .ci/run in its first column, where the workflow reads them', () => {
+  const listed = execFileSync('bash', ['.ci/run', '--list'], { cwd: ROOT, encoding: 'utf8' })
+  expect(listed).toMatch(/^check +\S.*\ntests +\S.*\n([a-z]+ +\S.*\n)+$/)
+})
