@@ -82,6 +82,7 @@ it.each([
   ['a141603', 'cdk/template-stack.ts'],
   ['1dce0ea', 'cdk/template/template-stack.ts'],
   ['4fcef0a', 'cdk/template/template-stack.ts'],
+  ['fdd27bdf', 'cdk/template/template-stack.ts'],
 ] as const)(
   'the template for other tools keeps the tables, queues, parameters and outputs of %s',
   async (release, file) => {
