@@ -7,6 +7,7 @@ import { parseArgs } from 'node:util'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { thrownReason } from '../../../src/base/errors.ts'
 import { createTables } from '../../../src/index.ts'
+import { pinVersions } from '../../support/pinned.ts'
 import { hearAlarm } from './alarms.ts'
 import { checkLimitsAndPages, checkRepeatedTransaction, checkStatements } from './assumptions.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
@@ -111,6 +112,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal
 const PATH = [dirname(process.execPath), dirname(PYTHON), process.env['PATH']].join(delimiter)
 const cdk = { CI: 'true', CDK_HOME: join(folder, 'cdk-home'), CDK_DISABLE_CLI_TELEMETRY: 'true' }
 Object.assign(process.env, { PATH, ...cdk, npm_config_yes: 'true' })
+pinVersions()
 // Hundreds of short processes load the same code.
 process.env['NODE_COMPILE_CACHE'] ??= join(folder, 'compiled')
 if (values.install && target === 'emulator') await installEmulator()

@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util'
 import { eachAtOnce } from '../../../src/base/pool.ts'
 import { freePort } from '../../support/free-port.ts'
 import { readCommands } from '../../support/pages.ts'
+import { pinVersions } from '../../support/pinned.ts'
 import { packTarball } from '../../support/tarball.ts'
 import { installEmulator, PYTHON, startEmulator } from '../deploy/emulator/start.ts'
 import { ROOT, type } from '../deploy/shell.ts'
@@ -16,6 +17,7 @@ import { tryThreeServices } from './three-services.ts'
  * pages on an emulator.
  */
 const { only } = parseArgs({ options: { only: { type: 'string', multiple: true } } }).values
+pinVersions()
 const folder = await mkdtemp(join(tmpdir(), 'outbox-examples-'))
 await installEmulator()
 const { env, stop } = await startEmulator(folder)

@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { eachAtOnce } from '../../../src/base/pool.ts'
 import { readCommands } from '../../support/pages.ts'
+import { pinVersions } from '../../support/pinned.ts'
 import { follow } from '../deploy/pages.ts'
 import { ROOT, type } from '../deploy/shell.ts'
 
@@ -27,6 +28,7 @@ const titleOf = ({ manager, from }: Trial): string => `with ${manager} from a ${
 const isChoice = (line: string): boolean => line.startsWith('export OUTBOX_PACKAGE=')
 
 const { only } = parseArgs({ options: { only: { type: 'string', default: '' } } }).values
+pinVersions()
 const folder = await mkdtemp(join(tmpdir(), 'outbox-install-'))
 try {
   const trials = TRIALS.filter((trial) => titleOf(trial).includes(only))
@@ -76,7 +78,7 @@ async function choosePackages(): Promise<Record<Trial['from'], string>> {
 
 async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   const started = performance.now()
-  const { manager, steps } = trial
+  const { manager, from, steps } = trial
   const project = await emptyFolder(titleOf(trial).replaceAll(' ', '-'))
   if (steps.startsWith(PAGE)) await type('npm init -y', project)
   for (const line of await readCommands(steps))
@@ -85,11 +87,14 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
     if (line.startsWith(manager)) await type(line, project)
 
+  const manifest = await readFile(join(project, 'node_modules/dynamodb-outbox/package.json'), 'utf8')
+  if (from === 'tarball') assert.equal(JSON.parse(manifest).scripts, undefined, 'npm has no script to warn about')
   const notices = await readFile(join(project, 'node_modules/dynamodb-outbox/dist/THIRD-PARTY-NOTICES.txt'), 'utf8')
   for (const name of ['@aws-sdk/client-eventbridge', '@middy/core', 'commander', 'hono', 'preact'])
     assert(notices.includes(`\n${name} `), `the notices name ${name}`)
   await follow('README.md#dynamodb-outbox', project)
   await follow('README.md#run-it', project)
-  if (manager === 'npm') await follow(`${PAGE}#check-it`, project)
+  // The demo takes long, and all four have the same build.
+  if (manager === 'npm' && from === 'tarball') await follow(`${PAGE}#check-it`, project)
   console.log(`${titleOf(trial)}: works as printed, ${Math.round((performance.now() - started) / 1000)} s`)
 }

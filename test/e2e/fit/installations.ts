@@ -88,7 +88,10 @@ function aws(version: string): string[] {
   return [...clients.map((name) => `@aws-sdk/${name}@${version}`), engineFor(process.platform, process.arch).package]
 }
 
-/** The slowest ones come first, so that both processors are busy until the end. */
+/**
+ * The slowest ones come first, so that both processors are busy until the end. `latest` and all ranges mean the versions that
+ * test/support/pinned.ts has pinned.
+ */
 export const INSTALLATIONS: readonly Installation[] = [
   {
     title: 'CDK 2.200, AWS SDK 3.600, TypeScript 5.4',

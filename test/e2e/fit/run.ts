@@ -7,6 +7,7 @@ import { eachAtOnce } from '../../../src/base/pool.ts'
 import { renderTable } from '../../../src/cli/render.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
+import { pinVersions } from '../../support/pinned.ts'
 import { type } from '../deploy/shell.ts'
 import { INSTALLATIONS, type Installation, type Project } from './installations.ts'
 
@@ -36,6 +37,7 @@ type Row = {
 
 async function main(): Promise<void> {
   const { values } = parseArgs({ options: { json: { type: 'boolean' }, only: { type: 'string', default: '' } } })
+  pinVersions()
   const installations = INSTALLATIONS.filter(({ title }) => title.includes(values.only))
   const folder = await mkdtemp(join(tmpdir(), 'outbox-fit-'))
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
