@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { defineConfig } from 'tsdown'
 import { lateCdkImports } from './.ci/build/late-cdk-imports.ts'
+import { withoutDocComments } from './.ci/build/without-doc-comments.ts'
 
 export default defineConfig([
   /** The library: each entry as an ES module and as CommonJS, with types for both. */
@@ -23,7 +24,7 @@ export default defineConfig([
     platform: 'node',
     // With tsconfig.json, the compiler would write declarations for all tests too.
     dts: { tsconfig: 'tsconfig.build.json' },
-    plugins: [lateCdkImports],
+    plugins: [lateCdkImports, withoutDocComments],
     clean: true,
     fixedExtension: false,
   },

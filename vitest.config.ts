@@ -15,6 +15,7 @@ export default defineConfig({
     // Integration tests mostly wait for engines.
     maxWorkers: 2 * availableParallelism(),
     sequence: { sequencer: ModelsFirst },
+    silent: 'passed-only',
     reporters: ['default', './test/support/tooling/cases-reporter.ts'],
     projects: [
       {

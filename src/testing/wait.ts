@@ -5,7 +5,7 @@ import { given } from '../base/options.ts'
 import { realSleep } from './real-time.ts'
 
 export type WaitOptions = {
-  /** In ms of real time. Default: 10,000. */
+  /** In ms of real time. Default: `OUTBOX_WAIT_MS`, or else 10,000. */
   readonly timeoutMs?: number
 }
 
@@ -32,7 +32,7 @@ export async function waitFor<Value>(
   options: WaitOptions & { readonly describe?: () => string } = {},
 ): Promise<Value> {
   checkOptionsLeniently('waitFor', options, { ...OPTIONS, describe: true })
-  const { timeoutMs = 10_000, describe = () => 'the condition' } = options
+  const { timeoutMs = Number(process.env.OUTBOX_WAIT_MS) || 10_000, describe = () => 'the condition' } = options
   const end = performance.now() + timeoutMs
   for (;;) {
     const value = await probe()

@@ -1,8 +1,8 @@
 /**
- * Random tests try the same plans in each run, so that a failure comes from the change at hand. `npm test` tries a quarter of them,
+ * Random tests try the same plans in each run, so that a failure comes from the change at hand. `npm test` tries a tenth of them,
  * CI tries all. To try ten times as many, and other ones: `MODEL_RUNS=10 MODEL_SEED=7 npx vitest run test/model`.
  */
-const { MODEL_RUNS = '0.25', MODEL_SEED = '1' } = process.env
+const { MODEL_RUNS = '0.1', MODEL_SEED = '1' } = process.env
 
 export type Runs = { readonly numRuns: number; readonly seed: number }
 
@@ -14,8 +14,11 @@ export function runs(numRuns: number): Runs {
 /** Whether this run tries all plans, sweeps and volumes, as CI does. */
 export const TRIES_ALL: boolean = Number(MODEL_RUNS) >= 1
 
-/** The steps of a sweep that this run tries: all, or an evenly spread share. At least one. */
+/** A sweep over all requests takes every so many. */
+export const SWEEP_STEP: number = TRIES_ALL ? 1 : 4
+
+/** The steps of a sweep that this run tries. At least one. */
 export function sweep<Step>(steps: readonly Step[]): Step[] {
-  const every = Math.min(steps.length, Math.ceil(1 / Number(MODEL_RUNS)))
+  const every = Math.min(steps.length, SWEEP_STEP)
   return steps.filter((_, n) => n % every === Number(MODEL_SEED) % every)
 }

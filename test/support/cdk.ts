@@ -1,5 +1,5 @@
-import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { App, Stack, type StackProps } from 'aws-cdk-lib'
@@ -7,6 +7,7 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { Code, type FunctionProps, Function as LambdaFunction, Runtime } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { inject } from 'vitest'
+import { waitFor } from '../../src/testing/wait.ts'
 
 /** The flags that `cdk init` sets in a new app. */
 const FLAGS: Record<string, unknown> = JSON.parse(
@@ -22,6 +23,28 @@ export function ensureBundles(): void {
     return
   const { status, stderr } = spawnSync(process.execPath, ['functions/build.ts', '--quiet'], { encoding: 'utf8' })
   if (status !== 0) throw new Error(`functions/build.ts failed: ${stderr}`)
+}
+
+/** Builds the templates from the current sources, once in a run. Other test files wait for the one that began. */
+export async function ensureTemplates(): Promise<void> {
+  const folder = join(inject('testFiles'), 'templates')
+  const failure = join(folder, 'failure')
+  try {
+    mkdirSync(folder)
+  } catch {
+    await waitFor(() => existsSync(join(folder, 'ended')), { describe: () => 'the templates' })
+    if (existsSync(failure)) throw new Error(readFileSync(failure, 'utf8'))
+    return
+  }
+  try {
+    ensureBundles()
+    execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
+  } catch (error) {
+    writeFileSync(failure, String(error))
+    throw error
+  } finally {
+    writeFileSync(join(folder, 'ended'), '')
+  }
 }
 
 export type Resource = {

@@ -148,7 +148,7 @@ it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
     for (const n of upTo(25))
       await outbox.transact({ events: typesOf(n, 10).map((type) => ({ source: 'shop', type, data: n })) })
     const queues = upTo(25).map((n) => [n, queueOf(`OutboxTeam${n}Queue`)] as const)
-    await waitFor(() => queues.every(([, queue]) => queue.depth().visible >= 10), { timeoutMs: 45_000 })
+    await waitFor(() => queues.every(([, queue]) => queue.depth().visible >= 10))
     for (const [n, queue] of queues) {
       const types = queue.receive(10).map(({ body }) => JSON.parse(body).type)
       expect([types.sort(), queue.depth().visible]).toEqual([typesOf(n, 10).sort(), 0])
@@ -158,7 +158,7 @@ it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
 
   const stream = await aws.startRelay({ handler: deployed('OutboxRelay', 'relay') })
   await deliverAll(aws.clock)
-  await aws.idle({ timeoutMs: 30_000 })
+  await aws.idle()
   await stream.stop()
 
   const handler = deployed('OutboxSweeper', 'sweeper')
@@ -167,5 +167,5 @@ it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
   const deliverAt = new Date(aws.clock.now() + 30_000)
   const timer = { source: 'shop', type: typesOf(1, 1)[0] ?? '', data: 1, deliverAt }
   await createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({ events: [timer] })
-  await waitFor(() => queueOf('OutboxRelayWakeUps').depth().delayed > 0, { timeoutMs: 20_000 })
+  await waitFor(() => queueOf('OutboxRelayWakeUps').depth().delayed > 0)
 })

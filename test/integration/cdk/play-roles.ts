@@ -134,7 +134,7 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
     queue: createSqsQueue({ client: asRole('HandlerServiceRole', new SQSClient()), deadLetterQueueUrl }),
   })
   const source = aws.startConsumer({ queue, consumer })
-  await aws.idle({ timeoutMs: 40_000 })
+  await aws.idle()
   await source.stop()
   await writer.transact({ cancels: [{ source: 'shop', key: 'timer' }] })
 }

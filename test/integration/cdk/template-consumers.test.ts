@@ -1,11 +1,10 @@
-import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { afterEach, beforeAll, expect, inject, it, vi } from 'vitest'
-import { ensureBundles, statementsIn, textOf } from '../../support/cdk.ts'
+import { ensureTemplates, statementsIn, textOf } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 import {
   deployedRoutes,
@@ -22,8 +21,7 @@ const SERVICES = ['payment', 'shipping', 'mail'].map((name) => `examples/three-s
 let folder: string
 let built: Resources
 beforeAll(async () => {
-  ensureBundles()
-  execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
+  await ensureTemplates()
   built = JSON.parse(await readFile('dist/functions/template.json', 'utf8')).Resources
   folder = await mkdtemp(join(inject('testFiles'), 'template-'))
 })

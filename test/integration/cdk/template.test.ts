@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -6,7 +5,7 @@ import { unzipSync } from 'fflate'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { connectRoutes } from '../../../functions/runtime/destinations.ts'
 import { readRelaySettings, VARIABLES } from '../../../src/deployment/settings.ts'
-import { ensureBundles } from '../../support/cdk.ts'
+import { ensureTemplates } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { readJson } from '../../support/pages.ts'
 
@@ -14,8 +13,7 @@ const OUTPUTS = ['OutboxTable', 'WriterPolicy', 'OperatorPolicy', 'ConsumerRole'
 
 let parent: string
 beforeAll(async () => {
-  ensureBundles()
-  execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
+  await ensureTemplates()
   parent = await mkdtemp(join(tmpdir(), 'outbox-template-'))
 })
 afterAll(() => rm(parent, { recursive: true, force: true }))

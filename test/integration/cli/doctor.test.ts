@@ -1,5 +1,6 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { type ClientRequest, createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -55,8 +56,14 @@ async function serveLambda() {
       EventSourceMappings: [{ UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'] }],
     }
   }
+  // A request counts when it is sent, because a busy server would see several at once.
+  const sent: number[] = []
+  const note = (message: unknown): void => {
+    const { request } = message as { request: ClientRequest }
+    if (request.getHeader('host') === host) sent.push(performance.now())
+  }
   const server = createServer((request, response) => {
-    const now = performance.now()
+    const now = sent.shift() ?? expect.fail('the request was not noted')
     request.resume()
     if (lambda.accepted.filter((at) => at > now - 1000).length >= 15) {
       lambda.refused += 1
@@ -71,8 +78,11 @@ async function serveLambda() {
     response.end(JSON.stringify(answer(request.method ?? '', new URL(request.url ?? '', 'http://127.0.0.1'))))
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  vi.stubEnv('AWS_ENDPOINT_URL_LAMBDA', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const host = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  vi.stubEnv('AWS_ENDPOINT_URL_LAMBDA', `http://${host}`)
+  subscribe('http.client.request.created', note)
   onTestFinished(() => {
+    unsubscribe('http.client.request.created', note)
     server.close()
     server.closeAllConnections()
   })

@@ -28,7 +28,7 @@ it('dev calls a consumer by its own name, unless another file has that name', as
   })
   onTestFinished(dev.stop)
 
-  await waitFor(() => printed.join('').includes('sh has ended'), { timeoutMs: 40_000 })
+  await waitFor(() => printed.join('').includes('sh has ended'))
   expect(await readFile(log, 'utf8')).toMatch(/^0 (shipping=\S+ copy|ship-order=\S+ shipping)=/)
   expect(printed.join('')).toContain('another file also has a consumer named shipping')
   const [address = '', token] = dev.url('/api/map').split('#')

@@ -35,7 +35,7 @@ async function start(file: string, command: readonly string[] = []) {
   })
   onTestFinished(dev.stop)
   const until = (isThere: (text: string) => boolean) =>
-    waitFor(() => isThere(printed) && printed, { timeoutMs: 60_000, describe: () => printed })
+    waitFor(() => isThere(printed) && printed, { describe: () => printed })
   return { dev, until }
 }
 
@@ -68,7 +68,7 @@ it('dev runs 50 of 120 events at once, in five processes, and each keeps its own
     const calls = ${JSON.stringify(join(folder, 'calls'))}
     const send = on('t', 'send', async ({ id }) => {
       appendFileSync(calls, '.')
-      await waitFor(() => readFileSync(calls).length >= 50, { timeoutMs: 50_000 })
+      await waitFor(() => readFileSync(calls).length >= 50)
       console.log('sent', id, process.pid)
     })
     export const handler = createConsumer({ name: 'mail', handlers: [send] })`

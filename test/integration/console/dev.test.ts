@@ -53,7 +53,7 @@ it.each([
   const dev = await startDev({ files: [entry], tables: {}, port: 0, command, print, page, explain: String })
   const describe = (): string => `${message} in ${printed.join('')}`
   try {
-    await waitFor(() => printed.join('').includes(message), { timeoutMs: 40_000, describe })
+    await waitFor(() => printed.join('').includes(message), { describe })
   } finally {
     await dev.stop()
   }

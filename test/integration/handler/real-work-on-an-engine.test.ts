@@ -117,7 +117,7 @@ it('a process function ends if its handler ignores the time limit, and the next 
   }
   const done = async () =>
     (await aws.dynamo.send(new QueryCommand(query))).Items?.find(({ status }) => status?.S === 'done')
-  expect(await waitFor(done, { timeoutMs: 30_000 })).toMatchObject({
+  expect(await waitFor(done)).toMatchObject({
     attempts: { N: '1' },
     failure: { S: expect.stringContaining('timeoutSeconds') },
   })

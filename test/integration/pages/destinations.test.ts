@@ -73,7 +73,7 @@ it('an SNS topic gets events, and an event that is too large for it becomes dead
   const event = { source: 'shop', type: 'order.placed', data: 'x' }
   await createOutbox().transact({ events: [event, { ...event, data: 'x'.repeat(262_144) }] })
   const failures = async () => (await read(tableName)).flatMap(({ failure }) => failure ?? [])
-  await waitFor(async () => published.length > 0 && (await failures()).length > 0, { timeoutMs: 20_000 })
+  await waitFor(async () => published.length > 0 && (await failures()).length > 0)
   // A FIFO topic needs both ids.
   const ids = { MessageGroupId: expect.any(String), MessageDeduplicationId: expect.any(String) }
   const Message = expect.stringContaining('"data":"x"')

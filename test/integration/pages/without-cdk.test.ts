@@ -1,9 +1,8 @@
-import { execFileSync } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { transformSync } from 'esbuild'
 import { beforeAll, expect, it, vi } from 'vitest'
 import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
-import { ensureBundles } from '../../support/cdk.ts'
+import { ensureTemplates } from '../../support/cdk.ts'
 import { readBlocks } from '../../support/pages.ts'
 import { openPage } from './open-page.ts'
 
@@ -20,12 +19,8 @@ it('an order that is placed is shipped', async () => {
 
 let outputs: readonly string[]
 beforeAll(async () => {
-  ensureBundles()
-  const read = () => readFile('dist/functions/template.json', 'utf8')
-  const built = await read().catch(() => {
-    execFileSync(process.execPath, ['cdk/template/build-template.ts'], { stdio: 'pipe' })
-    return read()
-  })
+  await ensureTemplates()
+  const built = await readFile('dist/functions/template.json', 'utf8')
   outputs = Object.keys(withoutFunction(JSON.parse(built)).Outputs).map((key) => key.replace('Consumer', 'Shipping'))
 })
 

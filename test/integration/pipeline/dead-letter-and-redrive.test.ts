@@ -54,7 +54,7 @@ it(
     const { state, runs, others, redrive, ofFirst } = startConsumer('schedule', 8)
     const [first, second] = [step('schedule', 1), step('schedule', 2)]
     const [id = '', other = ''] = await write(first, second)
-    await waitFor(() => deadLetters('schedule') === 1, { timeoutMs: 40_000 })
+    await waitFor(() => deadLetters('schedule') === 1)
     expect(ofFirst().map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
     for (const [n, { at }] of ofFirst().slice(1).entries())
       expect((at - (ofFirst()[n]?.at ?? 0)) / 1000).toBeGreaterThanOrEqual(retryBackoff(n + 1, DEFAULT_BACKOFF))

@@ -71,10 +71,10 @@ describe('the functions as they are deployed', () => {
     ]
     await createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({ events })
     const stream = await aws.connectStream({ handler, filter: relayFilter(true) })
-    await waitFor(() => Object.values(urls).every((url) => aws.queue(url).depth().visible === 1), { timeoutMs: 25_000 })
+    await waitFor(() => Object.values(urls).every((url) => aws.queue(url).depth().visible === 1))
     expect(aws.queue(orders.url).depth().visible).toBe(0)
     const receivers = connectHints(aws, urls, handler)
-    await aws.idle({ timeoutMs: 25_000 })
+    await aws.idle()
     expect(aws.queue(orders.url).depth().visible).toBe(31)
     await Promise.all([stream, ...receivers].map((source) => source.stop()))
     aws.queue(orders.url).purge()
@@ -85,7 +85,7 @@ describe('the functions as they are deployed', () => {
     const late = { ...aws.clock, now: () => aws.clock.now() - GRACE_MS - 1000 }
     const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: late })
     await outbox.transact({ events: [{ source: 'shop', type: 'rerun', key: 'missed', data: 1 }] })
-    await waitFor(() => aws.queue(orders.url).depth().visible === 1, { timeoutMs: 15_000 })
+    await waitFor(() => aws.queue(orders.url).depth().visible === 1)
     await sweeper.stop()
     aws.queue(orders.url).purge()
   })
@@ -111,7 +111,7 @@ describe('the functions as they are deployed', () => {
     const ofOrder = (orderId: string, rest: object) => expect.objectContaining({ orderId, ...rest })
     const isDone = async () =>
       (await itemsOf('shop', 'MAIL#')).length + (await itemsOf('shop', 'RESERVATION#')).length === 4
-    await waitFor(isDone, { timeoutMs: 30_000 })
+    await waitFor(isDone)
     const mails = [ofOrder('o-1', { asked: 1 }), ofOrder('o-2', { asked: 1 })]
     expect(await itemsOf('shop', 'MAIL#')).toEqual(expect.arrayContaining(mails))
     // The stock is enough for the first order only.
@@ -132,7 +132,7 @@ describe('the functions as they are deployed', () => {
     const MessageBody = JSON.stringify({ version: '0', id: 'e', 'detail-type': event.type, source: 'shop', detail })
     for (let n = 0; n < 2; n += 1) await aws.sqs.send(new SendMessageCommand({ QueueUrl: queue.url, MessageBody }))
     const consumer = aws.startConsumer({ queue, consumer: sample('shipping', queue) })
-    await waitFor(() => consumer.pending().length === 0, { timeoutMs: 30_000 })
+    await waitFor(() => consumer.pending().length === 0)
     expect(await shop.item('PARCEL#o-9')).toMatchObject({ sku: 'tea', prepared: 1 })
     await consumer.stop()
   })

@@ -76,7 +76,7 @@ describe('from the transaction to the effect', () => {
     consume('follow', respond, rerun)
     await pipeline.write(step('follow', 1), step('follow', 2), step('follow', 3))
     await pipeline.write(step('follow', 4))
-    await waitFor(() => seen.length >= 4, { timeoutMs: 15_000 })
+    await waitFor(() => seen.length >= 4)
     expect(seen).toEqual([1, 2, 3, 4])
   })
 })
@@ -90,7 +90,7 @@ describe('a failure on the way', () => {
     consume('lost', rerun)
     const began = aws.clock.now()
     await write(order('lost', 'a'))
-    await waitFor(() => times.length > 0, { timeoutMs: 15_000 })
+    await waitFor(() => times.length > 0)
     expect((times[0] ?? 0) - began).toBeGreaterThanOrEqual(GRACE_MS)
   })
 
@@ -102,7 +102,7 @@ describe('a failure on the way', () => {
     const pending = { accepted: new Set(['late.fifo']), shard: expect.stringMatching(/^p#/) }
     expect(await row(event)).toMatchObject(pending)
     const late = await aws.createQueue('not-yet', { deadLetter: true })
-    await waitFor(() => aws.queue(late.url).depth().visible === 1, { timeoutMs: 15_000 })
+    await waitFor(() => aws.queue(late.url).depth().visible === 1)
     await waitFor(async () => (await row(event))?.['shard'] === undefined)
     expect(await row(event)).not.toHaveProperty('redrives')
     expect(aws.queue(queue('late').url).depth()).toEqual({ visible: 1, invisible: 0, delayed: 0 })
@@ -121,7 +121,7 @@ describe('a failure on the way', () => {
     await write(event)
     await waitFor(async () => (await counts())?.['starts'] === 1)
     expect(code.kill()).toBe(1)
-    await waitFor(async () => (await entry(event, 'shop/count'))?.['status'] === 'done', { timeoutMs: 15_000 })
+    await waitFor(async () => (await entry(event, 'shop/count'))?.['status'] === 'done')
     expect(await counts()).toMatchObject({ starts: 2, effects: 1, attempt: 1 })
     expect(deadLetters('killed')).toBe(0)
   })
@@ -142,11 +142,11 @@ describe('a failure on the way', () => {
         const MessageBody = JUNK_BODIES[n % JUNK_BODIES.length]
         await aws.sqs.send(new SendMessageCommand({ QueueUrl: queue('junk').url, MessageBody, ...fifo }))
       }
-      await waitFor(() => seen.length === rows.length && deadLetters('junk') === rows.length, { timeoutMs: 15_000 })
+      await waitFor(() => seen.length === rows.length && deadLetters('junk') === rows.length)
       expect(seen).toEqual(rows.map((_, n) => n + 1))
       const isDead = async (row: (typeof JUNK)[number]) =>
         (await read(aws.outboxTable, row))?.['shard'].startsWith('d#') === true
-      for (const row of JUNK) await waitFor(() => isDead(row), { timeoutMs: 15_000 })
+      for (const row of JUNK) await waitFor(() => isDead(row))
     },
   )
 
@@ -164,7 +164,7 @@ describe('a failure on the way', () => {
     aws.setSqsOutage(true)
     const end = aws.clock.now() + OUTAGE_MS
     for (let sequence = 2; sequence <= 10; sequence += 1) await write(step('down', sequence))
-    await waitFor(() => aws.clock.now() >= end, { timeoutMs: 40_000 })
+    await waitFor(() => aws.clock.now() >= end)
     for (let sequence = 2; sequence <= 10; sequence += 1) {
       const stored = await row(step('down', sequence))
       expect(stored).toMatchObject({ shard: expect.stringMatching(/^p#/) })
@@ -172,7 +172,7 @@ describe('a failure on the way', () => {
     }
     expect(handled).toEqual([1])
     aws.setSqsOutage(false)
-    await waitFor(() => handled.length >= 10, { timeoutMs: 20_000 })
+    await waitFor(() => handled.length >= 10)
     expect(handled).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
     expect([...attempts, deadLetters('down')]).toEqual([1, 0])
   })

@@ -171,7 +171,7 @@ describe('the parts of the package on a local AWS', () => {
     const numbers = Array.from({ length: 10 }, (_, n) => n)
     for (const data of numbers)
       for (const group of groups) await outbox.transact({ events: [{ ...step, group, data }] })
-    await waitFor(() => handled.length >= 30, { timeoutMs: 15_000 })
+    await waitFor(() => handled.length >= 30)
     await aws.idle()
     for (const group of groups) expect(handled.filter(([one]) => one === group).map(([, n]) => n)).toEqual(numbers)
   })

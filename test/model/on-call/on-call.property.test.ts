@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { SWEEP_STEP } from '../runs.ts'
 import { holds } from '../stage/holds.ts'
 import { type Command, plans, type Step } from './plan.ts'
 import { play } from './play.ts'
@@ -36,7 +37,7 @@ it.for<[string, readonly Step[], Command]>([
     ['lost', 400],
   ] as const) {
     let at = 0
-    for (; ; at++) {
+    for (; ; at += SWEEP_STEP) {
       const { breaches, story, cuts } = await play({
         seed: 1,
         batch: 10,

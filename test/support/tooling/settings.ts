@@ -11,7 +11,13 @@ export const SETTINGS = {
   // Node runs the TypeScript files directly.
   experimental: { viteModuleRunner: false, nodeLoader: false },
   // Workers and the processes that tests start load the same code, so they share what Node has compiled.
-  env: { ...NO_ACCOUNT, NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(tmpdir(), 'node-compile-cache') },
+  env: {
+    ...NO_ACCOUNT,
+    OUTBOX_WAIT_MS: String(HANG_MS / 2),
+    NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(tmpdir(), 'node-compile-cache'),
+  },
+  // Most objects of a test die young. With more room for them, the garbage collector runs less often.
+  execArgv: ['--min-semi-space-size=32'],
   testTimeout: HANG_MS,
   hookTimeout: HANG_MS,
   expect: { poll: { timeout: HANG_MS } },

@@ -164,7 +164,10 @@ describe('a later handled event', () => {
 describe.for(['a redriven letter', 'the parked head of a hold'])('the purged message of %s', (kind) => {
   it.for(['repair', 'redrive'])('is still lost after SQS has denied a %s', async (action) => {
     const { handler, refusing, runs } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+    const world = await openVerified(
+      { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
+      { onEngine: true },
+    )
     refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
     refusing.clear()

@@ -11,6 +11,7 @@ import { relayFromEnvironment } from '../../../../functions/runtime/relay-option
 import { clientSettings } from '../../../../src/aws/client-settings.ts'
 import { createDynamoClient } from '../../../../src/aws/dynamo-client.ts'
 import { createSqsClient } from '../../../../src/aws/sqs-client.ts'
+import { HANG_MS } from '../../../support/hang.ts'
 import { runs } from '../../runs.ts'
 
 afterEach(() => {
@@ -34,8 +35,7 @@ it('a function answers when its handler has ended, and never before, also if lit
     fc.asyncProperty(fc.array(run, { minLength: 1, maxLength: 8 }), async (runs) => {
       const seen = await Promise.all(
         runs.map(async ({ runsMs, remainingMs, ends }) => {
-          const until = performance.now() + remainingMs
-          const context = { getRemainingTimeInMillis: () => Math.max(0, until - performance.now()) } as Context
+          const context = { getRemainingTimeInMillis: () => remainingMs } as Context
           let hasEnded = false
           const handle = onMiddy(async () => {
             await delay(runsMs)
@@ -64,7 +64,7 @@ async function startMoody(moods: readonly boolean[]): Promise<Server> {
 }
 
 /** A call takes at most 4 s, and more on a busy machine. Without a timeout it would never end. */
-const LONGEST_MS = 30_000
+const LONGEST_MS = HANG_MS / 2
 
 it('a call of any client ends in time, also if requests are not answered', async () => {
   const [moods = []] = fc.sample(fc.array(fc.boolean(), { minLength: 60, maxLength: 60 }), { numRuns: 1, seed: 1 })
@@ -80,7 +80,7 @@ it('a call of any client ends in time, also if requests are not answered', async
     events.send(new ListEventBusesCommand()),
   ])
   const all = Promise.allSettled(calls.flat())
-  const ends = await Promise.race([all, delay(LONGEST_MS, [])])
+  const ends = await Promise.race([all, delay(LONGEST_MS, [], { ref: false })])
   server.closeAllConnections()
   await new Promise((resolve) => server.close(resolve))
   expect(ends).toHaveLength(36)
