@@ -1,4 +1,4 @@
-import { Lazy, ScopedAws, Stack } from 'aws-cdk-lib'
+import { ScopedAws, Stack } from 'aws-cdk-lib'
 import { type IStringParameter, StringParameter } from 'aws-cdk-lib/aws-ssm'
 import type { Construct } from 'constructs'
 import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
@@ -10,25 +10,28 @@ import { deployedStack } from './stacks.ts'
  * `/dynamodb-outbox/<stack>/<path in the stack>`, where the command `dynamodb-outbox` finds them. It costs nothing.
  */
 export function writeSystemParameter(scope: Construct, content: OutboxParameter | ConsumerParameter): IStringParameter {
-  const root = deployedStack(Stack.of(scope))
-  // Separated by dots, because a name can have at most 15 levels.
-  const path = scope.node.scopes
-    .slice(root.node.scopes.length)
-    .map(({ node }) => node.id.replace(/[^\w-]/g, '-'))
-    .join('.')
   scope.node.addValidation({ validate: () => checkSize(scope, content) })
   return new StringParameter(scope, 'Parameter', {
-    // Uses the stack's name at deployment, because a template can be deployed twice.
-    parameterName: `${SYSTEMS_PATH}${new ScopedAws(root).stackName}/${path}`,
+    parameterName: systemName(scope),
     simpleName: false,
     description: 'Names of resources, for the command dynamodb-outbox',
     stringValue: Stack.of(scope).toJsonString(content),
   })
 }
 
-/** The name of that parameter, which `--system` takes. It may be written later. */
+/**
+ * The name of that parameter, which `--system` takes. It is text, not a reference: the parameter refers to the user's
+ * function, which may refer to an alarm that has this name in its description.
+ */
 export function systemName(scope: Construct): string {
-  return Lazy.string({ produce: () => (scope.node.findChild('Parameter') as IStringParameter).parameterName })
+  const root = deployedStack(Stack.of(scope))
+  // Separated by dots, because a name can have at most 15 levels.
+  const path = scope.node.scopes
+    .slice(root.node.scopes.length)
+    .map(({ node }) => node.id.replace(/[^\w-]/g, '-'))
+    .join('.')
+  // Uses the stack's name at deployment, because a template can be deployed twice.
+  return `${SYSTEMS_PATH}${new ScopedAws(root).stackName}/${path}`
 }
 
 function checkSize(scope: Construct, content: OutboxParameter | ConsumerParameter): string[] {

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { App, Stack, type StackProps } from 'aws-cdk-lib'
@@ -65,9 +65,23 @@ type AppOptions = {
   readonly validate?: boolean
 }
 
+/** Throws if a template in this folder has a cycle, which CloudFormation would refuse. `cdk synth` does not check that. */
+export function checkCycles(folder: string): void {
+  for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
+    if (file.endsWith('.template.json')) Template.fromString(readFileSync(join(folder, file), 'utf8'))
+}
+
+class CheckedApp extends App {
+  override synth(...options: Parameters<App['synth']>): ReturnType<App['synth']> {
+    const assembly = super.synth(...options)
+    checkCycles(assembly.directory)
+    return assembly
+  }
+}
+
 export function createApp({ context = {}, validate = false }: AppOptions = {}): App {
   ensureBundles()
-  return new App({
+  return new CheckedApp({
     outdir: mkdtempSync(join(inject('testFiles'), 'app-')),
     treeMetadata: false,
     analyticsReporting: false,

@@ -49,7 +49,7 @@ export function copyFor<Part>({ id, archive }: TemplateConsumer, part: Part): Pa
   const text = JSON.stringify(part)
     .replace(BUILT_IDS, (_, outbox = '') => `${outbox}${id}`)
     .replace('"consumer.zip"', `"${archive}"`)
-    .replace(`"/Outbox.${BUILT_ID}"`, `"/Outbox.${id}"`)
+    .replaceAll(`/Outbox.${BUILT_ID}`, `/Outbox.${id}`)
   return JSON.parse(text)
 }
 

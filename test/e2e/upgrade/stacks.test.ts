@@ -3,6 +3,7 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { expect, it } from 'vitest'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 import { load, RELEASES, type Release, since, type Untyped } from '../../support/released.ts'
+import { WATCHED_ALARMS } from '../../support/watched-alarms.ts'
 
 async function stackOf(version: Release | 'main', context: Record<string, unknown> = {}) {
   const { TransactionalOutbox, OutboxConsumer } = await load(version, 'cdk/index.ts')
@@ -95,3 +96,10 @@ it.each([
     }
   },
 )
+
+it.each(WATCHED_ALARMS)('%s can be deployed, as with 4fcef0a', async (_, synthesize) => {
+  for (const version of ['4fcef0a', 'main'] as const) {
+    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+    expect(() => synthesize(TransactionalOutbox), version).not.toThrow()
+  }
+})

@@ -6,6 +6,7 @@ import { type OutboxConsumerProps, TransactionalOutbox } from '../../../cdk/inde
 import { METRICS, METRICS_NAMESPACE } from '../../../src/base/telemetry.ts'
 import { proves } from '../../support/cases.ts'
 import { type Resource, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
+import { WATCHED_ALARMS } from '../../support/watched-alarms.ts'
 
 const withCauses = (causes: boolean) =>
   synthesise((stack) => {
@@ -58,6 +59,10 @@ describe('alarms', () => {
     await expect(text).toMatchFileSnapshot('alarms.txt')
   })
 
+  it.each(WATCHED_ALARMS)('cause no cycle and no error in %s', (_, synthesize) => {
+    expect(() => synthesize(TransactionalOutbox)).not.toThrow()
+  })
+
   it('notify you when they go off, and when they are over', () => {
     for (const { Properties } of Object.values(alarms)) {
       expect(textOf(Properties['AlarmActions'])).toBe('Pager')
@@ -77,7 +82,7 @@ describe('alarms', () => {
   it('name their outbox and their Region in each command', () => {
     for (const { Properties } of Object.values(alarms))
       for (const command of textOf(Properties['AlarmDescription']).split(' Next: ')[1]?.split('; ') ?? [''])
-        expect(command).toMatch(/^(dynamodb-outbox .* --system \S*Parameter\S*|aws .*) --region \S+$/)
+        expect(command).toMatch(/^(dynamodb-outbox .* --system \/dynamodb-outbox\/AWS::StackName\/Outbox(\.Orders)?|aws .*) --region \S+$/)
   })
 
   it('notify the topic of the outbox, unless a consumer has its own topic or no alarms', () => {

@@ -68,6 +68,7 @@ it('writes the whole part of a consumer for each file, with the routes of its ha
     for (const name of ['RelayRoleDefaultPolicy', 'SweeperRoleDefaultPolicy', 'Dashboard', 'Parameter'])
       expect(textOf(`Outbox${name}`), name).toContain(queue)
     expect(textOf(`Outbox${id}Parameter`)).toContain(`/Outbox.${id}"`)
+    expect(textOf(`Outbox${id}AlarmsDeadLetters`)).toContain(`/Outbox.${id} --region`)
     expect(JSON.stringify(outputs[`${id}Role`])).toContain(`"-${id}Role"`)
   }
   expect(textOf('MailRoleDefaultPolicy')).not.toMatch(/Payment|Shipping/)

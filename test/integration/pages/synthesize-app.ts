@@ -3,7 +3,7 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, onTestFinished, vi } from 'vitest'
-import { ensureBundles } from '../../support/cdk.ts'
+import { checkCycles, ensureBundles } from '../../support/cdk.ts'
 import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
 import { writePage } from './open-page.ts'
 
@@ -32,6 +32,7 @@ export async function synthesizeApp(page: string, app: string, more: Readonly<Re
   await import(join(folder, app))
   // An app writes its templates when its process ends.
   process.emit('beforeExit', 0)
+  checkCycles(join(folder, 'cdk.out'))
   return (stack: string) =>
     Template.fromJSON(JSON.parse(readFileSync(join(folder, `cdk.out/${stack}.template.json`), 'utf8')))
 }
