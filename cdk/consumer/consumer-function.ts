@@ -14,9 +14,10 @@ function isOwn(handler: IFunction): handler is OwnFunction {
   return 'addEnvironment' in handler && typeof handler.addEnvironment === 'function'
 }
 
-/** Lambda's default and longest timeout. */
+/** Lambda's default timeout. */
 const DEFAULT_TIMEOUT = Duration.seconds(3)
-const LONGEST_TIMEOUT = Duration.minutes(15)
+/** For a timeout that is not known. Six times this covers the longest one: 1,800 s, or 5,400 s on Managed Instances. */
+const ASSUMED_TIMEOUT = Duration.minutes(15)
 /**
  * With 30 minutes, a function that cannot start for 14 days uses up 672 receives. After 1,000, SQS gives a message up.
  */
@@ -34,7 +35,7 @@ export function timeoutOf(handler: IFunction): Duration | undefined {
  * matters if the function cannot start or crashes.
  */
 export function visibilityFor(handler: IFunction): Duration {
-  const seconds = 6 * (timeoutOf(handler) ?? LONGEST_TIMEOUT).toSeconds()
+  const seconds = 6 * (timeoutOf(handler) ?? ASSUMED_TIMEOUT).toSeconds()
   return Duration.seconds(Math.max(seconds, SHORTEST_VISIBILITY_SECONDS))
 }
 

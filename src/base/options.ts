@@ -15,7 +15,8 @@ export const RANGES = {
 export function inRange(name: string, value: number | undefined, range: Range): number {
   if (value === undefined) return range.default
   if (Number.isInteger(value) && value >= range.min && value <= range.max) return value
-  throw invalidSetting(name, `must be a whole number of ${range.unit} from ${range.min} to ${range.max}`)
+  const got = typeof value === 'string' ? ', but got text. Convert it with Number()' : ''
+  throw invalidSetting(name, `must be a whole number of ${range.unit} from ${range.min} to ${range.max}${got}`)
 }
 
 /**

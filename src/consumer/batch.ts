@@ -19,6 +19,8 @@ import { deleteMessages, giveBack, holdMessages, type KeptMessage, setVisibility
 const MAX_CONCURRENT_GROUPS = 50
 /** How long an invocation waits at its end for a queue that does not answer, in ms. */
 const MAX_GIVING_BACK_MS = 30_000
+const REFUSED_HANDLE =
+  'SQS refused the receipt handle of messages, or they have no id, so no handler runs; in a test, receive them from the queue'
 
 type Batch = Omit<Received, 'message' | 'soFar'> & {
   readonly messages: readonly Message[]
@@ -38,11 +40,12 @@ export async function runBatch(
   messages: readonly Message[],
   invocation: Invocation,
 ): Promise<readonly Message[]> {
-  const { queue, clock, ledger, registry } = dependencies
+  const { queue, clock, ledger, registry, logger } = dependencies
   const [lost] = await Promise.all([
     holdMessages(queue, messages, invocation.lease - clock.now()),
     ledger.pauses.refresh(registry.handlers.map(({ name }) => `${registry.name}/${name}`)),
   ])
+  if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })
   const held = messages.filter((message) => !lost.has(message))
   const { suspect, looked } = await findSuspect(dependencies, held, invocation)
   if (suspect === undefined) return runGroups(dependencies, { messages, lost, invocation, alone: false, looked })

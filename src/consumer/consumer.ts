@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from '../base/clock.ts'
+import { timeLeftIn } from '../base/lambda-context.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../base/options.ts'
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'
@@ -78,6 +79,9 @@ const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds'
 /** How long the first batch of a process waits for its manifest, in ms. */
 const COLD_WAIT_MS = 250
 
+/** The time of an invocation whose context does not say, in ms. It is Lambda's longest timeout, so no lease ends too early. */
+const UNKNOWN_TIME_MS = 1_800_000
+
 export const CONSUMER_OPTIONS = {
   name: true,
   ledger: true,
@@ -133,7 +137,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const { ledger, clock, queue } = parts
     const instruments = instrumentsOf(context, options, ledger.tableName)
     const report = beginReports(options, context)
-    const begun = beginInvocation(clock, context.getRemainingTimeInMillis(), leaseSeconds)
+    const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments.logger)
     const messages = records.map((record) => readMessage(withTextBody(record), options))
     for (const { content, hasNumberAsText } of messages)
@@ -144,7 +148,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
     const exit = exitOnLambda(context)
     // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
-    const isMapped = Symbol.for(MAPPED) in context || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
+    const isMapped = Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
     // A second request at once would open a second connection, which takes longer than the wait for the first.
     if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
     isCold = false

@@ -1,3 +1,5 @@
+import { hookIn } from '../base/lambda-context.ts'
+
 /** Lambda sets these variables. `processFunction` of the test kit sets the second one. */
 const LAMBDA_VARIABLES = ['AWS_LAMBDA_RUNTIME_API', 'AWS_LAMBDA_INITIALIZATION_TYPE']
 
@@ -5,7 +7,7 @@ const LAMBDA_VARIABLES = ['AWS_LAMBDA_RUNTIME_API', 'AWS_LAMBDA_INITIALIZATION_T
 export const EXIT = 'dynamodb-outbox.exit'
 
 /** A function that ends the process. Undefined outside Lambda: a test runner or a server must live on. */
-export function exitOnLambda(context: object = {}): (() => void) | undefined {
+export function exitOnLambda(context?: object): (() => void) | undefined {
   const isLambda = LAMBDA_VARIABLES.some((name) => process.env[name])
-  return Reflect.get(context, Symbol.for(EXIT)) ?? (isLambda ? () => process.exit(1) : undefined)
+  return hookIn<() => void>(context, Symbol.for(EXIT)) ?? (isLambda ? () => process.exit(1) : undefined)
 }

@@ -1,3 +1,4 @@
+import { hookIn } from '../base/lambda-context.ts'
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import { exitOnLambda } from './exit.ts'
@@ -19,7 +20,7 @@ export function instrumentsOf(
   ledgerTable: string,
 ): Instruments {
   const own = unfailing(consumer)
-  const instrument: Instrument | undefined = Reflect.get(context, INSTRUMENTS)
+  const instrument = hookIn<Instrument>(context, INSTRUMENTS)
   if (instrument === undefined) return own
   const added = unfailing(instrument(consumer.name, ledgerTable))
   const count: Telemetry['count'] = (metric, value) => {

@@ -67,7 +67,8 @@ function openQueue(client: SQSClient, deadLetterQueueUrl: string, queueUrl?: str
     // Use the index as the entry id. SQS would refuse some other ids here.
     const Entries = entries.map((entry, n) => ({ Id: String(n), ...entry }))
     try {
-      const { Failed = [] } = await send({ QueueUrl: urlOf(queueArn), Entries })
+      // A mocked client may answer with nothing.
+      const { Failed = [] } = (await send({ QueueUrl: urlOf(queueArn), Entries })) ?? {}
       const failed = new Map(Failed.map((entry) => [entry.Id, entry]))
       return entries.map((_, n) => outcomeOf(failed.get(String(n))))
     } catch {

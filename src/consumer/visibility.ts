@@ -20,10 +20,10 @@ const MAX_ENTRIES = 10
  */
 const MAX_CONCURRENT_REQUESTS = 10
 /**
- * SQS hides a message for at most 12 hours after it was received. This is a little less, because some of that time has
- * passed. In seconds.
+ * SQS hides a message for at most 12 hours after it was received. Up to 5,700 s may have passed: a batching window of 300 s,
+ * and Lambda's longest timeout, which is 1,800 s, or 5,400 s on Managed Instances. In seconds.
  */
-const MAX_VISIBILITY_SECONDS = 12 * 3600 - 1000
+const MAX_VISIBILITY_SECONDS = 12 * 3600 - 6000
 /**
  * How long after the end of its lease a message comes back, in ms. Clocks differ, and the lease must have ended for all
  * of them.

@@ -1,5 +1,5 @@
 import type { Backoff } from '../base/backoff.ts'
-import { permanentError } from '../base/errors.ts'
+import { OutboxError, permanentError } from '../base/errors.ts'
 import { checkBackoff, checkOptions, checkShortName, given, inRange, invalidSetting, RANGES } from '../base/options.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../event/event.ts'
@@ -95,10 +95,7 @@ export function on<const What extends Handled>(
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
   const { onDeadLetter = 'continue', timeoutSeconds, rateLimit } = options
-  if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
-    throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
-  inRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
-  if (rateLimit !== undefined) checkRateLimit(rateLimit)
+  const retries = checkHandlerOptions(name, options)
   const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
   const hasSchema = kinds.some(({ schema }) => schema)
@@ -108,13 +105,27 @@ export function on<const What extends Handled>(
     type: types[0],
     name,
     onDeadLetter,
-    maxAttempts: inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts),
-    backoff: checkBackoff(options.backoff),
+    ...retries,
     ...given({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
     run: async (event, context) => {
       const data = hasSchema ? await validated(kinds, event) : event.data
       checkResult(await handle(typed(event, data), context), context?.logger)
     },
+  }
+}
+
+/** Returns the options for retries, with their defaults. An error names the handler. */
+function checkHandlerOptions(name: string, options: HandlerOptions<never>): Pick<Handler, 'maxAttempts' | 'backoff'> {
+  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, maxAttempts, backoff } = options
+  try {
+    if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
+      throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
+    inRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
+    if (rateLimit !== undefined) checkRateLimit(rateLimit)
+    return { maxAttempts: inRange('maxAttempts', maxAttempts, RANGES.maxAttempts), backoff: checkBackoff(backoff) }
+  } catch (error) {
+    if (!(error instanceof OutboxError)) throw error
+    throw new OutboxError(error.code, `on("${name}"): ${error.message}`, { details: error.details })
   }
 }
 

@@ -1,3 +1,4 @@
+import { hookIn } from '../base/lambda-context.ts'
 import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
@@ -32,7 +33,7 @@ export type Reporter = (report: Report) => void
 
 /** If the context asks for reports: reports the outline, and returns the function that takes further reports. */
 export function beginReports(registry: ConsumerDeclaration, context: object): Reporter | undefined {
-  const report: Reporter | undefined = Reflect.get(context, Symbol.for(REPORT))
+  const report = hookIn<Reporter>(context, Symbol.for(REPORT))
   if (report === undefined) return undefined
   report({ outline: outlineOf(registry) })
   return report

@@ -1,3 +1,4 @@
+import { timeLeftIn } from '../base/lambda-context.ts'
 import { checkRecords } from '../base/options.ts'
 import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
 import { receiveHints } from './receive-hints.ts'
@@ -30,7 +31,7 @@ export function createRelay(options: RelayOptions): Relay {
 
 export function relayOn(wire: WiredRelay): Relay {
   return async (event, context) => {
-    const remaining = Math.min(context?.getRemainingTimeInMillis() ?? LONGEST_RUN_MS, LONGEST_RUN_MS)
+    const remaining = Math.min(timeLeftIn(context) ?? LONGEST_RUN_MS, LONGEST_RUN_MS)
     return relayBatch(beginRun(await wire(), remaining), checkRecords('DynamoDB', event?.Records))
   }
 }

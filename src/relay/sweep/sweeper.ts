@@ -1,4 +1,5 @@
 import { errorName, OutboxError } from '../../base/errors.ts'
+import { timeLeftIn } from '../../base/lambda-context.ts'
 import { given } from '../../base/options.ts'
 import { createPool } from '../../base/pool.ts'
 import { ACTIVE_MS, mayRead, relayGroup } from '../../engine/groups/relay-group.ts'
@@ -44,7 +45,7 @@ export function createSweeper(options: RelayOptions): Sweeper {
   const heartbeats = createHeartbeatStore(options.client, options.tableName)
   return async (_event, context) => {
     const deps = await wire()
-    const remaining = context?.getRemainingTimeInMillis() ?? DEFAULT_RUN_MS
+    const remaining = timeLeftIn(context) ?? DEFAULT_RUN_MS
     return sweep(beginRun(deps, remaining), deps.region, heartbeats)
   }
 }

@@ -27,6 +27,13 @@ describe('when a handler is made', () => {
     expect(() => make(options)).toThrow(refusal(path))
   })
 
+  it.each([{ timeoutSeconds: '10' }, { maxAttempts: '3' }, { rateLimit: { ...limit, runs: '5' } }])(
+    'the error for %j names the handler, and says that it got text',
+    (options) => {
+      expect(() => make(options, 'charge')).toThrow(/^on\("charge"\): \S+ must be a whole number .*, but got text/)
+    },
+  )
+
   it('the limits themselves are allowed', () => {
     const options = { timeoutSeconds: 3600, rateLimit: { runs: 43_200_000, perSeconds: 86_400 } }
     expect(make(options)).toMatchObject(options)

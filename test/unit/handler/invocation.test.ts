@@ -85,7 +85,7 @@ describe('a batch', () => {
       { receiptHandle: 'h0', seconds: 4 },
       { receiptHandle: 'h1', seconds: 0 },
     ])
-    expect([secondsUntil(1001, 0), secondsUntil(1000, 0), secondsUntil(86_400_000, 0)]).toEqual([2, 1, 42_200])
+    expect([secondsUntil(1001, 0), secondsUntil(1000, 0), secondsUntil(86_400_000, 0)]).toEqual([2, 1, 37_200])
   })
 
   it('is given back again while SQS fails and there is time', async () => {

@@ -1,0 +1,39 @@
+import { expect, it, vi } from 'vitest'
+import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
+import { on } from '../../../src/handler/handler.ts'
+import { sqsRecord } from '../../../src/testing/lambda-events.ts'
+import { bodyOf, createConsumerKit, START } from '../../support/consumer-kit.ts'
+
+const Records = [1, 2].map((n) => sqsRecord({ body: bodyOf({ n }), groupId: `g${n}`, sentAt: START }))
+
+function open() {
+  const seen: unknown[] = []
+  const ship = on('order.placed', 'ship', ({ data }) => {
+    seen.push(data)
+    if (seen.length === 2) throw new Error('the second one fails')
+  })
+  return { seen, ...createConsumerKit({ handlers: [ship] }) }
+}
+
+it.each([
+  ['null', null],
+  ['undefined', undefined],
+  ['an empty object', {}],
+  ['a mocked function', { getRemainingTimeInMillis: vi.fn() }],
+  ['a mock that has every member', new Proxy({}, { get: () => vi.fn() })],
+])('handlers run with a mocked SQS, and %s as the context', async (_, context) => {
+  const { seen, consumerWith, sqs } = open()
+  const queue = createSqsQueue({ client: { send: vi.fn() } as never, deadLetterQueueUrl: sqs.deadLetterUrl })
+  const { batchItemFailures } = await consumerWith({ queue })({ Records }, context as never)
+  expect(seen).toEqual([{ n: 1 }, { n: 2 }])
+  expect(batchItemFailures).toEqual([{ itemIdentifier: Records[1]?.messageId }])
+})
+
+it('one line says why records that the queue has not delivered run no handler', async () => {
+  const { seen, consumer, lines } = open()
+  const { batchItemFailures } = await consumer({ Records }, { getRemainingTimeInMillis: () => 30_000 })
+  expect([seen.length, batchItemFailures.length]).toEqual([0, 2])
+  expect(lines).toEqual([
+    { level: 'warn', message: expect.stringContaining('SQS refused the receipt handle'), fields: { messages: 2 } },
+  ])
+})
