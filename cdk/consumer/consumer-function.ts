@@ -2,6 +2,7 @@ import { Annotations, Duration } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { invalidSetting } from '../../src/base/options.ts'
+import { ON_MANAGED_INSTANCES } from '../../src/deployment/declaration.ts'
 import { VARIABLES } from '../../src/deployment/settings.ts'
 
 /** A function that is defined in this app. `instanceof` would fail if the app contains two copies of the CDK. */
@@ -41,14 +42,16 @@ export function visibilityFor(handler: IFunction): Duration {
 
 /**
  * Returns an error if several invocations share a process, as on Lambda Managed Instances. After a crash, it would
- * not be clear which event caused it. This runs at synthesis, because a function can get its capacity provider later.
+ * not be clear which event caused it. With one invocation, it says what still differs there. This runs at synthesis, because a function can get its capacity provider later.
  */
-export function sharedProcess(handler: IFunction): readonly string[] {
+export function sharedProcess(scope: Construct, handler: IFunction): readonly string[] {
   // A version or an alias has its function in `lambda`.
   const { lambda = handler } = handler as { readonly lambda?: IFunction }
   const { capacityProviderConfig: config } = (lambda.node.defaultChild ?? {}) as ManagedFunction
   const instances = config?.lambdaManagedInstancesCapacityProviderConfig
-  if (instances === undefined || instances.perExecutionEnvironmentMaxConcurrency === 1) return []
+  if (instances === undefined) return []
+  Annotations.of(scope).addInfo(`The function runs on Lambda Managed Instances. ${ON_MANAGED_INSTANCES}`)
+  if (instances.perExecutionEnvironmentMaxConcurrency === 1) return []
   return ['The function runs several invocations in one process. Set perExecutionEnvironmentMaxConcurrency to 1.']
 }
 

@@ -208,7 +208,7 @@ export class OutboxConsumer extends Construct {
         takes: this.outline && declaredTypes(this.outline),
       }),
     })
-    this.node.addValidation({ validate: () => [...sharedProcess(handler)] })
+    this.node.addValidation({ validate: () => [...sharedProcess(this, handler)] })
     const { alarms = {} } = props
     if (alarms === false) return
     // A warning of the CDK would fail `cdk synth --strict` for a table that nothing else reads.

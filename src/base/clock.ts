@@ -21,7 +21,8 @@ export const systemClock: Clock = {
   now: () => Date.now(),
   sleep,
   random: Math.random,
-  id: randomUUID,
+  // Node caches randomness for 128 ids. With SnapStart, each copy of the process would have the same cache.
+  id: () => randomUUID({ disableEntropyCache: true }),
 }
 
 /**

@@ -50,7 +50,7 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
 async function askForCode({ ask }: Io, serial: string): Promise<string> {
   if (ask === undefined)
     throw usageError(
-      'Your AWS profile needs an MFA code, and there is no terminal to ask for it. Run the command in a terminal, or give it temporary credentials, as `aws configure export-credentials` prints them.',
+      'Your AWS profile needs an MFA code, and there is no terminal to ask for it. Run the command in a terminal, or give it temporary credentials, as `aws configure export-credentials` prints them. They count only after `unset AWS_PROFILE`, and without --profile.',
     )
   const code = (await ask(`MFA code for ${serial}: `)).replace(/\s/g, '')
   if (!/^\d{6}$/.test(code)) throw usageError('An MFA code has six digits. Repeat the command.')

@@ -23,9 +23,12 @@ export const SCAN_HELP = 'search whole tables, if nothing else leads to the even
 const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
 
-/** {@link NOT_FOUND}, and for a name that looks like a list, that it is not one. */
+/** {@link NOT_FOUND}, and the likely cause for a name that is garbled, or looks like a list. */
 export function notFound(args: readonly string[], { key = '', group = '' }: NameFlags): string {
-  const hasComma = [...args, key, group].some((name) => name.includes(','))
+  const names = [...args, key, group]
+  if (names.some((name) => name.includes('\uFFFD')))
+    return `${NOT_FOUND} The name is not valid UTF-8. If it comes from a file, save that as UTF-8.`
+  const hasComma = names.some((name) => name.includes(','))
   const areIds = args.length > 1 && args.every((arg) => spellingsOf(arg).some(isOwnId))
   if (!hasComma && !areIds) return NOT_FOUND
   return `${NOT_FOUND}${hasComma ? ' A comma is part of a name.' : ''} For several, run the command once for each.`

@@ -148,7 +148,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
     const exit = exitOnLambda(context)
     // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
-    const isMapped = Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
+    const isMapped =
+      Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
     // A second request at once would open a second connection, which takes longer than the wait for the first.
     if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
     isCold = false

@@ -122,3 +122,7 @@ export function deriveRoutes<Destination>(
   const ignored = [...new Set(outline.ignore)].filter((one) => !routed.includes(one)).sort()
   return ignored.length === 0 ? [route] : [route, { ...given({ source }), type: ignored, to: [] }]
 }
+
+/** Why no time limit holds on Lambda Managed Instances. */
+export const ON_MANAGED_INSTANCES =
+  "Neither the function's timeout nor timeoutSeconds can end a handler that ignores ctx.signal. It may still run beside its retry, and only its commit is refused."

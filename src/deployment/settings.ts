@@ -125,7 +125,7 @@ export function consumerEnvironment(settings: ConsumerSettings): Record<string, 
 /** The variables in `OUTBOX_CONSUMER`. Undefined if it has none: an app may use that name for something else. */
 export function consumerSettingsIn(env: Environment): Environment | undefined {
   try {
-    const settings: Environment = JSON.parse(env[VARIABLES.consumer] ?? '{}')
+    const settings = parseVariable(env[VARIABLES.consumer] ?? '{}') as Environment
     return isText(settings[VARIABLES.ledgerTable]) ? settings : undefined
   } catch {
     return undefined
@@ -161,18 +161,32 @@ export function fromEnvironment(option: string, variable: string): string {
   const text = env[variable]
   if (text) return text
   throw env[VARIABLES.consumer] && !consumerSettingsIn(env)
-    ? invalidSetting(VARIABLES.consumer, 'must be the JSON of a stack output such as ShippingSettings')
+    ? invalidSetting(
+        VARIABLES.consumer,
+        `must be the JSON of a stack output such as ShippingSettings, but is not JSON, or has no ${VARIABLES.ledgerTable}`,
+      )
     : invalidSetting(
         option,
         `is missing. Set it, or ${variable} in the environment. In CDK, addProducer and addConsumer set that variable. On your machine, start your code with \`dynamodb-outbox dev\``,
       )
 }
 
+/** Parses a JSON object or list. It may be in quotes, as `terraform output` prints it, or as a file of variables has it. */
+function parseVariable(text: string): unknown {
+  const bare = text.trim().replace(/^(["'])([[{].*)\1$/s, '$2')
+  try {
+    return JSON.parse(bare)
+  } catch {
+    // Its own quotes are escaped.
+    return JSON.parse(JSON.parse(`"${bare}"`))
+  }
+}
+
 function readJson(env: Environment, variable: string): unknown {
   const text = env[variable]
   if (!text) return undefined
   try {
-    return JSON.parse(text)
+    return parseVariable(text)
   } catch {
     throw invalidSetting(variable, `must be JSON; got other text, ${text.length} characters long`)
   }

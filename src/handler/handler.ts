@@ -1,5 +1,5 @@
 import type { Backoff } from '../base/backoff.ts'
-import { OutboxError, permanentError } from '../base/errors.ts'
+import { isOutboxError, OutboxError, permanentError } from '../base/errors.ts'
 import { checkBackoff, checkOptions, checkShortName, given, inRange, invalidSetting, RANGES } from '../base/options.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../event/event.ts'
@@ -124,7 +124,7 @@ function checkHandlerOptions(name: string, options: HandlerOptions<never>): Pick
     if (rateLimit !== undefined) checkRateLimit(rateLimit)
     return { maxAttempts: inRange('maxAttempts', maxAttempts, RANGES.maxAttempts), backoff: checkBackoff(backoff) }
   } catch (error) {
-    if (!(error instanceof OutboxError)) throw error
+    if (!isOutboxError(error)) throw error
     throw new OutboxError(error.code, `on("${name}"): ${error.message}`, { details: error.details })
   }
 }

@@ -1,13 +1,27 @@
 import { invalidSetting } from '../base/options.ts'
 
-/** Values that say what they do. Releases took any value, and programs pass these from their environment. */
-const ON = /^\s*(true|yes|y|on|1)\s*$/i
+/* Releases took any value for an option that is on or off. Programs pass them from their environment and their arguments. */
 
-/** Throws `INVALID_SETTING` for a value such as `'false'`, which would turn the option on. */
+const ON = /^(true|yes|y|on|1)$/
+const OFF = /(^|=)(false|no|n|off|0|disabled?)$|^--no-/
+/** These drop and repeat nothing, so a doubtful value does no harm. */
+const HARMLESS: readonly string[] = ['dryRun', 'data', 'listEvents', 'scanLedgers']
+
+/**
+ * Throws `INVALID_SETTING` for text such as `'false'`, which would turn the option on. An option that can drop or repeat
+ * something needs a value that says on, or its own flag, such as `'--with-events'`.
+ */
 export function checkSwitches<Options extends object>(
   options: Options,
   names: readonly (keyof Options & string)[],
 ): void {
   for (const name of names)
-    if (options[name] && !ON.test(String(options[name]))) throw invalidSetting(name, 'must be true or false')
+    if (options[name] && !meansOn(name, options[name])) throw invalidSetting(name, 'must be true or false')
+}
+
+function meansOn(name: string, value: unknown): boolean {
+  if (HARMLESS.includes(name)) return typeof value !== 'string' || !OFF.test(value.trim().toLowerCase())
+  const text = String(value).trim().toLowerCase()
+  const [flag = '', setting = 'true'] = text.split('=')
+  return ON.test(text) || (flag.replaceAll('-', '') === name.toLowerCase() && ON.test(setting))
 }

@@ -184,7 +184,10 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
       `has AttributeValues in its ${main}, so its ExpressionAttributeValues need this form too: { S: "text" }`,
     )
   if (kind === 'client' && !(isAttributeItem(body[main]) && isAttributeItem(values)))
-    throw fail(path, 'must have AttributeValues such as { S: "text" }, because the outbox was created with `client`')
+    throw fail(
+      path,
+      'must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`',
+    )
   // The key of an item is text, a number or bytes. So if all values look like AttributeValues, they are not native.
   if (kind === 'documentClient' && isAttributeItem(body[main]))
     throw fail(

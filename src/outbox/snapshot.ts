@@ -30,11 +30,17 @@ function copyObject(value: object, copy: Copy): object {
   if (isPlain(value)) return 'toAttributeValue' in value ? value : copyMembers(value, copy)
   if (Array.isArray(value)) return value.map(copy)
   if (types.isSet(value)) return new Set([...value].map(copy))
+  if (isWrappedSet(value)) return new Set(value.values.map(copy))
   if (types.isMap(value)) return new Map([...value].map(([name, member]) => [name, copy(member)]))
   if (ArrayBuffer.isView(value)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))
   if (types.isAnyArrayBuffer(value)) return value.slice(0)
   if (types.isDate(value) || types.isBoxedPrimitive(value) || 'toAttributeValue' in value) return value
   return Object.setPrototypeOf(copyMembers(value, copy), Object.getPrototypeOf(value))
+}
+
+/** A set as ElectroDB makes it without a client, and as version 2 of the AWS SDK does. No document client of version 3 knows it. */
+function isWrappedSet(value: object): value is { readonly values: readonly unknown[] } {
+  return 'wrapperName' in value && value.wrapperName === 'Set' && 'values' in value && Array.isArray(value.values)
 }
 
 function copyMembers(value: object, copy: Copy): object {

@@ -1,6 +1,7 @@
-import { NestedStack, Stack } from 'aws-cdk-lib'
+import { Annotations, NestedStack, Stack } from 'aws-cdk-lib'
 import type { Alarm } from 'aws-cdk-lib/aws-cloudwatch'
 import { LambdaDeploymentGroup } from 'aws-cdk-lib/aws-codedeploy'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import type { TransactionalOutbox } from '../../cdk/index.ts'
 import { createApp, someFunction } from './cdk.ts'
@@ -10,8 +11,9 @@ const alarmOf = (scope: Construct, id: string) => scope.node.findChild('Alarms')
 /** Apps that have a cycle, or do not synthesize, if an alarm refers to the SSM parameter. */
 const PROGRAMS: Record<string, (stack: Stack, outbox: TransactionalOutbox) => void> = {
   'a deployment group that watches an alarm of its consumer': (stack, outbox) => {
+    Annotations.of(stack).acknowledgeWarning('dynamodb-outbox:consumer-environment')
     const alias = someFunction(stack).addAlias('live')
-    const alarms = [alarmOf(outbox.addConsumer('Orders', { handler: alias }), 'NewDeadLetters')]
+    const alarms = [alarmOf(outbox.addConsumer('Orders', { handler: alias as IFunction }), 'NewDeadLetters')]
     new LambdaDeploymentGroup(stack, 'Canary', { alias, alarms })
   },
   'a function in a nested stack that gets the name of an alarm': (stack, outbox) => {

@@ -4,7 +4,7 @@ import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
 import { upgradeAdvice } from '../../ops/doctor/check-tables.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
-import { inRegion, sentenceOf } from '../../ops/doctor/deployment.ts'
+import { inRegion, OWN_TOOL, sentenceOf } from '../../ops/doctor/deployment.ts'
 import { readVersions } from '../../ops/doctor/versions.ts'
 import { checkRoutes } from '../../ops/status/wiring-notes.ts'
 import { checkSystem } from '../../ops/system.ts'
@@ -79,13 +79,13 @@ function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
 }
 
 function describeFinding(finding: Finding): Block {
-  const { severity, advice, resource, wrong, effect, property, shell, fix } = finding
+  const { severity, advice, resource, wrong, effect, property, shell, fix, ownFunction } = finding
   const sentence = [fix && '`doctor` with --fix, or:', sentenceOf(finding)].filter(Boolean).join(' ')
   return [
     `${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${advice ? ' (advice)' : ''}`,
     fields([
       ['  effect', effect],
-      ['  in CDK ', property],
+      [ownFunction ? '  setting' : '  in CDK ', property],
       ['  fix', sentence || 'run:'],
       ['', shell, 'exact'],
     ]),
@@ -93,7 +93,9 @@ function describeFinding(finding: Finding): Block {
   ]
 }
 
-function describeFix({ finding: { resource, wrong }, outcome, reason }: AppliedFix): string {
+function describeFix({ finding: { resource, wrong, ownFunction }, outcome, reason }: AppliedFix): string {
+  if (outcome === 'fixed' && ownFunction)
+    return `fixed until your next deployment: ${resource} ${wrong}. Make the same change in ${OWN_TOOL}.`
   if (outcome === 'fixed') return `fixed: ${resource} ${wrong}`
   if (outcome === 'refused') return `not fixed (${reason}): ${resource} ${wrong}. Use the command above.`
   return `changed, but AWS does not show it yet: ${resource} ${wrong}. Run \`doctor\` again in a minute.`

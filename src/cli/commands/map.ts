@@ -14,7 +14,7 @@ import { readDeployment } from '../doctor/read-deployment.ts'
 import { declaredTypesOf, findSystem, type SystemOptions } from '../find-system.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
-import { toMermaid } from '../map/mermaid.ts'
+import { describeLargeChart, toMermaid } from '../map/mermaid.ts'
 import { describeGaps, describeMap } from '../map/render-map.ts'
 import { exact } from '../report.ts'
 import { readOutlines } from '../template/read-consumers.ts'
@@ -39,8 +39,9 @@ export function mapCommand(io: Io): Command {
       throw usageError('Name the files of consumers, or a deployed system, but not both.')
     const facts = await (files.length > 0 ? readFiles(files, io) : readSystem(options, io))
     const map = whoGets(facts, { types, ...given({ source: options.source }) })
-    if (options.mermaid) return { text: exact(toMermaid(map)), remarks: describeGaps(map), ok: true }
-    return { json: map, text: describeMap(map), ok: true }
+    if (!options.mermaid) return { json: map, text: describeMap(map), ok: true }
+    const chart = toMermaid(map)
+    return { text: exact(chart), remarks: [describeGaps(map), describeLargeChart(chart)], ok: true }
   })
     .argument(
       '[type or file...]',

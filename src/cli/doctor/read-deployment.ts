@@ -195,6 +195,7 @@ async function readFunction(
       runtime: Runtime,
       timeoutSeconds: Timeout,
       sharesProcess: instances !== undefined && instances.PerExecutionEnvironmentMaxConcurrency !== 1,
+      onManagedInstances: instances !== undefined,
       environment: Object.fromEntries(
         [...Object.values(VARIABLES), NO_METRICS_VARIABLE].map((name) => [name, variables[name]]),
       ),

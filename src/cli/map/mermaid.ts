@@ -43,6 +43,17 @@ export function toMermaid(map: EventMap): string {
   return ['flowchart LR', ...[...nodes, ...subgraphs, ...arrows].map((line) => `  ${line}`)].join('\n')
 }
 
+/** The defaults of Mermaid's `maxEdges` and `maxTextSize`. A chart cannot raise them itself. */
+const MAX_ARROWS = 500
+const MAX_CHARACTERS = 50_000
+
+/** Says what to do if Mermaid would refuse this chart. */
+export function describeLargeChart(chart: string): string | undefined {
+  const arrows = chart.match(/^ {2}n\d+ -/gm)?.length ?? 0
+  if (arrows <= MAX_ARROWS && chart.length <= MAX_CHARACTERS) return undefined
+  return `The chart has ${arrows} arrows and ${chart.length} characters. Mermaid refuses more than ${MAX_ARROWS} arrows or ${MAX_CHARACTERS} characters. Select fewer types with --type, or raise maxEdges and maxTextSize in Mermaid's configuration.`
+}
+
 /**
  * Mermaid reads a label as Markdown and HTML, also in quotes. So only letters and digits stay, and a space, `.`, `-` or `/`
  * between them. Each other character becomes an entity code such as `#34;`. `www.` would start a link, and `direction ` a statement.

@@ -150,8 +150,6 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
  */
 export async function discard(system: OutboxSystem, options: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
   checkOptions('discard', options, { ...OPTIONS, retrying: true, parked: true })
-  if (options.parked !== undefined && typeof options.parked !== 'boolean')
-    throw invalidSetting('parked', 'must be true or false')
   if (options.reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
   return act('discard', system, options)
 }
@@ -177,7 +175,7 @@ async function act(
   checkSelection(`${action}.select`, options.select)
   if (action === 'discard') refuseLists('discard.select', options.select)
   inRange('perSecond', perSecond, PER_SECOND)
-  checkSwitches(options, ['dryRun', 'retrying'])
+  checkSwitches(options, ['dryRun', 'retrying', 'parked'])
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
   const unchecked = new Set<string>()
   let effects = 0

@@ -1,4 +1,4 @@
-import { describeShortTimeout } from '../../deployment/declaration.ts'
+import { describeShortTimeout, ON_MANAGED_INSTANCES } from '../../deployment/declaration.ts'
 import { consumerSettingsIn, trustsMapping, VARIABLES } from '../../deployment/settings.ts'
 import type { ConsumerFacts, Finding } from './deployment.ts'
 
@@ -17,6 +17,15 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         effect: 'The handler’s time limit never applies. If the handler hangs, Lambda ends its whole batch.',
         property: 'timeout of the function',
         command: 'give the function a longer timeout, or lower the limit',
+      }),
+    )
+  if (handler.onManagedInstances)
+    findings.push(
+      advise({
+        wrong: 'runs on Lambda Managed Instances',
+        effect: ON_MANAGED_INSTANCES,
+        property: 'capacity provider of the function',
+        command: 'pass ctx.signal to every call of your handlers, or use a function without a capacity provider',
       }),
     )
   const { environment, environmentError } = handler

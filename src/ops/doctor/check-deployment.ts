@@ -8,12 +8,14 @@ import { checkLedgerTable, checkOutboxTable } from './check-tables.ts'
 import { checkVerifier } from './check-verifier.ts'
 import {
   type ConsumerFacts,
+  DEPLOY_AGAIN,
   type Deployment,
   type Finding,
   type FunctionFacts,
   inShell,
   missing,
   notChecked,
+  OWN_TOOL,
 } from './deployment.ts'
 
 /**
@@ -29,10 +31,9 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
     ...checkHints(deployment),
     ...checkFunctions(deployment),
     ...consumers.flatMap((consumer) => [
-      ...checkProcess(consumer),
+      ...whereDeployed(consumer, checkProcess(consumer)),
       ...checkQueues(consumer),
-      ...checkQueueMappings(consumer),
-      ...checkConsumerFunction(consumer),
+      ...whereDeployed(consumer, [...checkQueueMappings(consumer), ...checkConsumerFunction(consumer)]),
       ...checkLedgerTable(consumer.ledgerName, consumer.ledger),
     ]),
     ...checkVerifier(deployment),
@@ -40,6 +41,17 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
     ...(deployment.unchecked ?? []).map(notChecked),
   ]
   return findings.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
+}
+
+/** For findings about a consumer's function or mapping. If another tool deploys these, the stack cannot fix them. */
+function whereDeployed({ ownFunction }: ConsumerFacts, findings: readonly Finding[]): readonly Finding[] {
+  if (!ownFunction) return findings
+  return findings.map((finding) => {
+    const { command, shell } = finding
+    const inPlace = command === shell ? `change it in ${OWN_TOOL}. This lasts only until its next deployment: ` : ''
+    const again = command.replace(DEPLOY_AGAIN, `deploy the function again with ${OWN_TOOL}`)
+    return { ...finding, ownFunction, command: inPlace + again }
+  })
 }
 
 function checkProcess({ name, handlerName, handler }: ConsumerFacts): readonly Finding[] {
@@ -72,8 +84,9 @@ function checkFunctions(deployment: Deployment): readonly Finding[] {
   return [
     ...checkFunction({ title: 'relay', name: names.relay, facts: relay, expected: outbox, now }),
     ...checkFunction({ title: 'sweeper', name: names.sweeper, facts: sweeper, expected: outbox, now }),
-    ...consumers.flatMap(({ name, handlerName, handler, ledgerName, queueUrl, deadLetterQueueUrl }) =>
-      checkFunction({
+    ...consumers.flatMap((consumer) => {
+      const { name, handlerName, handler, ledgerName, queueUrl, deadLetterQueueUrl } = consumer
+      const findings = checkFunction({
         title: `consumer ${name}`,
         name: handlerName,
         facts: handler,
@@ -83,8 +96,9 @@ function checkFunctions(deployment: Deployment): readonly Finding[] {
           [VARIABLES.deadLetterQueueUrl]: deadLetterQueueUrl,
         },
         now,
-      }),
-    ),
+      })
+      return whereDeployed(consumer, findings)
+    }),
     ...(sweeper === undefined ? [] : checkSweeps(deployment)),
   ]
 }
@@ -124,7 +138,7 @@ function otherName(resource: string, name: string, variable: string): Finding {
     property: 'environment of the function',
     ...inShell(
       `aws lambda get-function-configuration --function-name ${name} --query Environment`,
-      'deploy the stack again. To see the current value',
+      `${DEPLOY_AGAIN}. To see the current value`,
     ),
   }
 }

@@ -72,6 +72,8 @@ export type FunctionFacts = {
   readonly timeoutSeconds: number
   /** Whether several invocations run in one process, as on Lambda Managed Instances. */
   readonly sharesProcess?: boolean
+  /** Whether it runs on Lambda Managed Instances. */
+  readonly onManagedInstances?: boolean
   /** Only the variables that this package reads. */
   readonly environment: Readonly<Record<string, string | undefined>>
   /** Why Lambda did not show the variables. */
@@ -146,12 +148,18 @@ export type Finding = {
   readonly shell?: string
   /** What `--fix` does. Absent if AWS cannot change this in place. */
   readonly fix?: Fix
+  /** Another tool deploys this function or mapping. Its next deployment undoes a fix that was made in place. */
+  readonly ownFunction?: true
 }
 
 /** A fix with a command to paste. `before` says what else to do, and in which order. */
 export function inShell(shell: string, before?: string): Pick<Finding, 'command' | 'shell'> {
   return { command: before === undefined ? shell : `${before}: ${shell}`, shell }
 }
+
+export const DEPLOY_AGAIN = 'deploy the stack again'
+/** Where to change a function or a mapping that the stack does not deploy. */
+export const OWN_TOOL = 'your own tool, such as SAM or Terraform'
 
 /** Tables and functions of another Region or account can have the same names. */
 export function inRegion(finding: Finding, region: string | undefined, profile?: string): Finding {
@@ -167,7 +175,7 @@ export function sentenceOf({ command, shell = '' }: Pick<Finding, 'command' | 's
 
 /** The finding for a resource that does not exist. */
 export function missing(resource: string, effect: string, property: string): Finding {
-  return { severity: 'error', resource, wrong: 'does not exist', effect, property, command: 'deploy the stack again' }
+  return { severity: 'error', resource, wrong: 'does not exist', effect, property, command: DEPLOY_AGAIN }
 }
 
 /** The finding for a part that could not be read. */

@@ -4,6 +4,8 @@ import { stripVTControlCharacters } from 'node:util'
 
 /** Line ends, spaces of any kind, a byte order mark, and other characters that you cannot see. */
 const BLANK = /^[\s\p{Cc}\p{Cf}]+|[\s\p{Cc}\p{Cf}]+$/gu
+/** What is left of a file in UTF-16 that was read as UTF-8: its byte order mark, and the second byte of each character. */
+const OF_UTF_16 = /^\uFFFD{2}|\0/g
 const QUOTED = /^(?:"(.+)"|'(.+)'|`(.+)`|[“„](.+)[”“]|[‘‚](.+)[’‘]|«(.+)»)[,;]?$/su
 /** A UUID or its first characters, with the name of a field in front, or punctuation and borders of a table around it. */
 const IN_TEXT =
@@ -18,7 +20,7 @@ const LONGEST = 2048
  */
 export function spellingsOf(text: string): readonly string[] {
   if (text.length > LONGEST) return [text]
-  const trimmed = stripVTControlCharacters(text).replace(BLANK, '')
+  const trimmed = stripVTControlCharacters(text.replace(OF_UTF_16, '')).replace(BLANK, '')
   if (trimmed === '') return []
   const bare = QUOTED.exec(trimmed)?.slice(1).join('').replace(BLANK, '') || trimmed
   const [, hex = []] = IN_TEXT.exec(bare.replace(DASH, '-')) ?? []

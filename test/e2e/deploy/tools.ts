@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   InvokeCommand,
@@ -41,6 +41,9 @@ export async function deployWithSam(folder: string): Promise<void> {
     await moveToOwnFunctions(folder, released, (app) => follow('docs/guides/without-cdk.md#sam', app))
 
     const consumer = await ownFunction('ship-order')
+    const attached = await type(`aws iam list-attached-role-policies --role-name ${consumer.Role?.split('/').at(-1)}`)
+    assert.match(attached, /ShippingPolicy/)
+    assert.doesNotMatch(attached, /SQSQueueExecutionRole/)
     const { OUTBOX_BATCH_ITEM_FAILURES: _, ...Variables } = consumer.Environment?.Variables ?? {}
     const { FunctionName } = consumer
     await lambda.send(new UpdateFunctionConfigurationCommand({ FunctionName, Environment: { Variables } }))
@@ -78,9 +81,21 @@ export async function deployWithOpenTofu(folder: string): Promise<void> {
   await follow('docs/guides/without-cdk.md#terraform', folder, names)
   await failOnce()
   assert.deepEqual(await findingsAboutConsumer(), [])
-  // Other files replace the code in the bucket, and update the stack.
+  const mapping = async (): Promise<string> => mappingOf(await ownFunction('ship-order'))
+  const first = await mapping()
+  // A new type and other files replace the code in the bucket, and update the stack.
+  const consumer = join(folder, 'src/ship-order.ts')
+  await writeFile(
+    consumer,
+    (await readFile(consumer, 'utf8')).replace("'order.placed'", "['order.placed', 'order.paid']"),
+  )
   const [template] = await readCommands(`${PAGE}#the-template`)
-  await type(`${template?.replace('--yes', '--yes --verify')} && ${names['terraform apply']}`, folder)
+  const [bundle] = await readCommands(`${PAGE}#terraform`)
+  await type(`${template?.replace('--yes', '--yes --verify')} && ${bundle} && ${names['terraform apply']}`, folder)
+  assert.equal(await mapping(), first, 'The update has replaced the mapping')
+  await failOnce()
+  await type(`${names['terraform apply']} -replace=aws_lambda_event_source_mapping.shipping`, folder)
+  assert.notEqual(await mapping(), first)
   const FunctionName = await resourceId('OutboxVerifier8A659242', STACK)
   const { FunctionError, Payload } = await lambda.send(new InvokeCommand({ FunctionName }))
   assert.equal(FunctionError, undefined, Payload?.transformToString())
@@ -114,6 +129,6 @@ export async function mockPulumi(folder: string): Promise<void> {
   assert.equal(printed.match(/:BucketObjectv2 /g)?.length, 3)
   assert.match(printed, /:Stack shop-outbox .*"https:\/\/outbox-code\/[0-9a-f]{16}\/template\.json"/)
   assert.match(printed, /:Function ship-order .*"OUTBOX_CONSUMER":"<ShippingSettings>"/)
-  assert.match(printed, /:RolePolicyAttachmentsExclusive ship-order .*<ShippingPolicy>/)
+  assert.match(printed, /:RolePolicyAttachment ship-order-1 .*<ShippingPolicy>/)
   assert.match(printed, /:EventSourceMapping shipping (?=.*<ShippingQueueArn>)(?=.*ReportBatchItemFailures)/)
 }

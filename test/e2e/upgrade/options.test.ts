@@ -4,7 +4,7 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createApp, someFunction } from '../../support/cdk.ts'
 import { load } from '../../support/released.ts'
-import { createWorld } from './world.ts'
+import { createWorld, order } from './world.ts'
 
 /** Each program also runs on the release itself. That shows that the release accepted the further member. */
 
@@ -33,4 +33,21 @@ describe.each(['a141603', 'main'] as const)('options with a further member, on %
     expect(await waitFor(() => sqsRecord({ ...config, body: 'a' }).body, config)).toBe('a')
     await expect(api.redrive(system, { select: { all: true }, by: 'bob', dryrun: true })).rejects.toThrow('"dryrun"')
   })
+})
+
+it.each(['4fcef0a', 'main'] as const)('a switch takes an argument or an object, on %s', async (version) => {
+  const { deploy, system, troubles } = await createWorld(version)
+  const { api, write, deliver, deadLetters } = await deploy(version)
+  troubles.set('a', 'dead')
+  await write(order('a'))
+  await deliver()
+  const argv = ['--dry-run', '--retrying']
+  const [dryRun, retrying] = argv.map((flag) => argv.find((one) => one === flag))
+  const all = { select: { all: true }, by: 'bob', reason: 'test' }
+  expect(await api.redrive(system, { ...all, dryRun })).toMatchObject({ planned: 1, done: 0 })
+  expect(await api.discard(system, { ...all, dryRun, retrying })).toMatchObject({ planned: 1, done: 0 })
+  expect(await deadLetters()).toHaveLength(1)
+  const show = (data: unknown) => api.showEvent(system, { source: 'shop', key: 'a' }, { data })
+  expect(await show({ role: 'admin' })).toEqual(await show(true))
+  expect(await show(true)).not.toEqual(await show(false))
 })

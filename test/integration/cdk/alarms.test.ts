@@ -82,7 +82,9 @@ describe('alarms', () => {
   it('name their outbox and their Region in each command', () => {
     for (const { Properties } of Object.values(alarms))
       for (const command of textOf(Properties['AlarmDescription']).split(' Next: ')[1]?.split('; ') ?? [''])
-        expect(command).toMatch(/^(dynamodb-outbox .* --system \/dynamodb-outbox\/AWS::StackName\/Outbox(\.Orders)?|aws .*) --region \S+$/)
+        expect(command).toMatch(
+          /^(dynamodb-outbox .* --system \/dynamodb-outbox\/AWS::StackName\/Outbox(\.Orders)?|aws .*) --region \S+$/,
+        )
   })
 
   it('notify the topic of the outbox, unless a consumer has its own topic or no alarms', () => {

@@ -90,15 +90,14 @@ describe('OutboxConsumer', () => {
   })
 
   it.each([undefined, 1])('needs a separate process for each invocation: %j at the same time', (most) => {
-    const synthesis = () =>
-      synthesise((stack) => {
-        const handler = someFunction(stack)
-        new OutboxConsumer(stack, 'Stock', { handler })
-        const instances = { capacityProviderArn: 'arn', ...(most && { perExecutionEnvironmentMaxConcurrency: most }) }
-        const config = { lambdaManagedInstancesCapacityProviderConfig: instances }
-        Object.assign(handler.node.defaultChild as object, { capacityProviderConfig: config })
-      })
-    if (most === 1) expect(synthesis).not.toThrow()
+    const stack = new Stack(createApp(), 'Stack')
+    const handler = someFunction(stack)
+    new OutboxConsumer(stack, 'Stock', { handler })
+    const instances = { capacityProviderArn: 'arn', ...(most && { perExecutionEnvironmentMaxConcurrency: most }) }
+    const config = { lambdaManagedInstancesCapacityProviderConfig: instances }
+    Object.assign(handler.node.defaultChild as object, { capacityProviderConfig: config })
+    const synthesis = () => Annotations.fromStack(stack)
+    if (most === 1) synthesis().hasInfo('/Stack/Stock', Match.stringLikeRegexp('Managed Instances.*ctx.signal'))
     else expect(synthesis).toThrow('Set perExecutionEnvironmentMaxConcurrency to 1')
   })
 

@@ -40,13 +40,16 @@ afterEach(() => {
 async function serveLambda() {
   const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>(), own: {}, ownError: '' }
   const EventSourceArn = world.aws.queue(world.queue.url).arn
+  const FunctionResponseTypes: string[] = []
   const answer = (method: string, { pathname, searchParams }: URL): object => {
     const UUID = searchParams.get('FunctionName') ?? pathname.split('/').at(-1) ?? ''
     if (searchParams.get('EventSourceArn') === EventSourceArn) {
       const FunctionArn = 'arn:aws:lambda:eu-west-1:111111111111:function:own'
       const old = { UUID: 'of-old', EventSourceArn, FunctionArn: `${FunctionArn}-old`, State: 'Disabled' }
-      return { EventSourceMappings: [old, { UUID: 'of-own', EventSourceArn, FunctionArn, State: 'Enabled' }] }
+      const own = { UUID: 'of-own', EventSourceArn, FunctionArn, State: 'Enabled', FunctionResponseTypes }
+      return { EventSourceMappings: [old, own] }
     }
+    if (method === 'PUT' && UUID === 'of-own') FunctionResponseTypes.push('ReportBatchItemFailures')
     if (pathname.endsWith('/own/configuration'))
       return { Runtime: 'nodejs99.x', Environment: { Variables: lambda.own } }
     if (method === 'PUT') lambda.disabled.delete(UUID)
@@ -207,6 +210,16 @@ it('finds a function of another tool through the mappings of its queue, and says
   lambda.ownError = 'InvalidParameterValueException'
   const failed = await doctor()
   expect([failed.code === EXIT.ok, failed.out.includes('you may not read it')]).toEqual([false, false])
+})
+
+it('says that the next deployment of another tool undoes a fix of its mapping', async () => {
+  const shop = world.system.consumers[0] ?? expect.fail()
+  await deploy(0, { 'Shop/Own': { kind: 'consumer', ...shop, name: 'own', ...OWN_FUNCTION } })
+  const { code, out } = await doctor('--fix', '--yes')
+  expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
+    EXIT.ok,
+    expect.stringMatching(/fixed until your next deployment: mapping .* Make the same change in your own tool/),
+  ])
 })
 
 it('sees an alarm with metric math, and names it once', async () => {

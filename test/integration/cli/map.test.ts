@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { toMermaid } from '../../../src/cli/map/mermaid.ts'
+import { describeLargeChart, toMermaid } from '../../../src/cli/map/mermaid.ts'
 import { describeMap } from '../../../src/cli/map/render-map.ts'
 import { render } from '../../../src/cli/report.ts'
 import { CONSUMER_MARK } from '../../../src/deployment/settings.ts'
@@ -195,4 +195,22 @@ it('names stay text in Mermaid and in the terminal', () => {
   expect(lines.slice(7, 11)).toEqual(['  subgraph c1["end"]', '    n2["end/run"]', '  end', '  n1 --> n2'])
   expect(lines.join()).not.toContain('direction TB')
   expect(rowsIn(print(map))).toContain("$'two\\x0Alines' | from any source | end/run")
+})
+
+it('map says on standard error that Mermaid would refuse a chart', { timeout: 60_000 }, async () => {
+  const declared = (length: number, prefix = 't') => {
+    const types = Array.from({ length }, (_, n) => `${prefix}${n}`)
+    return { name: 'all', handlers: [{ name: 'run', types }], ignore: [] }
+  }
+  const remark = (...size: Parameters<typeof declared>) =>
+    describeLargeChart(toMermaid(whoGets(deriveMap([outlined(declared(...size))]))))
+  expect(remark(500)).toBeUndefined()
+  expect(remark(450, 'x'.repeat(100))).toMatch(/450 arrows and \d{5} characters/)
+  const { code, out, err } = await runCommand([
+    'map',
+    file('large.cjs', `exports.all = ${JSON.stringify(declared(501))}`),
+    '--mermaid',
+  ])
+  expect([code, out.includes('Mermaid')]).toEqual([0, false])
+  expect(err).toMatch(/501 arrows.*--type/s)
 })

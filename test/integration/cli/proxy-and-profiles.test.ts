@@ -196,6 +196,7 @@ describe('a profile', () => {
 
   it.each([
     [undefined, 'needs an MFA code, and there is no terminal'],
+    [undefined, 'unset AWS_PROFILE'],
     ['654321', 'AWS has refused the MFA code'],
     ['', 'An MFA code has six digits'],
   ])('with MFA and the answer %j says what is wrong', async (answer, message) => {

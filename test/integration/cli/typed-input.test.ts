@@ -233,3 +233,10 @@ describe('a pasted id', () => {
     }
   })
 })
+
+it('a file that PowerShell wrote in UTF-16 gives all its ids, and a key from it names the cause', async () => {
+  const { ids, json, type } = await openShop(refused)
+  const cat = (text: string): string => Buffer.from(`\uFEFF${text}\r`, 'utf16le').toString().replaceAll('\0', '')
+  expect(await json('redrive', cat(ids.slice(0, 3).join('\r\n')), '--yes')).toMatchObject({ done: 9 })
+  expect((await type('show shop', cat('a'))).said).toContain('save that as UTF-8')
+})

@@ -12,8 +12,11 @@ async function openRetrying() {
   return shop
 }
 
-it.each(['false', '0', 'no', 'off', {}])(
-  'an option that is on or off refuses %j, and nothing changes',
+const HARMLESS = ['dryRun', 'data', 'listEvents', 'scanLedgers']
+const OFF = ['false', '0', 'no', ' OFF\r', '--dry-run=false', '--retrying=0', '--no-retrying']
+
+it.each([...OFF, {}, 'null', 'undefined', '--dry-run'])(
+  'an option that is on or off refuses %j if that can do harm, and nothing changes',
   async (value) => {
     const { system, rows } = await openRetrying()
     const before = JSON.stringify(rows.items())
@@ -31,7 +34,7 @@ it.each(['false', '0', 'no', 'off', {}])(
       ['data scanLedgers', (option) => showGroup(system, GROUP, option)],
     ]
     for (const [names, call] of calls)
-      for (const name of names.split(' '))
+      for (const name of names.split(' ').filter((one) => OFF.includes(value as string) || !HARMLESS.includes(one)))
         await expect(call({ [name]: value })).rejects.toThrow(`${name} must be true or false`)
     expect(JSON.stringify(rows.items())).toBe(before)
   },
@@ -41,6 +44,8 @@ it.each([
   ['true', 1],
   ['TRUE', 1],
   ['on', 1],
+  ['--retrying', 1],
+  ['--retrying=true', 1],
   [1, 1],
   [0, 0],
   [null, 0],
@@ -48,3 +53,18 @@ it.each([
   const { system } = await openRetrying()
   expect(await discard(system, { ...ALL, retrying: retrying as never })).toMatchObject({ done })
 })
+
+it.each(['--dry-run', '-n', { name: 'ann' }, ['--dry-run'], 2])(
+  'a harmless option is turned on by %j',
+  async (given) => {
+    const { system, rows } = await openRetrying()
+    const [value, before] = [given as never, JSON.stringify(rows.items())]
+    expect(await discard(system, { ...ALL, retrying: true, dryRun: value })).toMatchObject({ done: 0, planned: 1 })
+    await pause(system, { ...WHY, name: 'c', dryRun: value })
+    await forget(system, GROUP, { ...WHY, undelivered: true, dryRun: value, listEvents: value, scanLedgers: value })
+    const flags = { withEvents: '--with-events', again: 'again' } as object
+    await replay(system, { ...WHY, ...GROUP, handlers: ['c/pay'], ...flags, dryRun: value })
+    expect(JSON.stringify(rows.items())).toBe(before)
+    expect(await showGroup(system, GROUP, { data: value })).toEqual(await showGroup(system, GROUP, { data: true }))
+  },
+)

@@ -50,18 +50,45 @@ async function provesOneTransaction(place: (orderId: string, total: number, key?
   expect(await scan(outboxTable)).toHaveLength(1)
 }
 
+const electroOrder = () =>
+  new ElectroEntity(
+    {
+      model: { service: 'shop', entity: 'order', version: '1' },
+      attributes: {
+        orderId: { type: 'string', required: true },
+        total: { type: 'number', required: true },
+        tags: { type: 'set', items: 'string' },
+        box: { type: 'map', properties: { sizes: { type: 'set', items: 'number' } } },
+      },
+      indexes: {
+        order: { pk: { field: 'pk', composite: ['orderId'] }, sk: { field: 'sk', composite: [] } },
+      },
+    },
+    { table: orders },
+  )
+
+it.each([{}, { convertClassInstanceToMap: true }])(
+  'a set of ElectroDB is stored as a set, with %j',
+  async (marshallOptions) => {
+    const Order = electroOrder()
+    const documentClient = DynamoDBDocumentClient.from(dynamo.client, { marshallOptions })
+    const outbox = createOutbox({ documentClient, tableName: outboxTable })
+    const order = { orderId: 'o-1', total: 1, tags: ['a', 'b'], box: { sizes: [1, 2] } }
+    await outbox.transact({ writes: [{ Put: Order.create(order).params() }] })
+    await outbox.collect((tx) =>
+      tx.write({
+        Update: Order.patch({ orderId: 'o-1' })
+          .add({ tags: ['c'] })
+          .params(),
+      }),
+    )
+    expect(await scan(orders)).toMatchObject([{ tags: new Set(['a', 'b', 'c']), box: { sizes: new Set([1, 2]) } }])
+  },
+)
+
 describe('writes of other libraries are one transaction with the event', () => {
   it('ElectroDB', async () => {
-    const Order = new ElectroEntity(
-      {
-        model: { service: 'shop', entity: 'order', version: '1' },
-        attributes: { orderId: { type: 'string', required: true }, total: { type: 'number', required: true } },
-        indexes: {
-          order: { pk: { field: 'pk', composite: ['orderId'] }, sk: { field: 'sk', composite: [] } },
-        },
-      },
-      { table: orders },
-    )
+    const Order = electroOrder()
     await provesOneTransaction((orderId, total, key = orderId) =>
       native().transact({ writes: [{ Put: Order.create({ orderId, total }).params() }], events: [placed(key)] }),
     )

@@ -25,12 +25,16 @@ beforeAll(async () => {
 })
 
 it.each([
+  ['template.yaml', 'Type: AWS::Lambda::EventSourceMapping'],
+  ['serverless.yml', 'name: aws\n  runtime:'],
+  ['outbox.tf', 'lifecycle { ignore_changes = [event_source_arn] }'],
+  ['index.ts', 'new aws.iam.RolePolicyAttachment('],
   ['template.yaml', 'FunctionResponseTypes: [ReportBatchItemFailures]'],
   ['serverless.yml', 'functionResponseType: ReportBatchItemFailures'],
   ['outbox.tf', 'function_response_types = ["ReportBatchItemFailures"]'],
   ['index.ts', "functionResponseTypes: ['ReportBatchItemFailures']"],
   ['sst.config.ts', 'batch: { partialResponses: true }'],
-])('the recipe %s uses the outputs of the template, and sets what the guarantees need', async (file, setting) => {
+])('the recipe %s uses the outputs of the template, and has %j', async (file, setting) => {
   const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
     one.kind === 'file' && one.name === file ? one.text : [],
   )

@@ -1,5 +1,7 @@
+import crypto from 'node:crypto'
 import { getEventListeners } from 'node:events'
-import { describe, expect, it } from 'vitest'
+import { syncBuiltinESMExports } from 'node:module'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 
 describe('systemClock.sleep', () => {
@@ -23,4 +25,15 @@ describe('systemClock.sleep', () => {
     await sleeping
     expect(getEventListeners(signal, 'abort')).toHaveLength(0)
   })
+})
+
+it('an id does not come from the cache of Node, which a snapshot of the process would copy', () => {
+  const random = vi.spyOn(crypto, 'randomUUID')
+  syncBuiltinESMExports()
+  onTestFinished(() => {
+    random.mockRestore()
+    syncBuiltinESMExports()
+  })
+  expect(systemClock.id()).toMatch(/^[0-9a-f-]{36}$/)
+  expect(random.mock.calls).toEqual([[{ disableEntropyCache: true }]])
 })

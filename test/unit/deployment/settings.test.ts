@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import {
   type ConsumerSettings,
   consumerEnvironment,
+  consumerSettingsIn,
   type RelaySettings,
   readRelaySettings,
   relayEnvironment,
@@ -68,4 +69,18 @@ it('settings of a consumer become the variables that `createConsumer` reads', ()
     LEDGER_KEEP_DAYS: '60',
     OUTBOX_TABLE: 'outbox',
   })
+})
+
+it.each<[string, (json: string) => string]>([
+  ['as a JSON string', (json) => JSON.stringify(json)],
+  ['as a JSON string of several lines', (json) => JSON.stringify(`${JSON.stringify(JSON.parse(json), null, 2)}\n`)],
+  ['in single quotes', (json) => `'${json}'`],
+  ['in double quotes', (json) => `"${json}"`],
+  ['with escaped quotes', (json) => json.replaceAll('"', '\\"')],
+  ['from a file of Windows', (json) => `\uFEFF${json}\r\n`],
+])('a variable with JSON is read %s', (_, write) => {
+  const settings = { LEDGER_TABLE: 'ledger', QUEUE_URL: 'https://sqs/1/orders.fifo' }
+  expect(consumerSettingsIn({ OUTBOX_CONSUMER: write(JSON.stringify(settings)) })).toEqual(settings)
+  const env = { ...relayEnvironment(RELAY), OUTBOX_ROUTES: write(JSON.stringify(RELAY.routes)) }
+  expect(readRelaySettings(env)).toEqual(RELAY)
 })

@@ -27,7 +27,7 @@ describe('an action', () => {
   it('is accepted only in the form of its client', proves('item-forms'), () => {
     expect([refusal(native, 'documentClient'), refusal(attributes, 'client')]).toEqual(['taken', 'taken'])
     expect(refusal(native, 'client')).toBe(
-      'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`.',
+      'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`.',
     )
     expect(refusal(attributes, 'documentClient')).toBe(
       'Not sent: writes[3].Put must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`.',

@@ -22,7 +22,7 @@ export function Findings() {
               </summary>
               <p>{effect}</p>
               <p>
-                In CDK: <code>{property}</code>
+                {fix.ownFunction ? 'Setting' : 'In CDK'}: <code>{property}</code>
               </p>
               <p>
                 Fix: {sentenceOf(fix)} {fix.shell !== undefined && <code>{fix.shell}</code>}

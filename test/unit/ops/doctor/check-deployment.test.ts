@@ -292,6 +292,7 @@ describe('about consumers and the verifier, doctor', () => {
     ['advice', /has a filter/, withShop({ mappings: [mapped({ filters: ['{}'] })] })],
     ['advice', /a second function read the queue \(old\)/, own(TRUSTS, {}, { functionName: 'old' })],
     ['advice', /shop\/pay has timeoutSeconds: 30/, withShop({ timeLimit: { handler: 'shop/pay', seconds: 30 } })],
+    ['advice', /Managed Instances: .*ctx.signal/, withShop({ handler: { ...fn('h'), onManagedInstances: true } })],
     ['advice', /MessagesStuck/, standard],
     ['advice', /QueueFilling/, { alarms: sound.alarms.slice(0, -1) }],
     ['advice', /more than the verifier reads/, verified(undefined, withTable(load(350 * 604_800)))],
@@ -308,6 +309,17 @@ describe('about consumers and the verifier, doctor', () => {
       `${one.resource} ${one.wrong}: ${one.effect}`,
     ])
     expect(said).toEqual([[kind, expect.stringMatching(text)]])
+  })
+
+  it.each<[RegExp, Partial<Deployment>]>([
+    [/^change it in your own tool.* next deployment: aws /, own(NET, { reportsFailures: false })],
+    [/^change it in your own tool.* next deployment: aws /, own(TRUSTS, { state: 'Disabled' })],
+    [/^deploy the function again with your own tool/, own({ ...TRUSTS, LEDGER_TABLE: 'other' }, {})],
+    [/^deploy the function again with your own tool/, withShop({ ownFunction: true, handler: undefined })],
+  ])('sends you to the tool that deploys the function: %s', (command, drift) => {
+    expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
+      { ownFunction: true, command: expect.stringMatching(command) },
+    ])
   })
 
   it('never asks for the second variable alone, because a deployment can undo a fix of the mapping', () => {

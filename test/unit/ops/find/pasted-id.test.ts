@@ -44,3 +44,14 @@ it.each([
   [`${ID},${OTHER}`, [`${ID},${OTHER}`]],
   ['\uFEFF\r', []],
 ])('splits %j', (text, ids) => expect(splitIds(text)).toEqual(ids))
+
+it.each([
+  [ID, OTHER],
+  ['a/order 1', 'a/order 2'],
+])('finds %s and %s in a file in UTF-16', (...ids) => {
+  const little = Buffer.from(`\uFEFF${ids.join('\r\n')}\r\n`, 'utf16le')
+  // A shell drops the zero bytes, and `readFile` keeps them.
+  for (const text of [little.toString(), Buffer.from(little).swap16().toString()])
+    for (const read of [text, text.replaceAll('\0', '')])
+      expect(splitIds(read).map((part) => spellingsOf(part).at(-1))).toEqual(ids)
+})
