@@ -47,7 +47,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       metric: queue.metricApproximateAgeOfOldestMessage({ statistic: 'Maximum', period: Duration.minutes(5) }),
       threshold: oldest.toSeconds(),
       missing: TreatMissingData.NOT_BREACHING,
-      meaning: `An event has been in the queue for ${oldest.toMinutes()} minutes. That is longer than all its retries take. The consumer is down or too slow, or its ledger table does not answer.`,
+      meaning: `An event has been in the queue for ${oldest.toMinutes()} minutes. That is longer than all its retries take. The consumer is down or too slow, or its ledger table does not answer. Under a rate limit, or while a handler writes pages, this can be normal.`,
       next: `dynamodb-outbox status; ${tailLogs(handler)}`,
     },
     ...(queue.fifo ? [] : [stuckAlarm(watched, oldest)]),

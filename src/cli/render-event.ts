@@ -2,7 +2,7 @@ import type { HandlerState } from '../ledger/handlings.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
 import { redrivenAt } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/letters/dead-item.ts'
-import { headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
+import { failureBeforeTurn, headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
 import { frameText } from '../ops/show/frame-text.ts'
 import type { EventView } from '../ops/show/show-event.ts'
@@ -105,8 +105,10 @@ function handlerFields(row: HandlerState): readonly Field[] {
   const allRuns = pages === undefined ? String(runs) : `${runs} for all pages`
   const last = errors.at(-1)
   const isLastError = last !== undefined && [last.message, `${last.name}: ${last.message}`].includes(failure ?? '')
+  const failed = failureBeforeTurn(row)
   return [
     ['handler', name],
+    ['  failed', failed],
     ['  status', `${state} since ${time(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
     ['  runs', attempts === 0 ? allRuns : `${allRuns}, and ${attempts} of them used up an attempt`],
     ['  pages', pages === undefined ? undefined : `${pages.toLocaleString('en')} written`],
@@ -114,7 +116,7 @@ function handlerFields(row: HandlerState): readonly Field[] {
     turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', time(turn.at)],
     ['  lease ends', state === 'running' ? next : undefined],
     ['  moved to', state === 'moved' ? row.movedTo : undefined],
-    ['  reason', isLastError ? undefined : failure],
+    ['  reason', isLastError || failed !== undefined ? undefined : failure],
     ...errors.flatMap((error, n) => attemptFields(error, errors[n - 1])),
     ...history.map((act): Field => [`  ${act.action}`, actText(act)]),
   ]

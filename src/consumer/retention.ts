@@ -12,7 +12,7 @@ export type Retention = Pick<AttemptDependencies, 'clock'> & {
 type Sent = Pick<Message, 'sentAt'>
 
 /** The part of its retention for which a message may wait. The rest is for the messages behind it: 17 hours of 14 days. */
-const WAITING_PART = 0.95
+export const WAITING_PART = 0.95
 
 const endOfWaiting = ({ retentionSeconds }: Retention, { sentAt }: Sent): number =>
   sentAt + retentionSeconds * 1000 * WAITING_PART

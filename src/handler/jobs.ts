@@ -10,6 +10,7 @@ import { checkResult } from './check-result.ts'
 import type { Envelope } from './envelope.ts'
 import type { Handler, HandlerContext } from './handler.ts'
 import { describeRunning } from './manifest.ts'
+import { rateNamed } from './rate-limit-option.ts'
 import type { Registry } from './registry.ts'
 
 /** What to do with one event, under one name in the ledger. */
@@ -133,7 +134,7 @@ export function planJob(
     return runWithin(async (next) => checkResult(await around(own, context, next), context.logger), handle)
   }
   const limited = rateLimit && {
-    rate: { name: rateLimit.name ?? name, runs: rateLimit.runs, perSeconds: rateLimit.perSeconds },
+    rate: rateNamed(name, rateLimit),
     rateKey: () => rateLimit.key?.(event),
   }
   return {

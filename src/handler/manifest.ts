@@ -4,8 +4,10 @@ import { given } from '../base/options.ts'
 import type { Logger } from '../base/telemetry.ts'
 import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
 import { sha256 } from '../event/event.ts'
-import { MANIFEST_EVERY_MS, type Running } from '../ledger/dynamo-manifests.ts'
+import { type DeclaredLimit, MANIFEST_EVERY_MS, type Running } from '../ledger/dynamo-manifests.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
+import { rateNamed } from './rate-limit-option.ts'
+import type { Registry } from './registry.ts'
 
 const described = new WeakMap<ConsumerDeclaration, Running>()
 
@@ -32,11 +34,22 @@ type ManifestDependencies = { readonly ledger: CompleteLedger; readonly clock: C
 /** Stores the manifest if that is due. Never rejects: after a failure, the next call tries again. */
 export type ManifestWriter = (dependencies: ManifestDependencies, queueUrl?: () => string | undefined) => Promise<void>
 
-export function createManifestWriter(declaration: ConsumerDeclaration): ManifestWriter {
+function limitsOf({ name, handlers }: Registry): readonly DeclaredLimit[] | undefined {
+  const limits = handlers.flatMap((one) => {
+    if (one.rateLimit === undefined) return []
+    const handler = `${name}/${one.name}`
+    const isForAll = one.rateLimit.key === undefined && !('when' in one)
+    return [{ handler, types: one.types, limit: rateNamed(handler, one.rateLimit), isForAll }]
+  })
+  return limits.length === 0 ? undefined : limits
+}
+
+export function createManifestWriter(declaration: Registry): ManifestWriter {
+  const limits = limitsOf(declaration)
   let quietUntil = 0
   return async ({ ledger, clock, logger }, queueUrl) => {
     try {
-      await ledger.noteManifest({ ...describeRunning(declaration), ...given({ queueUrl: queueUrl?.() }) })
+      await ledger.noteManifest({ ...describeRunning(declaration), ...given({ queueUrl: queueUrl?.(), limits }) })
     } catch (error) {
       if (clock.now() < quietUntil) return
       quietUntil = clock.now() + MANIFEST_EVERY_MS

@@ -1,5 +1,6 @@
 import { checkOptions, checkShortName, checkType, inRange } from '../base/options.ts'
 import type { Event } from '../event/event.ts'
+import type { Rate } from '../ledger/ledger-row.ts'
 
 /** Limits how often a handler starts, in all processes together. Retries and pages count. Events wait: none is dropped. */
 export type RateLimit<Limited extends Event = Event> = {
@@ -23,6 +24,11 @@ const OPTIONS = { runs: true, perSeconds: true, name: true, key: true } satisfie
 const PERIOD = { min: 1, max: 86_400, default: 0, unit: 'seconds' }
 /** Each start writes one item, and DynamoDB writes an item at most 1,000 times in a second. */
 const MOST_PER_SECOND = 500
+
+/** A limit without a name has that of its `consumer/handler`. */
+export function rateNamed(handler: string, { name = handler, runs, perSeconds }: Omit<RateLimit, 'key'>): Rate {
+  return { name, runs, perSeconds }
+}
 
 /** Throws `INVALID_SETTING` for a wrong option. */
 export function checkRateLimit(limit: RateLimit<never>): void {

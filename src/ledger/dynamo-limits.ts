@@ -33,7 +33,8 @@ export type Limits = {
  * 102 % of the period away. The 2 % are for clocks that differ.
  */
 export const toleranceOf = ({ perSeconds }: Rate): number => perSeconds * 30
-const stepOf = ({ runs, perSeconds }: Rate): number => (perSeconds * 1050) / runs
+/** The time between two slots, or two turns, in ms. */
+export const stepOf = ({ runs, perSeconds }: Rate): number => (perSeconds * 1050) / runs
 
 /** Stored times are in µs, because a step can be 2.1 ms. */
 const MICRO = 1000

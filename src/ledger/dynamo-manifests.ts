@@ -7,6 +7,15 @@ import { type ConsumerOutline, parseOutline } from '../deployment/declaration.ts
 import { sha256 } from '../event/event.ts'
 import { readPartition } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, manifestKey } from './items.ts'
+import type { Rate } from './ledger-row.ts'
+
+/** The rate limit of `consumer/handler` for these types. `isForAll`: it has no `key`, and the handler has no `when`. */
+export type DeclaredLimit = {
+  readonly handler: string
+  readonly types: readonly string[]
+  readonly limit: Rate
+  readonly isForAll: boolean
+}
 
 /** One version of a consumer or worker, as it has run on one queue. Times are in ms since 1970. */
 export type Manifest = ConsumerOutline & {
@@ -21,9 +30,11 @@ export type Manifest = ConsumerOutline & {
   readonly lastSeen: number
   /** When it was last seen with each version of this package. */
   readonly packageVersions?: Readonly<Record<string, number>>
+  /** Those of the process that was last seen. They are not part of the version. Absent if it has none, or is older. */
+  readonly limits?: readonly DeclaredLimit[]
 }
 
-export type Running = Pick<Manifest, 'version' | 'queueUrl'> & { readonly outline: ConsumerOutline }
+export type Running = Pick<Manifest, 'version' | 'queueUrl' | 'limits'> & { readonly outline: ConsumerOutline }
 
 /** Notes that a version runs, unless this process has done so within the last hour. Rejects if DynamoDB does not answer. */
 export type NoteManifest = (running: Running) => Promise<void>
@@ -41,7 +52,7 @@ export function createManifests(
   packageVersion = PACKAGE_VERSION,
 ): NoteManifest {
   const noted = new Map<string, number>()
-  return async ({ outline, version, queueUrl = '' }) => {
+  return async ({ outline, version, queueUrl = '', limits }) => {
     const name = `${version} ${queueUrl}`
     const now = clock.now()
     if (now < (noted.get(name) ?? 0) + MANIFEST_EVERY_MS) return
@@ -50,7 +61,11 @@ export function createManifests(
     // A change of `keepDays` gets an item of its own, because rows with the former time are still there.
     const key = manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))
     const change = {
-      set: marshalItem({ ...set, [SEEN_WITH + packageVersion]: now }),
+      set: marshalItem({
+        ...set,
+        [SEEN_WITH + packageVersion]: now,
+        ...(limits && { limits: { at: now, all: limits } }),
+      }),
       defaults: marshalItem({ firstSeen: now }),
     }
     await client.send(new UpdateItemCommand(asUpdate(tableName, marshalItem(key), change)))
@@ -70,8 +85,11 @@ function parseManifest(item: Item): Manifest | undefined {
   if (outline === undefined || !isText(version) || ![keepSeconds, firstSeen, lastSeen].every(Number.isFinite))
     return undefined
   const seen = Object.entries(item).filter(([name, at]) => name.startsWith(SEEN_WITH) && Number.isFinite(at))
+  // A process without limits leaves those of an earlier one in the item.
+  const { at, all } = Object(item['limits'])
   return {
     ...outline,
+    ...(at === lastSeen && Array.isArray(all) && { limits: all }),
     version,
     keepSeconds,
     firstSeen,

@@ -39,6 +39,8 @@ export type LedgerEvent = {
   readonly forgotten: boolean
   /** When, in ms since 1970. A later life of a hashed id is not forgotten. */
   readonly forgottenAt?: number
+  /** It was forgotten with `undelivered`, so no handler starts it. Only {@link readEvent} says so. */
+  readonly isEnded?: true
 }
 
 /** DynamoDB refuses a longer partition key. */
@@ -76,7 +78,12 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
     history.filter(({ action, at }) => action === 'forget' && at >= round).map(({ at }) => at),
   )
   const times = [...cleared, ...items.filter(isTombstone).map((item) => Number(item['forgotten']))]
-  return { handlings, forgotten: times.length > 0, ...(times.length > 0 && { forgottenAt: Math.max(...times) }) }
+  return {
+    handlings,
+    forgotten: times.length > 0,
+    ...(times.length > 0 && { forgottenAt: Math.max(...times) }),
+    ...(items.some((item) => isTombstone(item) && item['undelivered'] === true) && { isEnded: true }),
+  }
 }
 
 export async function readHandling(ledger: LedgerTable, { id, name }: LedgerKey): Promise<Handling | undefined> {

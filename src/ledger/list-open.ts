@@ -6,7 +6,16 @@ import { OPEN_INDEX } from '../table/definition.ts'
 import { queryPages, readRows } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, parsePartKey } from './items.ts'
 import { FOREVER, isExpired, type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
-import { groupAt, groupHash, letterPlace, OPEN_SHARDS, type OpenList, shardName, shardOf } from './open-index.ts'
+import {
+  groupAt,
+  groupHash,
+  letterPlace,
+  OPEN_SHARDS,
+  type OpenList,
+  sentAtOf,
+  shardName,
+  shardOf,
+} from './open-index.ts'
 import { isDone, type OpenState, openState, redrivenAt } from './state.ts'
 
 /** An event that a handler has not finished, or whose letter is still stored. */
@@ -20,6 +29,8 @@ export type OpenEntry = LedgerKey &
     readonly since: number
     /** When it was redriven, if no consumer has claimed it since. In ms since 1970. */
     readonly redrivenAt?: number
+    /** When the message was sent with which it got into the index, if the index knows that. In ms since 1970. */
+    readonly sentAt?: number
     /** The parts of its letter. 0: it has none. */
     readonly parts: number
     /** The same for all events that have to stay in order. */
@@ -167,7 +178,7 @@ async function entriesOf(table: LedgerTable, items: readonly Item[], shard: numb
         since,
         parts,
         ...place,
-        ...given({ row, event, queue, redrivenAt: redrivenAt(row, item) }),
+        ...given({ row, event, queue, redrivenAt: redrivenAt(row, item), sentAt: sentAtOf(openKey) }),
       },
     ]
   })

@@ -48,6 +48,8 @@ export function openKeys(list: OpenList, place: string): Record<(typeof OPEN_KEY
 export const groupAt = (place: string): string => place.split(' ')[1] ?? ''
 /** Sorts the events of one handler and group. */
 export const orderAt = (place: string): string => place.split(' ')[2] ?? ''
+/** When the message was sent, in ms since 1970. Undefined for an event of a group, which is ordered by its sequence. */
+export const sentAtOf = (place: string): number | undefined => Number(orderAt(place).split('.')[1]) || undefined
 export const shardOf = (group: string): number => Number.parseInt(group.slice(0, 2), 16) % OPEN_SHARDS
 export const shardName = (list: OpenList, shard: number): string => `${list[0]}#${shard}`
 

@@ -1,5 +1,5 @@
 import type { Item } from './items.ts'
-import { type LedgerRow, NEVER, type Turn } from './ledger-row.ts'
+import { FOREVER, type LedgerRow, NEVER, type Turn } from './ledger-row.ts'
 
 /*
  * Older versions run beside this one, and only know five statuses. So the state of a row is not stored. This file derives
@@ -120,6 +120,11 @@ export function cursorOf(row: LedgerRow | undefined): string | undefined {
 /** Whether its last run has written a page, so that it only waits for the next one. The index has no pages. */
 export function isBetweenPages(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'waiting' && row?.paged?.token === row?.token
+}
+
+/** Whether it has a cursor or a letter. Its item in the index can tell that too. */
+export function isKeptForever(row: LedgerRow): boolean {
+  return row.expires === FOREVER
 }
 
 /** Whether its message is stored as a letter. */

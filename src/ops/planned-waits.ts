@@ -1,3 +1,4 @@
+import { failureReason } from '../base/errors.ts'
 import { given } from '../base/options.ts'
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
@@ -5,6 +6,7 @@ import {
   cursorOf,
   hasWaited,
   isBetweenPages,
+  isClaimed,
   isDone,
   lastDue,
   nextTry,
@@ -13,11 +15,11 @@ import {
   wasHandledBefore,
 } from '../ledger/state.ts'
 import { type NameInHandler, nameInHandler } from './state-names.ts'
-import { count, duration, time } from './words.ts'
+import { count, time } from './words.ts'
 
 /*
- * An event that waits for its turn under a rate limit, or for its next page, has not failed. This file says how operators
- * see such a row. It needs the whole row: the index `open` has neither turns nor pages.
+ * To wait for a turn under a rate limit, or for the next page, is no failure. This file says how operators
+ * see such a row. It may have failed before its turn, and that failure comes first. It needs the whole row: the index `open` has neither turns nor pages.
  */
 
 /** How far a handler with a rate limit or pages is. Other handlers have none of this. */
@@ -63,13 +65,30 @@ export function nextRunOf(row: LedgerRow | undefined): number | undefined {
   return turnOf(row) === undefined ? nextTry(row) : row && lastDue(row)
 }
 
+/** The error after which a row had to wait for its turn. The ledger stores that wait in place of it. */
+export function failureBeforeTurn(row: LedgerRow): string | undefined {
+  if (plannedWait(row) !== 'turn') return undefined
+  const isSuspect = isClaimed(row) && turnOf(row) !== undefined
+  if (row.attempts === 0 && !isSuspect) return undefined
+  const last = row.errors?.at(-1)
+  if (last?.attempt !== row.attempts) return 'its process ended while it ran, or its error was not stored'
+  const texts = [last, ...last.causes.slice(-1)].map(({ name, message }) => `${name}: ${message}`)
+  return failureReason(texts.join('; caused by '))
+}
+
+/** When the first stored attempt of a row has failed, or else when it first had to wait. In ms since 1970. */
+export function failingSince({ turn, paged, errors, since, changed }: LedgerRow): number {
+  // Turns and pages begin `since` without any failure.
+  return ((turn ?? paged) && errors?.[0]?.at) ?? since ?? changed
+}
+
 /** Why a row last failed or had to wait. A turn or a page that is over is no reason. */
 export function reasonOf(row: LedgerRow): string | undefined {
   if (isBetweenPages(row)) return 'more pages follow'
   const wasPlanned = isDone(row)
     ? hasWaited(row) && (row.turn ?? row.paged)
     : turnOf(row) === undefined && plannedWait(row)
-  return wasPlanned ? undefined : row.failure
+  return failureBeforeTurn(row) ?? (wasPlanned ? undefined : row.failure)
 }
 
 /** A row as results have it. Its cursor is often the key of a person, so it comes only with the event's data. */
@@ -77,11 +96,6 @@ export function shownRow(row: HandlerState, data = false): HandlerState {
   const { cursor, turn, failure, ...rest } = row
   const current = { failure: reasonOf(row), turn: turnOf(row), pages: pagesOf(row) }
   return { ...rest, ...given({ ...current, cursor: data ? cursorOf(row) : undefined }) }
-}
-
-/** For example `5 runs in 1 s`. */
-export function rateText({ runs, perSeconds }: Rate): string {
-  return `${count(runs, 'run')} in ${duration(perSeconds * 1000)}`
 }
 
 /** For example `waiting after 3 pages until 2026-11-30 20:15:00Z`. */

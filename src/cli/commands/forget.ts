@@ -44,7 +44,7 @@ export function forgetCommand(io: Io): Command {
       const asked = { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) }
       return {
         json: withTarget(report, target, tally),
-        text: [describeTarget(target, tally), describeDone(report, asked)],
+        text: [describeTarget(target, tally), describeDone(report, asked), describeQueued(report, options)],
         ok: isFound(report) && isWhole,
       }
     }
@@ -64,7 +64,7 @@ export function forgetCommand(io: Io): Command {
   })
   addEventName(command)
     .option('--related', 'also all events that follow from it: those that its handlers wrote, and so on')
-    .option('--undelivered', 'also events that are not finished. They are then never handled')
+    .option('--undelivered', 'also events that are not finished, or only queued. They are then never handled')
   return addActOptions(command)
 }
 
@@ -72,16 +72,42 @@ const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === '
 
 function tallyOf({ events = [] }: ForgetReport): Tally {
   const tally = createTally()
-  for (const { state, handlers = [] } of events) {
+  for (const { state, handlers = [], queuedFor = [] } of events) {
     if (state !== undefined) tally.add('outbox', state)
+    for (const name of queuedFor) tally.add(name, 'none')
     for (const handler of handlers) tally.add(handler.name, handler.state)
   }
   return tally
 }
 
-function describePlan(report: ForgetReport, { undelivered }: Options): Block {
+/** No handler has begun it, so `forget` does not refuse it. */
+function isOnlyQueued({ queuedFor = [], handlers = [] }: NamedEvent): boolean {
+  return queuedFor.length > 0 && !handlers.some(({ state }) => OPEN.includes(state))
+}
+
+const OPEN: readonly string[] = ['running', 'retrying', 'waiting', 'parked']
+
+/** Without --undelivered, a message that is in a queue is handled, with all its data. */
+function describeQueued({ events = [] }: ForgetReport, { undelivered, yes }: Options): Block {
+  if (undelivered) return false
+  const cure = yes
+    ? 'To prevent that, run this command again with --undelivered.'
+    : 'To prevent that, add --undelivered.'
+  const queued = events.filter(isOnlyQueued)
+  const handlers = [...new Set(queued.flatMap(({ queuedFor = [] }) => queuedFor))].sort().join(', ')
+  if (queued.length > 0)
+    return `! ${count(queued.length, 'event is', 'events are')} sent, but not started. ${handlers} will still run, with the data in the queue. ${cure}`
+  const unseen = events.filter(({ queuedFor }) => queuedFor?.length === 0).length
+  return (
+    unseen > 0 &&
+    `No known handler has started ${count(unseen, 'event')}. An event that is in a queue will still be handled. ${cure}`
+  )
+}
+
+function describePlan(report: ForgetReport, options: Options): Block {
   const { events = [] } = report
-  const open = events.filter((event) => event.undelivered).length
+  const { undelivered } = options
+  const open = events.filter((event) => event.undelivered && (undelivered || !isOnlyQueued(event))).length
   const warning = `! ${count(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
   const dead = events.filter((event) => event.deadLetter).length
   const deadWarning = `! ${count(dead, 'event is a dead letter', 'events are dead letters')}, and would never be handled. If that work must still be done, redrive first.`
@@ -90,6 +116,7 @@ function describePlan(report: ForgetReport, { undelivered }: Options): Block {
     describeRelated(report),
     notChecked(report),
     open > 0 && warning,
+    describeQueued(report, options),
     dead > 0 && deadWarning,
     'Add --yes to do it.',
   ]
@@ -123,7 +150,11 @@ function remnantText({ where, name, id, text, until }: Remnant): string {
 }
 
 function describeRelated({ related = [] }: ForgetReport): Block {
-  const { cause = [], effect = [] } = Object.groupBy(related, ({ relation }) => relation)
+  const {
+    cause = [],
+    effect = [],
+    shared = [],
+  } = Object.groupBy(related, (one) => (one.shared ? 'shared' : one.relation))
   return [
     describeEvents(
       'Its handlers wrote these events, which may have the same data. Add --related to delete that too:',
@@ -133,6 +164,7 @@ function describeRelated({ related = [] }: ForgetReport): Block {
       'These events have led to it, and may have the same data. To delete that, forget each by its id:',
       cause,
     ),
+    describeEvents('It is a part of the fan-out of these events. They are about others too, and are kept:', shared),
   ]
 }
 

@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
 import { readOnlyQueued } from '../../ops/letters/only-queued.ts'
+import { failedBeforeTurn } from '../../ops/limit-words.ts'
 import { headwayText } from '../../ops/planned-waits.ts'
-import { listRetries, type RetryList } from '../../ops/show/list-retries.ts'
+import { listRetries, type Retry, type RetryList } from '../../ops/show/list-retries.ts'
 import { LISTED_STATES, listRows, type RowList } from '../../ops/show/list-rows.ts'
 import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
@@ -178,18 +179,27 @@ function renderRows(head: readonly string[], lines: readonly (readonly string[])
   return renderEntries(head.slice(0, 2), listed, width)
 }
 
+function retryText(retry: Retry): string {
+  const { handler, state, turn, nextAt, reason } = retry
+  const wait = headwayText(nameInListing(retry), retry)
+  if (failedBeforeTurn(retry)) return `${handler}, failed: ${reason}. Its retry is ${wait}, for a rate limit`
+  return `${handler}, ${wait}${state === 'running' || turn ? '' : `, next try ${time(nextAt)}`}: ${reason}`
+}
+
 function describeRetries(list: RetryList): Block {
   const { items, next, unchecked } = list
   const listed = items
     .toSorted((a, b) => a.since - b.since)
     .map((retry) => ({
       cells: [shellWord(retry.id), time(retry.since), String(retry.attempts)],
-      text: `${retry.handler}, ${headwayText(nameInListing(retry), retry)}${retry.state === 'running' || retry.turn ? '' : `, next try ${time(retry.nextAt)}`}: ${retry.reason}`,
+      text: retryText(retry),
       exact: namesText(retry),
     }))
   const counts = [...Map.groupBy(items, nameInListing)]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([state, { length }]) => `${count(length, 'event is', 'events are')} ${state}`)
   const summary = items.length === 0 ? !unchecked && 'No event is retrying or waiting.' : `${counts.join(', ')}.`
-  return [entries(['event', 'since', 'attempts'], listed), summary, nextPage(next), notChecked(list)]
+  const failed = items.filter(failedBeforeTurn).length
+  const failures = failed > 0 && `${count(failed, 'of them has', 'of them have')} failed, and the retry needs a turn.`
+  return [entries(['event', 'since', 'attempts'], listed), summary, failures, nextPage(next), notChecked(list)]
 }

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { pastable } from '../../ops/command-line.ts'
+import { backlogText, endText, rateText } from '../../ops/limit-words.ts'
 import type { Concern } from '../../ops/notice.ts'
 import { COUNT_NAMES, nameInOutbox } from '../../ops/state-names.ts'
 import { asResult, type NotedStatus, type RowCount, readNotedStatus } from '../../ops/status/status.ts'
@@ -84,7 +85,13 @@ export function describeStatus(status: NotedStatus, outboxTable: string | undefi
     { head: 'consumer', wide: true as const },
     ...[COUNT_NAMES.visible, 'in flight', 'dead-letter queue'].map((head) => ({ head, right: true as const })),
   ]
-  return [fields(head), queues.length > 0 && table(columns, queues), describeHandlers(status), describeVerdict(status)]
+  return [
+    fields(head),
+    queues.length > 0 && table(columns, queues),
+    describeLimits(status),
+    describeHandlers(status),
+    describeVerdict(status),
+  ]
 }
 
 function rows({ count: amount, capped, oldestMs }: RowCount): string {
@@ -103,6 +110,17 @@ function depth({ visible, inFlight, unread }: QueueDepth): string[] {
   return unread === undefined ? [String(visible), String(inFlight)] : ['?', '?']
 }
 
+function describeLimits({ limits = [], at }: NotedStatus): Block {
+  const lines = limits
+    .filter(({ backlog }) => backlog > 0)
+    .map((one) => [one.name, rateText(one.limit), backlogText(one), endText(one, at)])
+  const columns = [
+    { head: 'handler', wide: true as const },
+    ...['rate limit', 'backlog', 'ends'].map((head) => ({ head })),
+  ]
+  return lines.length > 0 && table(columns, lines)
+}
+
 function describeHandlers({ handlers, at }: NotedStatus): Block {
   const lines = handlers.map(({ name, retrying, waiting, dead, parked, since, failure, example }) => ({
     cells: [name, ...[retrying, waiting, dead, parked].map(String)],
@@ -113,9 +131,9 @@ function describeHandlers({ handlers, at }: NotedStatus): Block {
 }
 
 function describeVerdict(status: NotedStatus): Block {
-  const { concerns, notes, handlers, unchecked } = status
+  const { concerns, notes, handlers, planned = [], unchecked } = status
   const calm =
-    handlers.length > 0
+    handlers.length > 0 || planned.some(({ failed, putOff }) => failed ?? putOff)
       ? 'Events are retrying or waiting. None is overdue yet.'
       : unchecked
         ? 'Nothing that was checked needs attention.'

@@ -24,7 +24,10 @@ export type Cause = {
 }
 
 export type Screen = '/verify' | '/dead-letters' | '/retries'
-type Status = Pick<NotedStatus, 'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified'>
+type Status = Pick<
+  NotedStatus,
+  'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified' | 'planned'
+>
 
 /** First what loses events, then what stops all of them, then what stops some, then what may end by itself. */
 const WORST_FIRST = [
@@ -72,7 +75,7 @@ const KINDS = {
 
 /** Turns a status into one line for each cause, the worst first. No concern is left out: it is a line, or part of one. */
 export function findCauses(status: Status): readonly Cause[] {
-  const own = [...aboutFailures(status), ...aboutPauses(status)]
+  const own = [...aboutFailures(status), ...aboutFailedWaits(status), ...aboutPauses(status)]
   const stopped = status.concerns.filter(({ kind }) => kind === 'sweeper' || kind === 'no-sweeper')
   const effects = new Map<Ranked | Concern, string[]>()
   const rest = status.concerns.filter((concern): concern is NotedConcern & { readonly kind: Kind } => {
@@ -178,6 +181,27 @@ function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
       next: { screen: isDead ? '/dead-letters' : '/retries' },
       ...earliest([...some, ...held]),
     }
+  })
+}
+
+/** Events that have failed, and whose retries wait under a rate limit. */
+function aboutFailedWaits({ planned = [], pauses }: Status): readonly Ranked[] {
+  return planned.flatMap(({ name, failed }): readonly Ranked[] => {
+    if (failed === undefined) return []
+    const { count: events, failure: text, example, since } = failed
+    const isBad = failed.isMost && !pauses.some((pause) => covers(pause.name, name))
+    return [
+      {
+        rank: isBad ? 'retrying' : 'young',
+        events,
+        mood: isBad ? 'bad' : 'warning',
+        text: `${name}: ${events.toLocaleString('en')} failed, and waiting for the rate limit`,
+        failure: { text, example },
+        since,
+        details: [],
+        next: { screen: '/retries' },
+      },
+    ]
   })
 }
 

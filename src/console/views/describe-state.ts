@@ -4,7 +4,7 @@ import type { Thrown } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/local-report.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
+import { failureBeforeTurn, headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
 import { frameText } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
@@ -21,6 +21,8 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   /** Why it failed or waits. Absent after a success, although the row keeps the reason of an earlier attempt. */
   readonly failure?: string
   readonly thrown?: Thrown
+  /** The error of an earlier run, whose retry waits for its turn. */
+  readonly failedBefore?: string
   /** Only `dev` knows it. */
   readonly committed?: Committed
 }
@@ -75,7 +77,11 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
     case 'parked':
       return result(' behind a dead letter of its group')
     case 'waiting':
-      if (turn !== undefined) return result(` for its turn: ${limitText(turn)}`)
+      if (turn !== undefined) {
+        const failedBefore = failureBeforeTurn(row)
+        const wait = failedBefore === undefined ? ' for its turn' : ' after a failed attempt'
+        return { ...result(`${wait}: ${limitText(turn)}`), ...given({ failedBefore }) }
+      }
       if (plannedWait(row) === 'page') return result(' to run again for its next page')
       return { ...result(', no attempt used up'), ...given({ failure: failure?.replace(/^waits because of /, '') }) }
     case 'retrying':
@@ -117,6 +123,7 @@ export function isFailed(stateName: string): boolean {
 
 /** The error that has put an event into this state. */
 export function failureOf(results: readonly HandlerResult[], stateName: string): string | undefined {
+  if (stateName === 'waiting') return results.find(({ failedBefore }) => failedBefore)?.failedBefore
   return isFailed(stateName) ? results.find((one) => one.stateName === stateName)?.failure : undefined
 }
 

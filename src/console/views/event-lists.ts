@@ -6,6 +6,7 @@ import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { findRow, readKnown } from '../../ops/find/find-event.ts'
 import { spellingsOf } from '../../ops/find/pasted-id.ts'
 import { type Names, namesOf } from '../../ops/letters/dead-item.ts'
+import { failedBeforeTurn } from '../../ops/limit-words.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
 import { listRetries } from '../../ops/show/list-retries.ts'
 import { listRows } from '../../ops/show/list-rows.ts'
@@ -91,7 +92,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       handled: item.state ?? 'dead',
       stateName: nameInListing(item),
       created: item.since,
-      ...(isFailed(nameInListing(item)) && { failure: item.reason }),
+      ...((isFailed(nameInListing(item)) || ('nextAt' in item && failedBeforeTurn(item))) && { failure: item.reason }),
     }),
   )
   const lines = [...failed, ...lists.flatMap(({ rows }) => rows.map(lineOf))]

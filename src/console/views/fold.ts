@@ -1,5 +1,6 @@
 import { given } from '../../base/options.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
+import { failedBeforeTurn } from '../../ops/limit-words.ts'
 import type { Retry } from '../../ops/show/list-retries.ts'
 import { count } from '../../ops/words.ts'
 import type { CountedEvent, EventKind, Step } from './api.ts'
@@ -74,11 +75,17 @@ export type FoldedRetries = { readonly key: string; readonly first: Retry; reado
 export function foldRetries(retries: readonly Retry[]): readonly FoldedRetries[] {
   const causes = Map.groupBy(
     retries.toSorted((a, b) => a.nextAt - b.nextAt),
-    ({ handler, state, turn, reason }) => JSON.stringify([handler, state, turn?.name ?? failureKind(reason)]),
+    ({ handler, state, turn, planned, reason }) =>
+      JSON.stringify([handler, state, turn?.name, planned ?? failureKind(reason)]),
   )
   return [...causes]
     .flatMap(([key, all]) => all.slice(0, 1).map((first) => ({ key, first, all })))
-    .sort((a, b) => byAttention(a.first.state, b.first.state) || b.all.length - a.all.length)
+    .sort(
+      (a, b) =>
+        byAttention(a.first.state, b.first.state) ||
+        Number(failedBeforeTurn(b.first)) - Number(failedBeforeTurn(a.first)) ||
+        b.all.length - a.all.length,
+    )
 }
 
 /** The latest of several steps that say the same. `earlier`: the others, the oldest first. */

@@ -32,7 +32,9 @@ export async function readHealth(
     Map.groupBy(dev.unhandled(), ({ type }) => type),
     ([type, { length }]) => `No handler takes the type ${type} (${count(length, 'event')}). Add one, and it gets them.`,
   )
-  const planned = status.notes.filter(({ kind }) => kind === 'planned').map((note) => noticeText(note, systemFlags))
+  const planned = status.notes
+    .filter(({ kind }) => kind === 'planned' || kind === 'put-off')
+    .map((note) => noticeText(note, systemFlags))
   // The local sweeper first runs after a minute, and there is no CloudWatch to ask.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   const causes = [

@@ -15,6 +15,8 @@ export type NamedEvent = Names & {
   readonly handlers?: readonly { readonly name: string; readonly state: HandlerStateName }[]
   /** It was not sent yet, or a handler is still going to run. */
   readonly undelivered?: true
+  /** The handlers that it was sent to, and that have not started. Only `undelivered` keeps them from running. Empty: they are not known. */
+  readonly queuedFor?: readonly string[]
   /** It is a dead letter. Once it is forgotten, it cannot be redriven. */
   readonly deadLetter?: true
 }
@@ -29,7 +31,7 @@ function stateName({ row }: Handling): HandlerStateName {
   return state === 'exhausted' ? 'dead' : state
 }
 
-export function describe(event: FoundEvent): NamedEvent {
+export function describe(event: FoundEvent, queuedFor?: readonly string[]): NamedEvent {
   const { id, names, row, handlings, copies = [] } = event
   const onlyCopied = copies
     .flatMap(({ kind, items }) => (kind === 'only' ? items : []))
@@ -45,9 +47,9 @@ export function describe(event: FoundEvent): NamedEvent {
   return {
     id,
     ...namesOf(names),
-    ...given({ state: row?.summary.state }),
+    ...given({ state: row?.summary.state, queuedFor }),
     handlers,
-    ...(isUndelivered(event) && { undelivered: true }),
+    ...((isUndelivered(event) || (queuedFor?.length ?? 0) > 0) && { undelivered: true }),
     ...(isDeadLetter && { deadLetter: true }),
   }
 }

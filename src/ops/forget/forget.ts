@@ -13,6 +13,7 @@ import { shellWord } from '../words.ts'
 import { describe, type NamedEvent } from './describe.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { reportOrphans } from './orphans.ts'
+import { findQueued } from './queued.ts'
 import { eraseCopies, inEffects, inQueues, inRelay, inTables, outOfSight, type Remnant } from './remains.ts'
 import { findNamed, findRelated, isGroup } from './select.ts'
 
@@ -25,7 +26,8 @@ export type ForgetOptions = SearchOptions & {
   readonly reason?: string
   /**
    * Also forgets an event that was not delivered yet, or is retried or parked. No handler tries it again. One that is on
-   * its way may still run once: see `remains`. Default: false.
+   * its way may still run once: see `remains`. Without it, an event that only sits in a queue is forgotten, but its handlers
+   * still run: see `queuedFor`. Default: false.
    */
   readonly undelivered?: boolean
   /** Also forgets the events that it caused, and those that they caused. Default: they are only listed. */
@@ -56,10 +58,14 @@ export type ForgetReport = MaybeUnchecked & {
   readonly entries: number
   /** Messages deleted from dead-letter queues. */
   readonly messages: number
-  /** The forgotten events. Only if there are several, for a group, with `related` or `listEvents`, and in a dry run. */
+  /** The forgotten events. Only if there are several or one is queued, for a group, with `related` or `listEvents`, and in a dry run. */
   readonly events?: readonly NamedEvent[]
   /** Causes and effects that were not forgotten, and may contain the same data. */
-  readonly related?: readonly (NamedEvent & { readonly relation: 'cause' | 'effect' })[]
+  readonly related?: readonly (NamedEvent & {
+    readonly relation: 'cause' | 'effect'
+    /** A cause that has led to a fan-out, so it is about other people too. */
+    readonly shared?: true
+  })[]
   /** Where data is left, or may be. */
   readonly remains?: readonly Remnant[]
 }
@@ -76,7 +82,7 @@ const AT_ONCE = 8
  * a key that contains personal data stays until then. This function cannot reach records in the stream (24 hours),
  * backups, and data that your handlers have stored.
  *
- * You can repeat the call if it fails. Throws `INVALID_USE` for an event that is not finished, unless `undelivered` is
+ * You can repeat the call if it fails. Throws `INVALID_USE` for an event that is not sent, or that a handler has begun and not finished, unless `undelivered` is
  * set; `INVALID_SETTING`; `UNAVAILABLE`; and errors of the AWS SDK unchanged.
  */
 export async function forget(
@@ -95,18 +101,23 @@ export async function forget(
 
   const { events: named, isWhole, reused } = await findNamed(checked, await readPastedRef(checked, ref, search), search)
   for (const event of named) for (const what of outOfSight(checked, event)) search.unchecked.add(what)
-  const { causes, effects } = await findRelated(checked, named, search)
+  const { causes, effects, shared } = await findRelated(checked, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
   if (options.related && isWhole)
     await reportOrphans(checked, { named: isGroup(ref) ? undefined : named, found: events }, search)
   const related = [
-    ...causes.filter(hasData).map((event) => ({ ...describe(event), relation: 'cause' as const })),
+    ...causes.filter(hasData).map((event) => ({
+      ...describe(event),
+      relation: 'cause' as const,
+      ...(shared.has(event.id) && { shared: true as const }),
+    })),
     ...(options.related ? [] : effects)
       .filter(hasData)
       .map((event) => ({ ...describe(event), relation: 'effect' as const })),
   ]
   const open = undelivered || dryRun ? undefined : events.find(isUndelivered)
   if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellWord(open.id)}`)
+  const queuedFor = await findQueued(checked, events)
 
   const erased: Erased[] = []
   await eachAtOnce(dryRun ? [] : events, AT_ONCE, async (event) => {
@@ -128,12 +139,18 @@ export async function forget(
     ...queued,
   ]
   if (signal?.aborted) search.unchecked.add('the rest: the call was aborted')
-  const isListed = isGroup(ref) || options.related || options.listEvents || dryRun || events.length > 1
+  const isListed =
+    isGroup(ref) ||
+    options.related ||
+    options.listEvents ||
+    dryRun ||
+    events.length > 1 ||
+    [...queuedFor.values()].flat().length > 0
   return {
     row: (dryRun ? events : after).some(({ row }) => row !== undefined) ? 'forgotten' : 'not-found',
     entries: erased.reduce((sum, { entries }) => sum + entries, 0),
     messages: copies?.messages ?? 0,
-    ...(isListed && { events: events.map(describe) }),
+    ...(isListed && { events: events.map((event) => describe(event, queuedFor.get(event.id))) }),
     ...given({ related: ifAny(related), remains: ifAny(remains), unchecked: ifAny(search.unchecked) }),
   }
 }

@@ -1,4 +1,5 @@
 import { given } from '../../base/options.ts'
+import type { WrittenEvent } from '../../ledger/ledger-row.ts'
 import type { RowNames } from '../../table/row.ts'
 import { readCauses, walkEffects } from '../find/chain.ts'
 import {
@@ -102,12 +103,17 @@ async function hasDeadLetters(system: CheckedSystem): Promise<boolean> {
 
 const MAX_CAUSES = 100
 
+type Related = Record<'causes' | 'effects', readonly FoundEvent[]> & {
+  /** The ids of the causes that have led to a fan-out. */
+  readonly shared: ReadonlySet<string>
+}
+
 /** Causes are never forgotten with their effects, because they may be about other people too. */
 export async function findRelated(
   system: CheckedSystem,
   named: readonly FoundEvent[],
   { signal, onProgress }: Search,
-): Promise<Record<'causes' | 'effects', readonly FoundEvent[]>> {
+): Promise<Related> {
   const own = new Set(named.map(({ id }) => id))
   const seen = new Set<string>()
   const effects: FoundEvent[] = []
@@ -119,8 +125,21 @@ export async function findRelated(
     }
   }
   const causes = new Map<string, FoundEvent>()
-  for (const event of named.filter(({ names }) => !seen.has(names?.cause ?? '')))
-    for (const cause of await readCauses(system, event, MAX_CAUSES))
+  const shared = new Set<string>()
+  for (const event of named.filter(({ names }) => !seen.has(names?.cause ?? ''))) {
+    let effect = event
+    for (const cause of await readCauses(system, event, MAX_CAUSES)) {
       if (!seen.has(cause.id)) causes.set(cause.id, withoutBody(cause))
-  return { causes: [...causes.values()], effects }
+      if (shared.has(effect.id) || fansOut(cause, effect, seen)) shared.add(cause.id)
+      effect = cause
+    }
+  }
+  return { causes: [...causes.values()], effects, shared }
+}
+
+/** Whether the handlers of a cause have written pages, or more events like this effect than the `own` ones. */
+function fansOut({ handlings }: FoundEvent, effect: FoundEvent, own: ReadonlySet<string>): boolean {
+  const isSibling = ({ id, type }: WrittenEvent): boolean =>
+    type === effect.names?.type && id !== effect.id && !own.has(id)
+  return handlings.some(({ row }) => row?.paged !== undefined || row?.wrote?.some(isSibling))
 }

@@ -25,5 +25,5 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
 }
 
 export function renameWarning({ name, former }: FormerName): string {
-  return `${name} may be the new name of ${former}. Events that ${former} has handled count as missing, and run again. To send only lost events, use \`verify\` with --repair, or set --from to the time of that deployment.`
+  return `${name} may be the new name of ${former}. Events that ${former} has handled count as missing, and run again. To send only lost events, use \`verify\` with --after-seconds 0 --repair, or set --from to the time of that deployment.`
 }

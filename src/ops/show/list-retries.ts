@@ -5,7 +5,7 @@ import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/list-open.ts'
 import { isActive, openState, turnOf } from '../../ledger/state.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
-import { type Headway, headwayOf, nextRunOf, reasonOf } from '../planned-waits.ts'
+import { failureBeforeTurn, type Headway, headwayOf, nextRunOf, plannedWait, reasonOf } from '../planned-waits.ts'
 import { checkSeveral, handlerRanges } from '../several.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
@@ -23,7 +23,10 @@ export type Retry = Names &
     readonly attempts: number
     /** When it is tried next. While it runs: when its lease ends. */
     readonly nextAt: number
+    /** If it has failed, and then had to wait for its turn: that error. */
     readonly reason: string
+    /** It has not failed. It waits for its turn or its next page, or runs after such a wait. */
+    readonly planned?: 'turn' | 'page'
   }
 
 export type RetryOptions = PageOptions & {
@@ -98,6 +101,7 @@ export function retryOf(entry: OpenEntry, row = entry.row): Retry {
     attempts,
     nextAt: nextRunOf(row) ?? 0,
     reason: (row && reasonOf(row)) ?? failure,
+    ...given({ planned: row && failureBeforeTurn(row) === undefined ? plannedWait(row) : undefined }),
     ...headwayOf(row),
     ...namesOf(event),
   }

@@ -4,7 +4,7 @@ import { hasWaited, isActive, isDone, openState, stateOf } from '../../ledger/st
 import { rowNames } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
-import { type Headway, headwayOf } from '../planned-waits.ts'
+import { failureBeforeTurn, type Headway, headwayOf } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
@@ -52,7 +52,7 @@ async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Pro
       state: row === undefined ? 'unknown' : openState(row),
       ...(stateOf(row) === 'redriven' && { redriven: true }),
       ...namesOf(row?.event),
-      ...given({ reason: row?.failure }),
+      ...given({ reason: row && (failureBeforeTurn(row) ?? row.failure) }),
       ...headwayOf(row),
     })
   }

@@ -3,7 +3,7 @@ import { given, isFifo } from '../../base/options.ts'
 import { commandLine } from '../command-line.ts'
 import type { HeldGroup } from '../letters/stored-letters.ts'
 import type { Concern, NotedConcern, Notice } from '../notice.ts'
-import { aboutFillingQueues } from '../pause/in-flight.ts'
+import { aboutFillingQueues, aboutLongQueues } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
 import {
   LONGEST_RETENTION_MS,
@@ -17,7 +17,7 @@ import { isDenied, type Unchecked } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
 import type { PlannedWaits } from './planned.ts'
-import { judgePlanned } from './planned-notes.ts'
+import { judgePlanned, REPAIR } from './planned-notes.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
 import { aboutVerified } from './verified.ts'
@@ -84,7 +84,7 @@ export function judgeStatus(
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
-  const planned = judgePlanned(facts, backlogs)
+  const planned = judgePlanned(facts)
   return {
     concerns: [
       ...aboutOutbox(facts, system),
@@ -96,6 +96,7 @@ export function judgeStatus(
     ],
     notes: [
       ...planned.notes,
+      ...aboutLongQueues(facts),
       ...aboutLeftovers(leftover),
       ...unexplained.map(({ name, inFlight, visibilityMs, ageMs = 0 }) => ({
         kind: 'in-flight',
@@ -178,7 +179,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
         command,
       }
     if (late === 0 || pauses.some((pause) => covers(pause.name, name))) continue
-    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, or the messages are gone, as after a purge or a rollback (then use \`verify\` with --repair). If you have renamed or removed the handler for good, give its events up: \`discard\` with --retrying`
+    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, or the messages are gone, as after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, give its events up: \`discard\` with --retrying`
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
   const failed = handlers.filter(({ dead }) => dead > 0)

@@ -5,6 +5,7 @@ import { type HeldGroup, heldGroups, readStored } from '../letters/stored-letter
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { ifAny, type Unchecked } from '../unchecked.ts'
+import type { Waiting } from './failed-waits.ts'
 import { type Explains, type JudgedRetry, LATE_MS, type PlannedWaits, readOpenEvents } from './planned.ts'
 
 /** The events that a handler has not finished because something failed. Times are in ms since 1970. */
@@ -40,18 +41,21 @@ export type Failures = {
   readonly planned?: readonly PlannedWaits[]
 }
 
+/** The events behind an item of `planned`. */
+export type WaitingOf = (waits: PlannedWaits) => readonly Waiting[]
+
 /** Reads both lists of the index `open` in all ledgers. */
 export async function readFailures(
   system: CheckedSystem,
   unchecked: Unchecked,
-): Promise<Failures & { readonly explains: Explains }> {
+): Promise<Failures & { readonly explains: Explains; readonly waitingOf: WaitingOf }> {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
   const [{ letters }, ...open] = await Promise.all([
     readStored(system, { unchecked }),
     ...ledgers(system).map((ledger) => readOpenEvents(ledger, unchecked)),
   ])
   const lists = open.map((one) => one.retries)
-  const planned = open.flatMap((one) => one.planned).sort((a, b) => a.name.localeCompare(b.name))
+  const planned = open.flatMap((one) => [...one.planned.keys()]).sort((a, b) => a.name.localeCompare(b.name))
   const isPlanned = ({ handler, state }: DeadItem): boolean =>
     (state === 'waiting' || state === 'running') && planned.some(({ name }) => name === handler)
   const retries = Map.groupBy(lists.flat(), ({ handler }) => handler)
@@ -68,6 +72,7 @@ export async function readFailures(
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
     holds: heldGroups(letters),
     explains: (source, row) => open.some(({ explains }) => explains(source, row)),
+    waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),
     ...given({ planned: ifAny(planned) }),
   }
 }

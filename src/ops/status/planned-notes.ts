@@ -1,38 +1,48 @@
+import { WAITING_PART } from '../../consumer/retention.ts'
 import { commandLine } from '../command-line.ts'
-import type { Concern, Notice } from '../notice.ts'
-import { rateText } from '../planned-waits.ts'
-import type { QueueDepth, QueueTimes } from '../store/sqs-queues.ts'
+import { rateText } from '../limit-words.ts'
+import type { NotedConcern, Notice } from '../notice.ts'
 import { covers } from '../system.ts'
 import { count, duration, time } from '../words.ts'
+import type { LimitStatus } from './limits.ts'
 import type { PlannedWaits } from './planned.ts'
 import type { StatusFacts } from './status-facts.ts'
 
-/* A backlog that drains as planned is a note. One that has stopped, or will not end in time, is a concern. */
+/* A backlog that drains as planned is a note. One that has stopped, fails, or will not end in time, is a concern. */
 
-/** A queue, with the planned waits of its handlers. */
-type Queue = QueueDepth & Partial<QueueTimes> & { readonly planned?: readonly PlannedWaits[] }
+/** By default, `verify` leaves out the events of the last hours. */
+export const REPAIR = '`verify` with --after-seconds 0 --repair'
 
-/** The gate of a rate limit gives slots this much further apart than the limit allows. */
-const STEP_FACTOR = 1.05
-const SAME_END_MS = 60_000
-
-export function judgePlanned(
-  { at, pauses, planned = [] }: StatusFacts,
-  queues: readonly Queue[],
-): { readonly concerns: readonly Concern[]; readonly notes: readonly Notice[] } {
-  const concerns: Concern[] = []
+export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFacts): {
+  readonly concerns: readonly NotedConcern[]
+  readonly notes: readonly Notice[]
+} {
+  const concerns: NotedConcern[] = []
   const notes: Notice[] = []
   for (const waits of planned) {
-    const queue = queues.find((one) => one.planned?.includes(waits))
-    if (pauses.some((pause) => covers(pause.name, waits.name)))
-      notes.push({ kind: 'planned', text: `${waitText(waits)}. Nothing runs until its pause ends.` })
+    const line = limits.find(({ limit }) => limit === waits.limit)
+    const isPaused = pauses.some((pause) => covers(pause.name, waits.name))
+    const { failed, putOff } = waits
+    const command = commandLine('list', [], { state: 'retrying', handler: waits.name })
+    if (failed?.isMost && !isPaused) {
+      const text = `most calls of ${waits.name} fail. ${failedText(waits)}`
+      concerns.push({ kind: 'retrying', text, since: failed.since, command })
+    } else if (failed !== undefined) notes.push({ kind: 'failed-waits', text: `${waits.name}: ${failedText(waits)}` })
+    if (putOff !== undefined) {
+      const text = `${waits.name} has put off ${count(putOff, 'event')} without using up an attempt, as after retryLater. Each needs a new turn.`
+      notes.push({ kind: 'put-off', text })
+    }
+    if (isPaused) notes.push({ kind: 'planned', text: `${waitText(waits)}. Nothing runs until its pause ends.` })
     else if (waits.late > 0) concerns.push(aboutLate(waits, at))
-    else if (queue?.retentionMs !== undefined && waits.lastAt > at + queue.retentionMs) {
-      const text = `${waitText(waits)}. The last turn is at ${time(waits.lastAt)}, but its queue keeps a message for only ${duration(queue.retentionMs)}. Raise the limit, or the last events become dead letters`
-      concerns.push({ kind: 'queue', text, since: waits.since })
-    } else notes.push(aboutPlan(waits, queue, at))
+    else if (line?.tooLate !== undefined) concerns.push(aboutTooLate(waits, line, at))
+    else notes.push(aboutPlan(waits, line, at))
   }
   return { concerns, notes }
+}
+
+function failedText({ failed, capped }: PlannedWaits): string {
+  const events = `${capped ? 'At least ' : ''}${count(failed?.count ?? 0, 'event has', 'events have')}`
+  return `${events} failed, and each retry waits for its turn: ${failed?.failure}`
 }
 
 function waitText({ name, limit, capped, count: events }: PlannedWaits): string {
@@ -42,31 +52,38 @@ function waitText({ name, limit, capped, count: events }: PlannedWaits): string 
   return `${name} has ${many} waiting for a turn under ${which} (${rateText(limit)})`
 }
 
-function aboutPlan(waits: PlannedWaits, queue: Queue | undefined, now: number): Notice {
-  const { limit, pages, example, lastAt, since } = waits
-  const at = (end: number): string => `at about ${time(Math.max(now, end))}, in ${duration(end - now)}`
-  const sentences = [`${waitText(waits)}, since ${time(since)}.`]
-  if (limit !== undefined) {
-    sentences.push(`The last turn is ${at(lastAt)}.`)
-    // Events behind the first of their FIFO group have no turn yet, and only the queue counts them.
-    const messages = queue === undefined ? 0 : queue.visible + queue.inFlight
-    const end = now + (messages * limit.perSeconds * 1000 * STEP_FACTOR) / limit.runs
-    if (messages > waits.count && end - lastAt > Math.max(SAME_END_MS, (lastAt - now) / 10))
-      sentences.push(
-        `Its queue has ${count(messages, 'message')}. If all of them need a turn with the same key, the backlog ends ${at(end)}.`,
-      )
-  }
-  if (pages === undefined) return { kind: 'planned', text: sentences.join(' ') }
-  const text = [...sentences, `This one has written ${count(pages, 'page')}:`].join(' ')
-  return { kind: 'planned', text, command: commandLine('show', [example]) }
+function aboutPlan(waits: PlannedWaits, line: LimitStatus | undefined, now: number): Notice {
+  const { pages, example } = waits
+  const text = [`${waitText(waits)}.`, ...(line === undefined ? [] : [endOf(waits, line, now)])].join(' ')
+  if (pages === undefined) return { kind: 'planned', text }
+  const command = commandLine('show', [example])
+  return { kind: 'planned', text: `${text} This one has written ${count(pages, 'page')}:`, command }
 }
 
-function aboutLate({ name, limit, late, capped, nextAt }: PlannedWaits, now: number): Concern {
+function endOf(waits: PlannedWaits, { backlog, bound, endAt = 0, givenUpAfterMs }: LimitStatus, now: number): string {
+  const end = `at about ${time(endAt)}, in ${duration(endAt - now)}.`
+  if (backlog === waits.count) return `The last turn is ${end}`
+  const all =
+    givenUpAfterMs === undefined
+      ? `In all, ${count(backlog, 'event')} wait`
+      : `Its queue has ${count(backlog, 'message')}`
+  if (bound === undefined) return `${all}, so the backlog ends ${end}`
+  const risk = endAt - now > (givenUpAfterMs ?? endAt) ? ' The last ones would then become dead letters.' : ''
+  return `${all}. If all of them need a turn with the same key, the backlog ends ${end}${risk}`
+}
+
+function aboutTooLate(waits: PlannedWaits, line: LimitStatus, now: number): NotedConcern {
+  const { tooLate = 0, givenUpAfterMs = 0, endAt = now } = line
+  const text = `${waitText(waits)}. Its backlog ends in ${duration(endAt - now)}, but its queue keeps a message for only ${duration(givenUpAfterMs / WAITING_PART)}. So at least ${count(tooLate, 'event becomes a dead letter', 'events become dead letters')}, ${duration(givenUpAfterMs)} after being sent. Deploy a higher limit, or redrive afterwards`
+  return { kind: 'queue', text, since: waits.since }
+}
+
+function aboutLate({ name, limit, late, capped, nextAt }: PlannedWaits, now: number): NotedConcern {
   const events = `${capped ? 'at least ' : ''}${count(late, 'event')}`
   const what =
     limit === undefined
       ? `has not gone on with the pages of ${events}`
       : `has not run ${events} at their turn under the rate limit ${limit.name}`
-  const text = `${name} ${what}, for ${duration(now - nextAt)}: its function is behind or does not start, or the messages are gone, as after a purge (then use \`verify\` with --repair)`
+  const text = `${name} ${what}, for ${duration(now - nextAt)}: its function is behind or does not start, or the messages are gone, as after a purge (then use ${REPAIR})`
   return { kind: 'late', text, since: nextAt, command: 'doctor' }
 }

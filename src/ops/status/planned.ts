@@ -5,13 +5,14 @@ import type { LedgerRow, Rate } from '../../ledger/ledger-row.ts'
 import { behindHandler, type OpenEntry } from '../../ledger/list-open.ts'
 import { hasWaited, isActive, isClaimed, lastDue, stateOf } from '../../ledger/state.ts'
 import { rowKey } from '../../table/row.ts'
-import { headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
+import { failureBeforeTurn, headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
 import { NEEDS_ROWS, type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { type FailedWaits, hasFailed, judgeFailedWaits, type Waiting, wasPutOff } from './failed-waits.ts'
 
-/** The events of one handler that wait without a failure, or run after such a wait. Times are in ms since 1970. */
+/** The events of one handler that wait for a turn or a page, or run after such a wait. Times are in ms since 1970. */
 export type PlannedWaits = {
   readonly name: string
   /** The rate limit under which they wait for their turns. Absent if they wait for their next page. */
@@ -29,6 +30,10 @@ export type PlannedWaits = {
   /** One of them, and the pages that it has written. */
   readonly example: string
   readonly pages?: number
+  /** Those of `count` that have failed, so that it is their retry which waits. After three attempts, they are in `handlers`. */
+  readonly failed?: FailedWaits
+  /** Those of `count` that were tried before without using up an attempt, as after `retryLater`. */
+  readonly putOff?: number
 }
 
 /** `isOverdue`: its trouble has lasted long enough to need attention. */
@@ -39,12 +44,13 @@ export type Explains = (source: string, row: IndexedRow) => boolean
 
 type OpenEvents = {
   readonly retries: readonly JudgedRetry[]
-  readonly planned: readonly PlannedWaits[]
+  /** Each with its events. */
+  readonly planned: ReadonlyMap<PlannedWaits, readonly Waiting[]>
   readonly explains: Explains
 }
 
 type Plan = Pick<PlannedWaits, 'limit' | 'pages'>
-type Planned = Plan & { readonly entry: OpenEntry; readonly row: LedgerRow }
+type Planned = Plan & Waiting
 
 export const LATE_MS = 120_000
 const OVERDUE_MS = 60_000
@@ -56,7 +62,7 @@ const ROWS_AT_ONCE = 100
 
 /**
  * Reads the list `retrying` of a ledger, and tells planned waits from retries. For one handler, it reads at most 500 rows,
- * and about 8,000 planned waits from the index.
+ * 500 more of events that have failed before their turn, and about 8,000 planned waits from the index.
  */
 export async function readOpenEvents(ledger: LedgerTable, unchecked: Unchecked): Promise<OpenEvents> {
   const sorter = createSorter(ledger, unchecked)
@@ -84,7 +90,8 @@ export async function readOpenEvents(ledger: LedgerTable, unchecked: Unchecked):
     unchecked.add(`most waiting events of ${name}, because there are so many: \`list\` with --state retrying has all`)
   const groups = Map.groupBy(sorter.planned, ({ entry, limit }) => JSON.stringify([entry.name, limit]))
   const now = ledger.clock.now()
-  const planned = Array.from(groups.values(), (some) => summarize(some, capped, now))
+  const failed = judgeFailedWaits(sorter.planned, capped, now)
+  const planned = new Map(Array.from(groups.values(), (some) => [summarize(some, capped, now, failed(some)), some]))
   return { retries: sorter.retries, planned, explains: explainsRows(sorter.planned, capped) }
 }
 
@@ -107,14 +114,21 @@ function createSorter(ledger: LedgerTable, unchecked: Unchecked) {
   const retries: JudgedRetry[] = []
   const planned: Planned[] = []
   const rowsRead = new Map<string, number>()
+  /** The last error that was read of each handler. It stands for those of the rows that are not read. */
+  const errors = new Map<string, string>()
   /** Waits of one handler with the same stored reason have the same plan, so one row stands for all. */
   const plans = new Map<string, Plan>()
   const keyOf = ({ name, failure }: LedgerRow): string => `${name} ${failure}`
   let unread: OpenEntry[] = []
 
   const sort = (entry: OpenEntry, row: LedgerRow, plan: Plan | undefined): void => {
-    if (plan !== undefined && row.attempts < OVERDUE_ATTEMPTS) planned.push({ ...plan, entry, row })
-    else retries.push({ ...retryOf(entry, row), isOverdue: isOverdue(row, entry.since, ledger.clock.now()) })
+    const now = ledger.clock.now()
+    const own = failureBeforeTurn(row)
+    if (own !== undefined) errors.set(row.name, own)
+    const error = plan?.limit && hasFailed(row, now) ? errors.get(row.name) : undefined
+    if (plan !== undefined && row.attempts < OVERDUE_ATTEMPTS) planned.push({ ...plan, entry, row, error })
+    else
+      retries.push({ ...retryOf(entry, row), ...given({ reason: error }), isOverdue: isOverdue(row, entry.since, now) })
   }
   const flush = async (): Promise<void> => {
     const entries = unread
@@ -134,10 +148,14 @@ function createSorter(ledger: LedgerTable, unchecked: Unchecked) {
     const { name, row, since } = entry
     if (row === undefined) return
     const known = hasWaited(row) ? plans.get(keyOf(row)) : undefined
-    const mayHaveWaited = row.attempts < OVERDUE_ATTEMPTS && (hasWaited(row) || ledger.clock.now() - since > OVERDUE_MS)
-    const read = rowsRead.get(name) ?? 0
-    if (known !== undefined || !mayHaveWaited || read === MOST_ROWS) return sort(entry, row, known)
-    rowsRead.set(name, read + 1)
+    const now = ledger.clock.now()
+    const mayHaveWaited = hasWaited(row) || (row.attempts < OVERDUE_ATTEMPTS && now - since > OVERDUE_MS)
+    // Only its row has the error. Such reads are counted apart, so that they leave enough for the plans.
+    const needsError = known?.limit !== undefined && hasFailed(row, now)
+    const budget = `${name} ${needsError}`
+    const read = rowsRead.get(budget) ?? 0
+    if ((known !== undefined && !needsError) || !mayHaveWaited || read === MOST_ROWS) return sort(entry, row, known)
+    rowsRead.set(budget, read + 1)
     if (unread.push(entry) === ROWS_AT_ONCE) await flush()
   }
   return { add, flush, retries, planned }
@@ -157,11 +175,17 @@ function isOverdue(row: LedgerRow, since: number, now: number): boolean {
   return vainRuns >= OVERDUE_ATTEMPTS || now - (row.errors?.[0]?.at ?? row.changed) > OVERDUE_MS
 }
 
-function summarize(all: readonly Planned[], capped: ReadonlySet<string>, now: number): PlannedWaits {
+function summarize(
+  all: readonly Planned[],
+  capped: ReadonlySet<string>,
+  now: number,
+  failed: FailedWaits | undefined,
+): PlannedWaits {
   const { entry, limit, pages } = all.reduce((most, one) => ((one.pages ?? 0) > (most.pages ?? 0) ? one : most))
   // The lease of a suspect ends before its turn. That of a run ends after it.
   const isLate = ({ row }: Planned): boolean => now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
   const times = all.map(({ row }) => lastDue(row)).sort((a, b) => a - b)
+  const putOff = all.filter(({ row }) => limit !== undefined && wasPutOff(row, now)).length
   return {
     name: entry.name,
     count: all.length,
@@ -170,6 +194,6 @@ function summarize(all: readonly Planned[], capped: ReadonlySet<string>, now: nu
     nextAt: times[0] ?? now,
     lastAt: times.at(-1) ?? now,
     example: entry.id,
-    ...given({ limit, pages, capped: capped.has(entry.name) || undefined }),
+    ...given({ limit, pages, failed, putOff: putOff || undefined, capped: capped.has(entry.name) || undefined }),
   }
 }

@@ -2,6 +2,7 @@ import type { Heartbeat } from '../../table/heartbeat.ts'
 import type { PauseState } from '../pause/pause.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 import type { Failures } from './failures.ts'
+import type { LimitStatus } from './limits.ts'
 import type { Verified } from './verified.ts'
 
 export type RowCount = {
@@ -37,6 +38,8 @@ export type StatusFacts = Pulse &
     /** Rows that wait for workers, for each of `workerSources`, and for other sources that were found. */
     readonly workers: readonly (RowCount & { readonly source: string })[]
     readonly dead: RowCount
+    /** The handlers that are known to have a rate limit, each with its backlog. Absent if there are none. */
+    readonly limits?: readonly LimitStatus[]
     readonly pauses: readonly PauseState[]
     /** Only if the outbox has `verify: true`, and its verifier has run. */
     readonly verified?: Verified

@@ -9,8 +9,10 @@ import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from 
 import { peek, queueName, readQueueDepth } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { readWiring } from '../wiring/wiring.ts'
 import { judgeStatus, type NotedVerdict, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
+import { readLimits } from './limits.ts'
 import type { Explains } from './planned.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
@@ -37,7 +39,7 @@ const SHARDS_AT_ONCE = 16
  * counts as empty, because that count can be a minute old.
  *
  * It costs one query for each of 80 shards, 8 more for each source of workers, 18 for each ledger, and about three requests
- * per consumer. For a handler whose events wait, it reads up to 500 of their rows. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
+ * per consumer. For a handler whose events wait, it reads up to 1,000 of their rows. If a backlog may last too long, it reads up to 100 of its groups. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
  * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
@@ -61,23 +63,36 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
   const checked = checkSystem('readStatus', system)
   const unchecked: Unchecked = new Set()
   const readingFailures = readFailures(checked, unchecked)
-  const [pulse, pending, waiting, workers, { overdueMs: _, ...dead }, { explains, ...failures }, pauses, verified] =
-    await Promise.all([
-      readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
-      countShards(checked, ALL_PENDING_SHARDS),
-      countWaiting(checked),
-      readingFailures.then(({ explains }) => countWorkers(checked, explains, unchecked)),
-      countShards(checked, ALL_DEAD_SHARDS),
-      readingFailures,
-      readPauses(checked, unchecked),
-      readVerified(checked, unchecked),
-    ])
-  const facts = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...given({ verified }) }
-  const [backlogs, leftover, wiringNotes] = await Promise.all([
-    readBacklogs(checked, facts, unchecked),
-    countResolvedCopies(checked, facts),
-    readWiringNotes(checked, unchecked),
+  const [
+    pulse,
+    pending,
+    waiting,
+    workers,
+    { overdueMs: _, ...dead },
+    { explains, waitingOf, ...failures },
+    pauses,
+    verified,
+    wiring,
+  ] = await Promise.all([
+    readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
+    countShards(checked, ALL_PENDING_SHARDS),
+    countWaiting(checked),
+    readingFailures.then(({ explains }) => countWorkers(checked, explains, unchecked)),
+    countShards(checked, ALL_DEAD_SHARDS),
+    readingFailures,
+    readPauses(checked, unchecked),
+    readVerified(checked, unchecked),
+    // A ledger that may not be read is named by its pauses.
+    readWiring(checked, new Set()),
   ])
+  const counted = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...given({ verified }) }
+  const [backlogs, leftover, wiringNotes] = await Promise.all([
+    readBacklogs(checked, counted, unchecked),
+    countResolvedCopies(checked, counted),
+    readWiringNotes(checked, wiring, unchecked),
+  ])
+  const limits = await readLimits(checked, { facts: counted, wiring, queues: backlogs, waitingOf })
+  const facts = { ...counted, ...given({ limits: ifAny(limits) }) }
   const verdict = judgeStatus(facts, backlogs, checked, leftover)
   const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
   const stuck = await findStuck(checked, unexplained, unchecked)

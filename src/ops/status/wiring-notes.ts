@@ -4,17 +4,19 @@ import { readUnfinished, unfinishedNote } from '../replay/unfinished.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { unroutedNotes } from '../wiring/unrouted.ts'
-import { readWiring } from '../wiring/wiring.ts'
+import { readWiring, type Wiring } from '../wiring/wiring.ts'
 import { count } from '../words.ts'
 
 const NAMED_REPLAYS = 5
 
-/** Notes of `status` on forgotten routes and unfinished replays. A ledger that may not be read is named by its pauses. */
-export async function readWiringNotes(system: CheckedSystem, unchecked: Unchecked): Promise<readonly Notice[]> {
-  const [wiring, replays = []] = await Promise.all([
-    readWiring(system, new Set()),
-    ifAllowed(readUnfinished(system), 'unfinished replays: that needs dynamodb:Query on the outbox table', unchecked),
-  ])
+/** Notes of `status` on forgotten routes and unfinished replays. */
+export async function readWiringNotes(
+  system: CheckedSystem,
+  wiring: Wiring,
+  unchecked: Unchecked,
+): Promise<readonly Notice[]> {
+  const what = 'unfinished replays: that needs dynamodb:Query on the outbox table'
+  const replays = (await ifAllowed(readUnfinished(system), what, unchecked)) ?? []
   const more = replays.length - NAMED_REPLAYS
   return [
     ...unroutedNotes(wiring).map((text) => ({ kind: 'unrouted', text })),

@@ -100,7 +100,9 @@ it('a rollback while a new handler retries an event', async () => {
   await drill.run(MINUTE)
   drill.deploy({ handlers: [handler('pay')] })
   await drill.run(4 * HOUR + LATER)
-  expect((await drill.type('status', 1)).words).toMatch(/shop\/mail has not tried .* rollback .*`verify` with --repair/)
+  expect((await drill.type('status', 1)).words).toMatch(
+    /shop\/mail has not tried .* rollback .*`verify` with --after-seconds 0 --repair/,
+  )
   retrying.clear()
   drill.deploy()
   await drill.repair([id], ['mail 1'])

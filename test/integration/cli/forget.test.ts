@@ -41,3 +41,59 @@ it('forget marks a refund that is a dead letter, even among many effects, and co
   expect(done).toMatchObject({ code: EXIT.ok, out: expect.stringMatching(counts) })
   expect(done.out).toMatch(/can no longer be redriven:\n.*r-1/)
 })
+
+/** A campaign has written three mails, and they sit in the queue. */
+async function openQueuedMails() {
+  const sent: unknown[] = []
+  const events = ['a', 'b', 'c'].map((key) => ({ source: 'mail', type: 'mail', key, data: {} }))
+  const handlers = [
+    on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events })),
+    on('mail', 'send', ({ key }) => void sent.push(key)),
+  ]
+  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out
+  await type('pause shop/send --reason test --yes')
+  const id = await world.write({ key: 'spring' })
+  await world.run()
+  const finish = async () => {
+    await type('resume shop/send --yes')
+    await world.run(10 * MINUTE)
+    return sent.sort()
+  }
+  return { id, finish, type: async (line: string) => (await type(line)).replace(/\s+/g, ' ') }
+}
+
+it('forget says that a queued event is still handled, and --undelivered stops it, also afterwards', async () => {
+  const { type, finish } = await openQueuedMails()
+  const warning = '! 1 event is sent, but not started. shop/send will still run'
+  expect(JSON.parse(await type('forget mail a --json')).events).toMatchObject([
+    { undelivered: true, queuedFor: ['shop/send'] },
+  ])
+  const plan = await type('forget mail a')
+  expect(plan).toContain(warning)
+  expect(plan).not.toContain('never be handled')
+  expect(await type('forget mail a --yes')).toContain(warning)
+
+  await type('forget mail b --yes')
+  expect(await type('forget mail b --undelivered')).toContain('1 event is not finished, and would never be handled')
+  expect(await type('forget mail b --undelivered --yes')).not.toContain('will still run')
+  expect(await type('forget mail b')).not.toMatch(/will still|not finished/)
+  expect(await finish()).toEqual(['a', 'c'])
+})
+
+it('the dry run of forget marks every event that --undelivered drops', async () => {
+  const { type, finish } = await openQueuedMails()
+  const plan = await type('forget shop spring --related --undelivered')
+  expect(plan).toContain('shop/send: 3 not started')
+  expect(plan).toContain('! 3 events are not finished, and would never be handled.')
+  await type('forget shop spring --related --undelivered --yes')
+  expect(await finish()).toEqual([])
+})
+
+it('forget of one recipient does not advise to forget the campaign', async () => {
+  const { id, type } = await openQueuedMails()
+  const plan = await type('forget mail a')
+  expect(plan).toContain(`They are about others too, and are kept: ${id}`)
+  expect(plan).not.toContain('forget each')
+  expect(JSON.parse(await type('forget mail a --json')).related).toMatchObject([{ relation: 'cause', shared: true }])
+})

@@ -1,8 +1,10 @@
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
+import { someFunction, synthesise } from '../../support/cdk.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { peakOf } from '../../support/starts.ts'
 import { upTo } from '../../support/up-to.ts'
@@ -165,4 +167,13 @@ it('handlers of one name share a hold, so an order is not shipped before it is p
   await kit.redriveAll()
   await kit.drain()
   expect(written()).toMatchObject(['placed', 'shipped'].map((status) => ({ Put: { Item: { pk: 'o-1', status } } })))
+})
+
+it('the alarm watches the failures of its consumer', async () => {
+  const { alarmOnFailures } = await import(join(await writePage(PAGE), 'failure-alarm.ts'))
+  const template = synthesise((stack) => {
+    const outbox = new TransactionalOutbox(stack, 'Outbox')
+    alarmOnFailures(outbox.addConsumer('Mail', { handler: someFunction(stack), consumerName: 'mail' }))
+  })
+  template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName: 'HandlerFailed', Threshold: 3 })
 })

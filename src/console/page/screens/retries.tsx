@@ -1,5 +1,6 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
+import { failedBeforeTurn } from '../../../ops/limit-words.ts'
 import type { Retry } from '../../../ops/show/list-retries.ts'
 import { count } from '../../../ops/words.ts'
 import { foldRetries } from '../../views/fold.ts'
@@ -56,7 +57,7 @@ export function RetriesScreen() {
         items={foldRetries(items ?? [])}
         noun="causes"
         most={6}
-        isUrgent={({ first }) => first.state === 'retrying'}
+        isUrgent={({ first }) => first.state === 'retrying' || failedBeforeTurn(first)}
       >
         {(shown) => shown.map(({ key, first, all }) => <Cause key={key} first={first} all={all} />)}
       </Bounded>
@@ -105,8 +106,7 @@ function Totals() {
 function Cause({ first, all }: { readonly first: Retry; readonly all: readonly Retry[] }) {
   const { isDev } = useAbout()
   const { handler, state, reason, turn } = first
-  const isPlanned =
-    turn !== undefined || (first.pages !== undefined && state === 'waiting' && reason === 'more pages follow')
+  const isPlanned = first.planned !== undefined
   const isSame = isPlanned || all.every((one) => one.reason === reason)
   return (
     <section>
@@ -116,13 +116,13 @@ function Cause({ first, all }: { readonly first: Retry; readonly all: readonly R
       {isPlanned ? (
         <p>
           {all.every(({ attempts }) => attempts === 0) && 'Nothing has failed. '}
-          {turn === undefined
-            ? 'The handler works in pages, and runs again for the next one.'
-            : `Each event waits for its turn, because ${limitText(turn)}.`}
+          {first.planned === 'page' && 'The handler works in pages, and runs again for the next one.'}
+          {turn && `Each event waits for its turn, because ${limitText(turn)}.`}
         </p>
       ) : (
         <p class="failure">{reason}</p>
       )}
+      {turn && !isPlanned && <p>Each retry waits for its turn, because {limitText(turn)}.</p>}
       <Table
         rows={all}
         empty=""
@@ -142,7 +142,8 @@ function Cause({ first, all }: { readonly first: Retry; readonly all: readonly R
               <small>runs now</small>
             ) : (
               <>
-                <Due at={nextAt} /> {isDev && !isPlanned && <Act run={() => act('retry', { id })}>Try now</Act>}
+                <Due at={nextAt} />{' '}
+                {isDev && !isPlanned && !turn && <Act run={() => act('retry', { id })}>Try now</Act>}
               </>
             ),
         }}

@@ -1,0 +1,237 @@
+import { describe, expect, test } from 'vitest'
+import { describeStatus } from '../../../../src/cli/commands/status.ts'
+import { describeEvent } from '../../../../src/cli/render-event.ts'
+import { type Block, render } from '../../../../src/cli/report.ts'
+import { findCauses } from '../../../../src/console/views/causes.ts'
+import { foldRetries } from '../../../../src/console/views/fold.ts'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
+import { listRetries, pause, showEvent, verify } from '../../../../src/ops/index.ts'
+import { aboutLongQueues } from '../../../../src/ops/pause/in-flight.ts'
+import { readNotedStatus } from '../../../../src/ops/status/status.ts'
+import { upTo } from '../../../support/up-to.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+
+type Options = NonNullable<Parameters<typeof openWiredShop>[0]>
+
+const PER_MINUTE = { runs: 1, perSeconds: 60 }
+const PER_DAY = { runs: 1, perSeconds: 86_400 }
+const textOf = (block: Block) => render(block, { width: 400, systemFlags: '' })
+
+/** No sweeper runs here. */
+async function statusOf(shop: WiredShop) {
+  const status = await readNotedStatus(shop.system)
+  const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
+  return { ...status, concerns, text: textOf(describeStatus({ ...status, concerns }, undefined)) }
+}
+
+const limited = (rateLimit: NonNullable<Options['handler']>['rateLimit'] & object, options: Options = {}) =>
+  openWiredShop({ handler: { rateLimit, maxAttempts: 10 }, ...options })
+
+describe('calls that fail behind a backlog', () => {
+  test('are a concern from the fifth on, and status, list and show give their error', async () => {
+    const shop = limited(PER_MINUTE)
+    const [id] = await shop.order(upTo(30))
+    await shop.run(2.5 * MINUTE)
+    expect(await statusOf(shop)).toMatchObject({
+      concerns: [],
+      text: expect.stringMatching(/None is overdue yet.\nc\/pay: 3 events have failed, .*: Error: refused/),
+    })
+    await shop.run(2 * MINUTE)
+    for (const _ of upTo(5)) {
+      expect((await statusOf(shop)).concerns).toMatchObject([
+        { kind: 'retrying', text: expect.stringMatching(/^most calls of c\/pay fail.*Error: refused/) },
+      ])
+      await shop.run(4.1 * MINUTE)
+    }
+    expect(findCauses(await statusOf(shop))).toMatchObject([
+      { mood: 'bad', failure: { text: expect.stringMatching(/^Error: refused/) } },
+    ])
+    const { items } = await listRetries(shop.system)
+    expect(foldRetries(items)[0]?.first.reason).toMatch(/^Error: refused/)
+    expect(items.find((one) => one.id === id)).toMatchObject({ turn: PER_MINUTE, reason: 'Error: refused "secret-1!"' })
+    expect(items.filter(({ planned }) => planned === 'turn')).toHaveLength(30 - shop.runs.length)
+    const view = await showEvent(shop.system, { id })
+    expect(view && textOf(describeEvent(view))).toMatch(/c\/pay\n +failed +Error: refused.*\n +status +waiting/)
+  })
+
+  test('are no concern while they are few, and hours of success do not hide an outage', async () => {
+    const shop = limited(PER_MINUTE)
+    shop.handle = (run) => Number(run.event.key) % 5 === 0 && fail(run)
+    await shop.order(upTo(60))
+    for (const _ of upTo(8)) {
+      await shop.run(5 * MINUTE)
+      expect((await statusOf(shop)).concerns).toEqual([])
+    }
+    expect((await statusOf(shop)).planned).toMatchObject([{ failed: { count: 7, isMost: false } }])
+
+    // Every event takes a new turn. That does not make old failures new.
+    shop.deploy({ handler: { rateLimit: { runs: 1, perSeconds: 61 }, maxAttempts: 10 } })
+    await shop.run(7 * MINUTE)
+    expect((await statusOf(shop)).concerns).toEqual([])
+
+    shop.handle = fail
+    await shop.run(6 * MINUTE)
+    expect((await statusOf(shop)).concerns).toMatchObject([{ kind: 'retrying' }])
+    await pause(shop.system, { ...WHY, name: 'c/pay' })
+    expect(await statusOf(shop)).toMatchObject({ concerns: [{ kind: 'paused' }], text: /Error: refused/ })
+  })
+
+  test('are compared with the starts of all keys', async () => {
+    const shop = limited({ ...PER_MINUTE, key: ({ key }) => Number(key) % 10 })
+    shop.handle = (run) => Number(run.event.key) % 7 === 0 && fail(run)
+    await shop.order(upTo(100))
+    await shop.run(5 * MINUTE)
+    expect(await statusOf(shop)).toMatchObject({ concerns: [], planned: [{ failed: { count: 7 } }] })
+    shop.handle = fail
+    await shop.run(2 * MINUTE)
+    expect((await statusOf(shop)).concerns).toMatchObject([{ kind: 'retrying' }])
+  })
+
+  test('count together for handlers that share a limit', async () => {
+    const shop = limited({ ...PER_MINUTE, name: 'provider' }, { names: ['a', 'b', 'c'] })
+    await shop.order(upTo(10))
+    await shop.run(8 * MINUTE)
+    expect((await statusOf(shop)).concerns.map(({ kind }) => kind)).toContain('retrying')
+  })
+
+  test('keep their error after the third attempt', async () => {
+    const shop = limited(PER_MINUTE)
+    await shop.order(upTo(3))
+    await shop.run(11 * MINUTE)
+    expect((await statusOf(shop)).handlers).toMatchObject([
+      { waiting: 2, failure: expect.stringMatching(/^Error: ref/) },
+    ])
+  })
+
+  test('include crashes', async () => {
+    const shop = limited({ runs: 1, perSeconds: 600 })
+    shop.fix()
+    await shop.order(upTo(30))
+    shop.handle = () => shop.crash()
+    await shop.run(2 * HOUR)
+    expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
+  })
+
+  test('are a note if the handler asks to retry later', async () => {
+    const shop = limited(PER_MINUTE)
+    shop.handle = () => Promise.reject(retryLater())
+    await shop.order(upTo(20))
+    await shop.run(10 * MINUTE)
+    expect((await statusOf(shop)).text).toMatch(/None is overdue yet.\nc\/pay has put off 10 events/)
+  })
+})
+
+describe('a backlog that outlasts its events', () => {
+  const TOO_LATE = [{ kind: 'queue', text: expect.stringMatching(/at least 2 events become dead letters/) }]
+
+  test.each([
+    ['without groups', undefined, true],
+    ['in a standard queue', undefined, false],
+    ['in a group', 'g', true],
+  ])('is a concern %s, also later', async (_, group, fifo) => {
+    // Hours stand for days, which would take 24 times as many deliveries.
+    const shop = limited({ runs: 1, perSeconds: 3600 }, { fifo, retentionSeconds: 14 * 3600 })
+    shop.fix()
+    await shop.order(upTo(15), group)
+    expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
+    await shop.run(5 * HOUR)
+    expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
+    await shop.run(8.9 * HOUR)
+    expect(await shop.listed()).toEqual(['14 dead', '15 dead'])
+  })
+
+  test.each([undefined, 'g'])('begins with the 14th event at one a day, in group %s', async (group) => {
+    const shop = limited(PER_DAY)
+    shop.fix()
+    await shop.order(upTo(13), group)
+    expect((await statusOf(shop)).concerns).toEqual([])
+    await shop.order([14, 15], group)
+    expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
+  })
+
+  test('counts from the send, not from the first receive', async () => {
+    const shop = limited(PER_DAY)
+    shop.fix()
+    for (const key of upTo(5)) await shop.write({ key: String(key) })
+    await shop.relayPending()
+    shop.skip(11 * DAY)
+    await shop.run()
+    expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
+  })
+
+  test('counts only the events in a group that the handler takes', async () => {
+    const handlers = [on('order.placed', 'pay', () => {}, { rateLimit: PER_DAY }), on('order.seen', 'log', () => {})]
+    const shop = openWiredShop({ handlers })
+    await shop.order(upTo(3), 'g')
+    for (const _ of upTo(20)) await shop.write({ type: 'order.seen', group: 'g' })
+    await shop.run()
+    expect(await statusOf(shop)).toMatchObject({ concerns: [], limits: [{ backlog: 22, bound: 'at most' }] })
+    await shop.order(upTo(15).slice(3), 'g')
+    expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
+  })
+
+  test('stays a note if the events in a group may have other keys', async () => {
+    const shop = limited({ ...PER_DAY, key: ({ key }) => Math.floor(Number(key) / 2) })
+    shop.fix()
+    await shop.order(upTo(30), 'g')
+    expect(await statusOf(shop)).toMatchObject({ concerns: [], text: expect.stringMatching(/would then become dead/) })
+  })
+})
+
+describe('the table of rate limits', () => {
+  test('has a healthy backlog of hours with its end, and nothing needs attention', async () => {
+    const shop = limited({ runs: 1, perSeconds: 600 })
+    shop.fix()
+    for (const group of ['a', 'b'])
+      await shop.order(
+        upTo(15).map((n) => `${group}${n}`),
+        group,
+      )
+    await shop.run(HOUR)
+    const { concerns, text, limits } = await statusOf(shop)
+    expect(concerns).toEqual([])
+    expect(text).toMatch(/c\/pay +│ 1 run in 10 min +│ 24 +│ in 4 h \d+ min/)
+    expect(text.match(/\d\d:\d\d:\d\dZ/g)).toHaveLength(2)
+    await shop.run((limits?.[0]?.endAt ?? 0) - MINUTE - shop.clock.now())
+    expect(shop.done).toHaveLength(29)
+    await shop.run(2 * MINUTE)
+    expect((await statusOf(shop)).limits).toEqual([{ name: 'c/pay', limit: expect.anything(), backlog: 0 }])
+  })
+
+  test('has events that are only queued, and forgets a limit that was removed', async () => {
+    const shop = limited(PER_MINUTE)
+    shop.fix()
+    await shop.order([0])
+    for (const _ of upTo(10)) await shop.write({})
+    await shop.relayPending()
+    expect((await statusOf(shop)).text).toMatch(/1 run in 1 min +│ 10 +│ in 10 min 30 s/)
+    shop.deploy({ handler: {} })
+    shop.skip(1000)
+    await shop.run()
+    expect((await statusOf(shop)).limits).toBeUndefined()
+  })
+})
+
+test('after a purge, the options that status names find every event', async () => {
+  const shop = limited(PER_MINUTE)
+  shop.fix()
+  await shop.order(upTo(5))
+  shop.queue.purge()
+  shop.skip(10 * MINUTE)
+  const [late] = (await statusOf(shop)).concerns
+  const [, seconds] = /`verify` with --after-seconds (\d+) --repair/.exec(late?.text ?? '') ?? []
+  await verify(shop.system, { afterSeconds: Number(seconds), repair: ANN, onEstimate: () => true })
+  await shop.run(HOUR)
+  expect(shop.done).toHaveLength(5)
+})
+
+test.each([
+  ['q.fifo', 59_000, 999, 0],
+  ['q.fifo', 59_000, 1000, 1],
+  ['q.fifo', 0, 60_000, 0],
+  ['q', 200_000, 1000, 0],
+])('%s with %i queued and %i in flight gets %i notes about its first 120,000', (queueUrl, visible, inFlight, notes) => {
+  expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
+    notes,
+  )
+})
