@@ -1,6 +1,6 @@
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
-import { redrivenAt } from '../ledger/state.ts'
+import { isDeclined, redrivenAt } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/letters/dead-item.ts'
 import { failureBeforeTurn, headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
@@ -110,6 +110,7 @@ function handlerFields(row: HandlerState): readonly Field[] {
     ['handler', name],
     ['  failed', failed],
     ['  status', `${state} since ${time(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
+    ['  declined', isDeclined(row) ? '`when` was false, so the handler did not run' : undefined],
     ['  runs', attempts === 0 ? allRuns : `${allRuns}, and ${attempts} of them used up an attempt`],
     ['  pages', pages === undefined ? undefined : `${pages.toLocaleString('en')} written`],
     ['  cursor', cursor, 'exact'],

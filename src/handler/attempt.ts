@@ -6,6 +6,7 @@ import { endAttempt } from './end-attempt.ts'
 import { giveBack } from './ledger-writes.ts'
 import { type Slot, waitForSlot } from './rate-limit.ts'
 import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task.ts'
+import { askWhen } from './when.ts'
 
 /**
  * One attempt, from its claim to its stored result. Consumer, worker and `processOnce` call this. A claimer calls the two
@@ -16,6 +17,8 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
   if (attempt.status !== 'begun') return attempt
   const { job } = attempt
   if (job.kind !== 'run') return giveUp(dependencies, attempt)
+  const answer = job.when && (await askWhen(dependencies, attempt, job))
+  if (answer !== undefined) return endAttempt(dependencies, attempt, answer)
   const slot = await waitForSlot(dependencies, attempt, job)
   if (slot.status !== 'free') return slot
   // Nothing may be awaited between this check and the call.

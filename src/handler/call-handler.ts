@@ -63,6 +63,7 @@ export async function callHandler(
   const timeout = limit?.reached()
   limit?.stop()
   unwatch?.()
+  dependencies.report?.({ id: claim.id, handler: claim.name, ms: clock.now() - begun })
   if (clock.now() > begun) attempt.onTimeUsed?.()
   return {
     commit: await commits.end(),

@@ -1,4 +1,4 @@
-import { isOutboxError, memberOf } from '../base/errors.ts'
+import { isOutboxError, memberOf, OutboxError } from '../base/errors.ts'
 import { isObject, isPlain } from '../base/members.ts'
 import { isError } from '../base/thrown.ts'
 import type { HandlerLogger } from './handler-logger.ts'
@@ -22,6 +22,18 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
     // A Proxy can throw. The handler has still succeeded.
   }
   return result
+}
+
+/** Throws unless `when` has returned `true` or `false`. Otherwise a forgotten `return` would drop every event. */
+export function checkAnswer(answer: unknown): boolean {
+  if (typeof answer === 'boolean') return answer
+  const isPromise = typeof memberOf(answer, 'then') === 'function'
+  // Its rejection must not end the process.
+  if (isPromise) Promise.resolve(answer).catch(() => {})
+  const advice = isPromise
+    ? 'a promise. It cannot be async: do that check in the handler'
+    : `${answer === undefined || answer === null ? answer : `a value of type ${typeof answer}`}. Return a comparison`
+  throw new OutboxError('INVALID_USE', `\`when\` must return true or false, and has returned ${advice}.`)
 }
 
 /** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */

@@ -19,6 +19,7 @@ const [noHolds, noLimits] = [refuse('onDeadLetter'), refuse('rateLimit')]
 
 /** What stands in for each part that a user's own ledger may lack. */
 const MISSING = {
+  decline: refuse('when'),
   nextPage: refuse('next'),
   noteOutOfTime: async () => ({ status: 'written' }),
   noteManifest: nothing,

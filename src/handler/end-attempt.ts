@@ -10,8 +10,8 @@ import { allowedTexts, readBeforeTexts } from './tombstone.ts'
 /** How an attempt has ended. Times are in ms since 1970. */
 export type AttemptResult = Success | FailedResult | WaitResult
 
-/** `committed`: its transaction has stored that already. `paged`: it has stored a cursor instead. */
-type Success = { readonly status: 'succeeded' | 'committed' | 'paged' }
+/** `committed`: its transaction has stored that already. `paged`: it has stored a cursor instead. `declined`: by `when`. */
+type Success = { readonly status: 'succeeded' | 'declined' | 'committed' | 'paged' }
 
 /** It uses up an attempt. `fields` are for the log. */
 export type FailedResult = Pick<Failure, 'reason' | 'thrown'> & {
@@ -43,8 +43,9 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   if (result.status === 'failed') return storeFailure(dependencies, attempt, result)
   if (result.status === 'waits' || result.status === 'asked') return storeWait(dependencies, attempt, result)
   if (result.status === 'paged') return nextPage(dependencies)
-  if (result.status === 'succeeded') {
-    const written = await persist(dependencies, attempt.time.deadline, () => ledger.complete(attempt.claim))
+  if (result.status === 'succeeded' || result.status === 'declined') {
+    const end = result.status === 'declined' ? 'decline' : 'complete'
+    const written = await persist(dependencies, attempt.time.deadline, () => ledger[end](attempt.claim))
     if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
   }
   telemetry.count('handled')

@@ -1,12 +1,12 @@
 import type { Backoff } from '../base/backoff.ts'
 import { isOutboxError, OutboxError, permanentError } from '../base/errors.ts'
-import { checkBackoff, checkOptions, checkShortName, given, inRange, invalidSetting, RANGES } from '../base/options.ts'
+import { checkBackoff, checkOptions, checkShortName, checkType, given, inRange, invalidSetting, RANGES } from '../base/options.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../event/event.ts'
 import { checkName } from '../event/validate.ts'
 import type { CommitResult } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
-import { checkResult } from './check-result.ts'
+import { checkAnswer, checkResult } from './check-result.ts'
 import type { Envelope } from './envelope.ts'
 import type { HandlerLogger } from './handler-logger.ts'
 import { checkRateLimit, type RateLimit } from './rate-limit-option.ts'
@@ -24,6 +24,8 @@ export type Handler = {
   readonly timeoutSeconds?: number
   /** Its `key` validates the data first. */
   readonly rateLimit?: Omit<RateLimit, 'key'> & { readonly key?: (event: Event) => unknown }
+  /** Validates the data, then asks the option `when`. */
+  readonly when?: (event: Event) => boolean | Promise<boolean>
   /** Validates the data, then runs the handler's function. */
   readonly run: (event: Event, context: HandlerContext) => Promise<void>
 }
@@ -45,6 +47,11 @@ export type HandlerOptions<Limited extends Event = Event> = {
   readonly timeoutSeconds?: number
   /** How often the handler may start, in all processes together. Default: no limit. */
   readonly rateLimit?: RateLimit<Limited>
+  /**
+   * If it returns `false`, the event counts as handled, without a run and without a slot of the rate limit. If it throws, or
+   * returns anything but `true` or `false`, the attempt fails. Default: the handler runs for every event.
+   */
+  readonly when?: (event: Limited) => boolean
 }
 
 const OPTIONS = {
@@ -53,6 +60,7 @@ const OPTIONS = {
   onDeadLetter: true,
   timeoutSeconds: true,
   rateLimit: true,
+  when: true,
 } satisfies Record<keyof HandlerOptions, true>
 
 /** The events of a handler: a definition by `defineEvent`, or the name of a type. With a name alone, the data is `unknown`. */
@@ -94,7 +102,7 @@ export function on<const What extends Handled>(
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
-  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit } = options
+  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, when } = options
   const retries = checkHandlerOptions(name, options)
   const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
@@ -107,6 +115,7 @@ export function on<const What extends Handled>(
     onDeadLetter,
     ...retries,
     ...given({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
+    ...(when && { when: async (event: Event) => checkAnswer(when(typed(event, await validated(kinds, event)))) }),
     run: async (event, context) => {
       const data = hasSchema ? await validated(kinds, event) : event.data
       checkResult(await handle(typed(event, data), context), context?.logger)
@@ -122,6 +131,7 @@ function checkHandlerOptions(name: string, options: HandlerOptions<never>): Pick
       throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
     inRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
     if (rateLimit !== undefined) checkRateLimit(rateLimit)
+    checkType('when', options.when, 'function')
     return { maxAttempts: inRange('maxAttempts', maxAttempts, RANGES.maxAttempts), backoff: checkBackoff(backoff) }
   } catch (error) {
     if (!isOutboxError(error)) throw error

@@ -37,6 +37,8 @@ export type Job = {
       readonly rate?: Rate | undefined
       /** Calls the `key` of the rate limit with the event. */
       readonly rateKey?: () => unknown
+      /** Calls the option `when` with a copy of the event. */
+      readonly when?: (() => unknown) | undefined
     }
   /** The user of a claimer handles the event. */
   | { readonly kind: 'own-loop' }
@@ -124,7 +126,7 @@ export function planJob(
   const { name: consumer, handlers, around, maxDepth } = registry
   const taker = handlers.find((one) => `${consumer}/${one.name}` === name && one.types.includes(event.type))
   if (taker === undefined) return withoutHandler(name, 'no handler of this name takes this type', 'unknownHandler')
-  const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit } = taker
+  const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit, when } = taker
   const run = async (common: HandlerContext): Promise<void> => {
     // A handler may change its event. The next handler must not see that.
     const [own, wrappers] = isShared ? [copyEvent(event, decodeAgain), structuredClone(envelope)] : [event, envelope]
@@ -146,6 +148,7 @@ export function planJob(
     holds: onDeadLetter === 'hold',
     maxDepth,
     timeoutSeconds,
+    when: when && (() => when.call(taker, copyEvent(event, decodeAgain))),
     ...limited,
   }
 }

@@ -28,6 +28,8 @@ export type Committed = {
 export type Report =
   | { readonly outline: ConsumerOutline }
   | { readonly id: string; readonly handler: string; readonly committed: Committed }
+  /** How long one call of a handler took. */
+  | { readonly id: string; readonly handler: string; readonly ms: number }
 
 export type Reporter = (report: Report) => void
 

@@ -43,6 +43,8 @@ export function checkRegistry(
   inRange('maxDepth', maxDepth, DEPTH)
   checkHolds(handlers, ledger)
   checkRateLimits(handlers, ledger)
+  if (ledger.decline === undefined && handlers.some(({ when }) => when))
+    throw invalidSetting('ledger', 'must be made by createLedger if a handler has `when`')
   const { kind } = ledger.committer
   if (outbox !== undefined && outbox.kind !== kind) {
     const rule = `must use the same kind of client as the ledger; it has ${outbox.kind}, and the ledger has ${kind}`

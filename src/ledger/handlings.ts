@@ -15,6 +15,8 @@ export type HandlerState = LedgerRow & {
   readonly history: readonly HistoryEntry[]
   /** How many pages the handler has written. Only in results, which have the `cursor` only with the event's data. */
   readonly pages?: number
+  /** It counts as handled without a run, because `when` was false. Only in results. */
+  readonly declined?: true
   /** @deprecated Use `round`. */
   readonly life?: number
 }

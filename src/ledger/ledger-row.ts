@@ -70,6 +70,8 @@ type RowDetails = {
   readonly wrote: readonly WrittenEvent[]
   /** The handler had finished this event before a redrive or replay. */
   readonly finished: true
+  /** The token of a claim that ended because `when` was false. Read it with `isDeclined`. */
+  readonly declinedBy: string
   /** It has ended, but not by its handler. `moved`: the event goes on under another id or name. */
   readonly closed: 'discarded' | 'forgotten' | 'moved'
   /** The handler's new name, if an operator has moved the event to it. */
@@ -215,6 +217,7 @@ const DETAILS = Object.entries({
   again: (value) => Number.isSafeInteger(Object(value).position) && isText(Object(value).openKey),
   wrote: (value) => Array.isArray(value) && value.every(isNames),
   finished: (value) => value === true,
+  declinedBy: isText,
   closed: isText,
   movedTo: isText,
   openKey: isText,

@@ -32,7 +32,17 @@ import {
 } from './ledger-row.ts'
 import type { Letters } from './letters.ts'
 import type { Ordered } from './open-index.ts'
-import { byOwner, expiry, toAwaitingTurn, toClaimed, toDead, toFailed, toHandled, toWaiting } from './transitions.ts'
+import {
+  byOwner,
+  expiry,
+  toAwaitingTurn,
+  toClaimed,
+  toDead,
+  toDeclined,
+  toFailed,
+  toHandled,
+  toWaiting,
+} from './transitions.ts'
 import { type Unavailable, unavailable } from './unavailable.ts'
 
 /**
@@ -52,6 +62,8 @@ export type Ledger = {
   readonly renew: (claim: Claim, lease: number) => Promise<LedgerWriteOutcome>
   /** Marks the event as handled for this handler. */
   readonly complete: (claim: Claim) => Promise<LedgerWriteOutcome>
+  /** Like `complete`, but notes that the handler has not run. Without it, no handler can have `when`. */
+  readonly decline?: (claim: Claim) => Promise<LedgerWriteOutcome>
   /** Gives the event back after a failed attempt. */
   readonly fail: (claim: Claim, failure: Failure) => Promise<LedgerWriteOutcome>
   /** Gives the event back without using up an attempt. */
@@ -116,7 +128,7 @@ const MAX_TRIES = 5
 type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
 type Claims = Required<
-  Pick<Ledger, 'look' | 'claim' | 'renew' | 'complete' | 'fail' | 'release' | 'markDead' | 'noteOutOfTime'>
+  Pick<Ledger, 'look' | 'claim' | 'renew' | 'complete' | 'decline' | 'fail' | 'release' | 'markDead' | 'noteOutOfTime'>
 > & {
   /** Gives the event back until its turn under a rate limit. It comes back at `due`. */
   readonly awaitTurn: (claim: Claim, turn: Omit<Turn, 'token'>, due: number) => Promise<LedgerWriteOutcome>
@@ -250,6 +262,7 @@ export function createClaims(options: ClaimsOptions): Claims {
     claim,
     renew: (claim, lease) => write(byOwner(claim, { status: claim.status, lease }, clock.now())),
     complete: (claim) => write(toHandled(claim, clock.now())),
+    decline: (claim) => write(toDeclined(claim, clock.now())),
     fail,
     release: (claim, wait) => write(toWaiting(claim, wait, times())),
     awaitTurn: (claim, turn, due) => write(toAwaitingTurn(claim, turn, due, times())),

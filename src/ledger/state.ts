@@ -132,9 +132,14 @@ export function hasLetter(row: LedgerRow | undefined): boolean {
   return row?.letter !== undefined
 }
 
-/** Whether the handler has finished this event, in this round or an earlier one. */
+/** Whether it counts as handled without a run, because `when` was false. A later claim of any version has another token. */
+export function isDeclined(row: LedgerRow | undefined): boolean {
+  return stateOf(row) === 'handled' && row?.declinedBy === row?.token
+}
+
+/** Whether the handler has run this event to its end, in this round or an earlier one. */
 export function wasHandled(row: LedgerRow | undefined): boolean {
-  return row?.finished === true || stateOf(row) === 'handled'
+  return row?.finished === true || (stateOf(row) === 'handled' && !isDeclined(row))
 }
 
 /** Whether a redrive or replay has come after the handler had finished. */

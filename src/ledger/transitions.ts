@@ -84,6 +84,12 @@ export function toHandled(claim: Claim, now: number): LedgerWrite {
   return byOwner(claim, { status: 'done', ...(claim.row && UNLISTED) }, now)
 }
 
+/** From `running` or `alone` to `handled`, if `when` was false. */
+export function toDeclined(claim: Claim, now: number): LedgerWrite {
+  const write = toHandled(claim, now)
+  return { ...write, set: { ...write.set, declinedBy: claim.token, runs: claim.runs - 1 } }
+}
+
 /** From `running` or `alone` to `retrying`, or after the last attempt to `exhausted`. */
 export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWrite {
   const { attempts, thrown } = failure
@@ -166,7 +172,7 @@ function reopened(row: LedgerRow, now: number, life = 0): Item {
   const anew = row.cursor !== undefined && { cursor: null }
   if (isExpired(row, now) || row.round < life) return { ...ended, errors: null, wrote: null, finished: null, ...anew }
   if (!isDone(row)) return {}
-  return { ...ended, ...(stateOf(row) === 'handled' && { finished: true, ...anew }) }
+  return { ...ended, ...(stateOf(row) === 'handled' && { ...(wasHandled(row) && { finished: true }), ...anew }) }
 }
 
 /** Each write of a row costs one unit for each KB. */

@@ -7,6 +7,7 @@ import {
   hasWaited,
   isBetweenPages,
   isClaimed,
+  isDeclined,
   isDone,
   lastDue,
   nextTry,
@@ -95,7 +96,11 @@ export function reasonOf(row: LedgerRow): string | undefined {
 export function shownRow(row: HandlerState, data = false): HandlerState {
   const { cursor, turn, failure, ...rest } = row
   const current = { failure: reasonOf(row), turn: turnOf(row), pages: pagesOf(row) }
-  return { ...rest, ...given({ ...current, cursor: data ? cursorOf(row) : undefined }) }
+  return {
+    ...rest,
+    ...(isDeclined(row) && { declined: true }),
+    ...given({ ...current, cursor: data ? cursorOf(row) : undefined }),
+  }
 }
 
 /** For example `waiting after 3 pages until 2026-11-30 20:15:00Z`. */

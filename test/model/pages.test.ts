@@ -137,6 +137,12 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
   })
 
+  it('go on although `when` has become false', async () => {
+    const site = open(undefined, { runner, options: { when: (): boolean => site.effects.length === 0 } })
+    await site.settle()
+    expect(site.effects).toEqual(upTo(5))
+  })
+
   it('each get the event as it was written, even if the page before has changed it', async () => {
     const seen: unknown[] = []
     const fan = ({ data }: Event, { cursor = 0, commit }: HandlerContext) => {

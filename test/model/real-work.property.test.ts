@@ -14,7 +14,7 @@ import { count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
 import { REGION } from './stage/stage.ts'
 import { faultsOf, outagesOf } from './stage/troubles.ts'
 
-/* A handler with a time limit, a rate limit and pages, under faults, while an operator uses every command. */
+/* A handler with a time limit, a rate limit, pages and `when`, under faults, while an operator uses every command. */
 
 const SECRET = 'ann@example.com'
 const by = 'me'
@@ -59,6 +59,8 @@ const plan = fc.record({
     ),
     { maxLength: 14, size: 'max' },
   ),
+  /** What `when` does the first times that it is asked. After them it is true. */
+  answers: fc.array(fc.constantFrom(true, true, false, false, 'throw', 'die'), { maxLength: 8 }),
   commands: fc.array(
     fc.record({
       kind: fc.constantFrom('pause', 'resume', 'redrive', 'replay', 'purge and repair', 'forget'),
@@ -88,14 +90,17 @@ async function act(
   if (what === 'commit-ignore') await process.clock.sleep(20_000)
 }
 
-async function play({ runner, holds, rateLimit, events, acts, commands, ...troubles }: Plan): Promise<void> {
+async function play({ runner, holds, rateLimit, events, acts, answers, commands, ...troubles }: Plan): Promise<void> {
   const hasQueue = runner === 'Lambda consumer'
   const onDeadLetter = holds && hasQueue ? 'hold' : 'continue'
   const left = [...acts]
   const starts: number[] = []
+  const unasked = [...answers]
+  const [wanted, declined] = [new Set<string>(), new Set<string>()]
   const handlers = (process: Process) => {
     const fan = (event: Event, context: HandlerContext) => {
       starts.push(site.scheduler.now())
+      if (!wanted.has(event.id)) site.breach(`${nameOf(event)} runs, although \`when\` was never true`)
       const page: number = context.cursor?.page ?? 1
       const name = `${nameOf(event)}.${page}`
       const next = page < Number(event.data) && { page: page + 1, after: SECRET }
@@ -104,7 +109,14 @@ async function play({ runner, holds, rateLimit, events, acts, commands, ...troub
         count('fan', { key: name } as Event, context, { events: [follow], next }),
       )
     }
-    return [on('t', 'fan', fan, { maxAttempts: 2, timeoutSeconds: 5, rateLimit, onDeadLetter })]
+    const when = ({ id }: Event): boolean => {
+      const answer = unasked.shift() ?? true
+      if (answer === 'die') process.kill('by `when`')
+      if (typeof answer !== 'boolean') throw new Error(SECRET)
+      ;(answer ? wanted : declined).add(id)
+      return answer
+    }
+    return [on('t', 'fan', fan, { when, maxAttempts: 2, timeoutSeconds: 5, rateLimit, onDeadLetter })]
   }
   const site = openSite({ runner, workers: 2, handlers, ...troubles })
   const written = events.map(({ group, pages }) => ({ ...site.write(group, { data: pages }), pages }))
@@ -147,6 +159,7 @@ async function play({ runner, holds, rateLimit, events, acts, commands, ...troub
   await site.pass(2 * MINUTE)
   site.calm()
   left.length = 0
+  unasked.length = 0
   await operate((system) => ops.resume(system, { name: 'c/fan' }))
   for (const id of forgotten) await forget(id)
   const isOver = () => written.every(({ id }) => forgotten.has(id) || isDone(site.rows().find((row) => row.id === id)))
@@ -179,7 +192,7 @@ async function play({ runner, holds, rateLimit, events, acts, commands, ...troub
     // Pages come in order. Only a replay of a handled event begins again, and only `forget` ends in the middle.
     expect(done).toEqual(done.map((_, n) => (n % pages) + 1))
     if (!mayRepeat) expect(done.length).toBeLessThanOrEqual(pages)
-    if (!forgotten.has(id)) expect([done.length >= pages, done.length % pages]).toEqual([true, 0])
+    if (!forgotten.has(id)) expect([done.length >= pages || declined.has(id), done.length % pages]).toEqual([true, 0])
     else expect(JSON.stringify(site.ledger.items().filter(({ pk }) => pk?.S === id))).not.toContain(SECRET)
   }
   expect(site.rows().filter(({ cursor, expires }) => cursor !== undefined || expires === FOREVER)).toEqual([])

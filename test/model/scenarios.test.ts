@@ -244,6 +244,31 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.mails().filter((name) => name.startsWith('g7'))).toEqual(['g7-1', 'g7-2', 'g7-3'])
     },
   },
+  'counts what `when` declines as handled, without a run and without a slot': {
+    not: NO_OPTIONS,
+    options: { when: ({ data }) => data === 'critical', rateLimit: { runs: 1, perSeconds: 600 } },
+    play: async (site) => {
+      for (const group of ['g', 'g', 'g', undefined, undefined, undefined]) site.write(group)
+      await site.pass(10_000)
+      site.write('g', { data: 'critical' })
+      await site.pass(20_000)
+      expect([site.mails(), site.starts.length, site.counts.get('handled')]).toEqual([['g4'], 1, 14])
+      expect([await site.dead(), await site.retrying()]).toEqual([[], []])
+    },
+  },
+  'does not ask `when` during a pause, and gives an event up if it has no answer': {
+    not: NO_OPTIONS,
+    options: { when: (() => {}) as never },
+    play: async (site) => {
+      await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
+      site.write()
+      await site.pass(5 * MINUTE)
+      expect(site.counts.has('failed')).toBe(false)
+      await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
+      await site.pass(8 * MINUTE)
+      expect([await site.dead(), site.starts]).toMatchObject([[{ reason: expect.stringContaining('`when`') }], []])
+    },
+  },
   'writes all pages of an event before the next event of its group': {
     not: NO_CONTEXT,
     trouble: async (name, context) => {

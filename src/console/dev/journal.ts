@@ -96,9 +96,11 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal): Journal 
     requests.set(requestId, { eventId, receiptHandle, at, ms: 0, output: '', handlers: [] })
     for (const oldest of requests.keys()) if (requests.size > MAX_REQUESTS) requests.delete(oldest)
     const commits = new Map<string, Committed>()
+    const times = new Map<string, number>()
     const report = (said: Report): void => {
       // A handler that holds its group also runs parked events in this invocation.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
+      if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)
     }
     let [timedOut, hasAnswered] = [false, true]
     try {
@@ -110,14 +112,20 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal): Journal 
       throw error
     } finally {
       const ms = ledger.clock.now() - at
+      // A handler that has crashed could not report its time. It had what the others have left.
+      const rest = Math.max(
+        0,
+        [...times.values()].reduce((left, used) => left - used, ms),
+      )
       const handlers = (await changedRows(eventId, hasAnswered)).map((row) => {
         // Read this late, because output can come after the response.
         const result = describeState(row, { timedOut, output: requests.get(requestId)?.output ?? '' })
         const failure = result.failure && withHint(result.failure)
-        return { ...result, ...given({ failure, committed: commits.get(row.name) }) }
+        const own = (times.get(row.name) ?? 0) + (nameOfRow(row) === 'running' ? rest : 0)
+        return { ...result, ms: Math.round(own), ...given({ failure, committed: commits.get(row.name) }) }
       })
       change(requestId, { ms, handlers })
-      for (const result of handlers) terminal.result(eventId, ms, result)
+      for (const result of handlers) terminal.result(eventId, result.ms, result)
     }
   }
 

@@ -36,8 +36,8 @@ export type HandlerRun = {
   readonly output: string
   /** The error if no handler could report one, because the module did not load or the process crashed. */
   readonly error?: string
-  /** The results of the handlers that ran. */
-  readonly handlers: readonly HandlerResult[]
+  /** The results of the handlers that ran, each with its own time. */
+  readonly handlers: readonly (HandlerResult & { readonly ms?: number })[]
 }
 
 /** A module that `dev` runs. `error`: why its current code does not load. */

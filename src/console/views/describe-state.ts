@@ -4,6 +4,7 @@ import type { Thrown } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/local-report.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import { isDeclined } from '../../ledger/state.ts'
 import { failureBeforeTurn, headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
 import { frameText } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
@@ -65,6 +66,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
   const why = given({ failure, thrown })
   switch (state) {
     case 'handled':
+      if (isDeclined(row)) return result(' without a run, because `when` was false')
       return result(threwAfterCommit(name, ending) ? ', but it threw after ctx.commit: this is not retried' : '')
     case 'discarded':
     case 'forgotten':

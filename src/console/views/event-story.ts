@@ -82,7 +82,7 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
   const seen = runs.flatMap(({ at, ms, output, handlers }) =>
     // The handlers of one invocation share its output.
     handlers.flatMap((result, n) =>
-      result.name === row.name ? [{ ...result, at, ms, output: n === 0 ? output : '' }] : [],
+      result.name === row.name ? [{ ms, ...result, at, output: n === 0 ? output : '' }] : [],
     ),
   )
   const stored = describeState(row)

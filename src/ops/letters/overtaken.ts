@@ -1,7 +1,7 @@
 import { isFifo } from '../../base/options.ts'
 import { formatSequence } from '../../event/event.ts'
 import { groupAt, placeOf } from '../../ledger/open-index.ts'
-import { isActive, stateOf } from '../../ledger/state.ts'
+import { isActive, stateOf, wasHandled } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
@@ -59,7 +59,7 @@ export function createOrderCheck(
     const own = handlings.filter(
       ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
     )
-    if (own.some((one) => stateOf(one.row) === 'handled')) return true
+    if (own.some((one) => stateOf(one.row) === 'handled' && wasHandled(one.row))) return true
     // A redriven event goes to the end of its queue. But a hold parks those before it, and SQS may have moved them too.
     if (isHeld || handler === 'sqs') return false
     if (own.length > 0) return own.some((one) => isActive(one.row))

@@ -1,5 +1,5 @@
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { redrivenAt } from '../../ledger/state.ts'
+import { isDeclined, redrivenAt } from '../../ledger/state.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { typesIn } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
@@ -35,11 +35,13 @@ export function watchDoubts(
   const since = knownSince(consumer)
   const redriven = { events: 0, example: '', isLate: false }
   const repeated = new Map<string, number>()
+  let declined = 0
   let oldest: Seen | undefined
   if (horizon.hidesEvents) unchecked.add(`events delivered before ${time(horizon.at)}: their rows have expired`)
 
   const notice = (event: Seen): void => {
     if (event.at < (oldest?.at ?? Number.POSITIVE_INFINITY)) oldest = event
+    if (event.rows.some(({ own }) => isDeclined(own))) declined += 1
     for (const { former } of event.handledBy) repeated.set(former, (repeated.get(former) ?? 0) + 1)
     if (Number.isFinite(since) && event.at < since && event.at > horizon.at && event.rows.some(({ row }) => !row))
       unchecked.add(
@@ -56,6 +58,8 @@ export function watchDoubts(
     const wasBehind = horizon.hidesEvents && waited > (clock.now() - horizon.at) / 2
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
+      declined > 0 &&
+        `Not sent to a handler whose \`when\` was false: ${count(declined, 'event')}. To ask it again, replay without \`missing\` (--missing).`,
       redriven.events > 0 &&
         `Not sent: ${count(redriven.events, 'redriven dead letter')} without a run since then, such as ${shellWord(redriven.example)}. If the queue was purged, run \`redrive\` again.`,
       wasBehind &&

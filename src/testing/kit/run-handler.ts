@@ -7,7 +7,7 @@ import { createConsumer } from '../../consumer/consumer.ts'
 import { EXIT } from '../../consumer/exit.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
 import { encodeBody } from '../../event/codec.ts'
-import type { NewEvent } from '../../event/event.ts'
+import type { Event, NewEvent } from '../../event/event.ts'
 import { jsonText } from '../../event/json.ts'
 import { validateEvent } from '../../event/validate.ts'
 import type { Around, Handler } from '../../handler/handler.ts'
@@ -16,7 +16,7 @@ import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { Ledger } from '../../ledger/ledger.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { isBetweenPages, isDone } from '../../ledger/state.ts'
+import { isBetweenPages, isDeclined, isDone } from '../../ledger/state.ts'
 import { nativeClient } from '../../outbox/dynamo-session.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
@@ -57,7 +57,7 @@ export async function runOneHandler(
   handler: Handler,
   event: TestEvent,
   options: RunHandlerOptions = {},
-): Promise<Committed> {
+): Promise<Committed & { readonly declined?: true }> {
   checkOptions('runHandler', options, OPTIONS)
   const hangsAfterMs = inRange('hangsAfterMs', options.hangsAfterMs, HANGS_AFTER)
   if (typeof handler?.run !== 'function') throw invalidSetting('handler', 'must be made by on')
@@ -91,10 +91,19 @@ export async function runOneHandler(
     signal.removeEventListener('abort', timedOut)
     ended.abort()
   }
+  const when = async (own: Event): Promise<boolean> => {
+    try {
+      return (await handler.when?.(own)) as boolean
+    } catch (error) {
+      thrown.push(error)
+      throw error
+    }
+  }
+  const handlers = [handler.when ? { ...handler, when } : handler]
   // A new name for each run, so that a pause or a hold of one run does not stop the next.
   const name = `test-${id}`
   const ledger = withoutWaits(createLedger({ documentClient, tableName: ledgerTable, clock }), clock)
-  const consumer = createConsumer({ name, handlers: [handler], around, clock, queue: NO_QUEUE, ledger, outbox })
+  const consumer = createConsumer({ name, handlers, around, clock, queue: NO_QUEUE, ledger, outbox })
   const pages: Committed[] = []
   const context = {
     getRemainingTimeInMillis: () => TIMEOUT_MS + limitMs,
@@ -114,6 +123,7 @@ export async function runOneHandler(
       items: pages.flatMap(({ items }) => items),
       events: pages.flatMap(({ events }) => events),
       cancels: pages.flatMap(({ cancels }) => cancels),
+      ...(isDeclined(row) && { declined: true }),
     }
   throw new OutboxError(
     'INVALID_USE',

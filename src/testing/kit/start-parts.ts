@@ -81,9 +81,14 @@ export type Starters = {
   readonly unhandled: () => readonly Event[]
   /**
    * Runs one handler once for each of its pages, on the local tables, and returns what it has committed. Rejects with the
-   * handler's own error if it fails. It does not wait for a rate limit, and at most two seconds for a time limit.
+   * handler's own error if it fails. It does not wait for a rate limit, and at most two seconds for a time limit. The result
+   * has `declined` only if `when` was false.
    */
-  readonly runHandler: (handler: Handler, event: TestEvent, options?: RunHandlerOptions) => Promise<Committed>
+  readonly runHandler: (
+    handler: Handler,
+    event: TestEvent,
+    options?: RunHandlerOptions,
+  ) => Promise<Committed & { readonly declined?: true }>
   /** Starts the relay. Set `queue`, `routes` or `handler`. It gets its two queues, unless you set `handler` or `hints`. */
   readonly startRelay: (options?: RelayStart) => Promise<StreamSource>
   /** Starts the sweeper, which runs every minute. Set `queue`, `routes` or `handler`. */

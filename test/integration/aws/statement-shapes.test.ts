@@ -84,6 +84,7 @@ async function walkLedger(): Promise<void> {
       look: () => ledger.look([request()]),
       renew: () => own && ledger.renew(own, now + 1),
       complete: () => own && ledger.complete(own),
+      decline: () => own && ledger.decline(own),
       fail: () => own && ledger.fail(own, { ...wait(), attempts: 1, ...any({}, { due: NEVER }), ...thrown() }),
       release: () => own && ledger.release(own, wait()),
       awaitTurn: () => own && ledger.awaitTurn(own, { name: 'limit', runs: 1, perSeconds: 1, at: now }, wait().due),

@@ -67,6 +67,15 @@ describe('runHandler', () => {
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({ name: 'RetryLater' })
   })
 
+  it('says that `when` has declined an event, and rejects with its error', async () => {
+    const when = ({ data }: { data: unknown }): boolean => (data as string[]).includes('critical')
+    const handler = on('t', 'page', (_, { commit }) => commit([]), { when })
+    const nothing = { items: [], events: [], cancels: [] }
+    expect(await aws.runHandler(handler, { data: [] })).toStrictEqual({ ...nothing, declined: true })
+    expect(await aws.runHandler(handler, { data: ['critical'] })).toStrictEqual(nothing)
+    await expect(aws.runHandler(handler, { data })).rejects.toBeInstanceOf(TypeError)
+  })
+
   it('names the error of a `key`', async () => {
     const key = () => JSON.parse('no tenant')
     await expect(

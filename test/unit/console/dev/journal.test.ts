@@ -2,10 +2,14 @@ import { expect, it } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../../src/base/backoff.ts'
 import { createJournal } from '../../../../src/console/dev/journal.ts'
 import { createTerminal } from '../../../../src/console/dev/terminal.ts'
+import { storyOf } from '../../../../src/console/views/event-story.ts'
 import { on } from '../../../../src/consumer/index.ts'
+import { REPORT } from '../../../../src/handler/local-report.ts'
 import type { Claim } from '../../../../src/ledger/decide-claim.ts'
+import { readEvent } from '../../../../src/ledger/handlings.ts'
 import type { Run } from '../../../../src/testing/lambda/function.ts'
 import { type SqsEvent, sqsRecord } from '../../../../src/testing/lambda-events.ts'
+import { sqsRecord as toSqsRecord } from '../../../model/stage/sqs-record.ts'
 import { bodyOf } from '../../../support/consumer-kit.ts'
 import { createFailureKit } from '../../../support/failure-kit.ts'
 
@@ -19,9 +23,9 @@ function open() {
     const rules = { round: 0, lease: kit.clock.now() + 1000, alone: false, maxAttempts: 3, backoff: DEFAULT_BACKOFF }
     return Object(await ledger.claim({ ...kit.key({ n: 1 }), ...rules })).claim
   }
-  const invoke = (run: Run<SqsEvent>): Promise<unknown> =>
+  const invoke = (run: Run<SqsEvent>, record = sqsRecord({ body: bodyOf({ n: 1 }) })): Promise<unknown> =>
     journal.observe(run)({
-      event: { Records: [sqsRecord({ body: bodyOf({ n: 1 }) })] },
+      event: { Records: [record] },
       functionName: 'shop',
       requestId: kit.clock.id(),
       deadline: kit.clock.now() + 30_000,
@@ -48,4 +52,33 @@ it('a row that still runs is a crash only if its invocation did not answer', asy
   expect(lines).toEqual([])
   await expect(invoke(() => Promise.reject(new Error('SIGKILL')))).rejects.toThrow('SIGKILL')
   expect(lines).toEqual(['shop/pay (0 ms): retrying after a minute, its process crashed'])
+})
+
+it('terminal and page give each handler its own time, also beside a crash', async () => {
+  const { clock, send, sqs, consumerWith, newLedger, journal, key, table, lines, invoke } = open()
+  const crashed = Promise.withResolvers<never>()
+  const takes = (name: string, ms: number) => on('order.placed', name, () => clock.advance(ms))
+  const crash = on('order.placed', 'crash', async () => {
+    await clock.advance(700)
+    crashed.reject(new Error('SIGKILL'))
+    await new Promise(() => {})
+  })
+  const consumer = consumerWith({ ledger: newLedger(), handlers: [takes('empty', 0), takes('slow', 5000), crash] })
+  await send({ n: 1 })
+  const [record] = sqs.queue.receive(1).map((message) => toSqsRecord(message, sqs.queue.arn))
+  const invoked = invoke(({ event, report }) => {
+    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
+    return Promise.race([consumer(event, context), crashed.promise])
+  }, record)
+  await expect(invoked).rejects.toThrow('SIGKILL')
+  expect(lines.map((line) => line.split(':')[0])).toEqual([
+    'shop/crash (700 ms)',
+    'shop/empty (0 ms)',
+    'shop/slow (5000 ms)',
+  ])
+
+  const { id } = key({ n: 1 })
+  const handlers = (await readEvent(table, id)).handlings.flatMap(({ row }) => row ?? [])
+  const story = storyOf({ id, handlers } as never, [], { runs: journal.runs, unhandled: () => [] } as never)
+  expect(story.handlers.map(({ steps }) => steps.map(({ ms }) => ms))).toEqual([[700], [0], [5000]])
 })

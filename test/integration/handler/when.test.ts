@@ -1,0 +1,160 @@
+import { describe, expect, expectTypeOf, it } from 'vitest'
+import { z } from 'zod'
+import { describeEvent } from '../../../src/cli/render-event.ts'
+import { render } from '../../../src/cli/report.ts'
+import { describeState } from '../../../src/console/views/describe-state.ts'
+import { createConsumer, createLedger, on, permanentError } from '../../../src/consumer/index.ts'
+import { defineEvent, type Event } from '../../../src/index.ts'
+import * as ops from '../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+
+function open(when: (event: Event) => unknown, more = {}): WiredShop {
+  const shop = openWiredShop({ handler: { when: when as () => boolean, ...more } })
+  shop.fix()
+  return shop
+}
+
+async function replay(shop: WiredShop, more = {}): Promise<ops.ReplaySummary> {
+  shop.skip(1000)
+  const options = { source: 'shop', handlers: ['c/pay'], ...ANN, again: true, onEstimate: () => true, ...more }
+  const summary = await ops.replay(shop.system, options)
+  await shop.run(MINUTE)
+  return summary
+}
+
+const show = async (shop: WiredShop, id = '') => (await ops.showEvent(shop.system, { id })) ?? expect.fail('not found')
+const stateOf = async (shop: WiredShop, id = '') => (await show(shop, id)).handlers[0]
+
+describe('an event that `when` declines', () => {
+  it('is handled for `verify`, and `show` and the console say why it did not run', async () => {
+    const shop = open(({ key }) => key === '2')
+    const [id = '', other] = await shop.order([1, 2])
+    shop.skip(2 * DAY)
+    expect(await ops.verify(shop.system, { onEstimate: () => true })).toMatchObject({ checked: 2, events: [] })
+    const view = await show(shop, id)
+    expect(view.handlers).toMatchObject([{ status: 'done', declined: true, runs: 0 }])
+    expect(await stateOf(shop, other)).not.toHaveProperty('declined')
+    expect(render(describeEvent(view), { width: 200, systemFlags: '' })).toMatch(/handled since.*\n.*`when` was false/)
+    expect(view.handlers.map((row) => describeState(row))).toMatchObject([
+      { stateName: 'handled', text: 'handled without a run, because `when` was false' },
+    ])
+  })
+
+  it('is asked again by a replay, and writes its follow-up events in its first real run only', async () => {
+    let answer = false
+    const shop = open(() => answer)
+    shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'mail', type: 'follow', data: null }] })
+    const follows = (): number => shop.outboxRows.items().filter(({ type }) => type?.S === 'follow').length
+    const [id] = await shop.order([1])
+    const seen: unknown[] = []
+    for (answer of [false, true, false, true]) {
+      const { repeated = 0 } = await replay(shop)
+      seen.push([shop.runs.length, follows(), repeated, (await stateOf(shop, id))?.declined])
+    }
+    expect(seen).toEqual([
+      [0, 0, 0, true],
+      [1, 1, 0, undefined],
+      [1, 1, 1, true],
+      [2, 1, 1, undefined],
+    ])
+  })
+
+  it('is left out by a replay of missing events, which says so', async () => {
+    const shop = open(() => false)
+    await shop.order([1, 2])
+    shop.deploy({ handler: {} })
+    const summary = await replay(shop, { missing: true })
+    expect([summary.replayed, summary.mayBeLost, shop.runs]).toEqual([0, undefined, []])
+    expect(summary.warnings).toEqual([expect.stringContaining('`when` was false: 2 events')])
+  })
+
+  it('leaves no dead letter after its redrive', async () => {
+    const shop = openWiredShop()
+    await shop.order([1])
+    shop.deploy({ handler: { when: () => false } })
+    await ops.redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.run(MINUTE)
+    expect([await shop.listed(), shop.runs]).toEqual([[], ['pay 1']])
+  })
+
+  it('waits in a hold like any other', async () => {
+    const asked: unknown[] = []
+    const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
+    shop.failOnly('pay 1')
+    await shop.order([1, 2], 'g')
+    expect([await shop.listed(), asked]).toEqual([['1 dead', '2 parked'], ['1']])
+    shop.fix()
+    await ops.redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.run(MINUTE)
+    expect([await shop.listed(), shop.done]).toEqual([[], ['pay 1']])
+  })
+})
+
+describe('`when`', () => {
+  it.each<[string, () => unknown, string]>([
+    ['nothing', () => {}, 'has returned undefined'],
+    ['a text', () => 'secret', 'a value of type string'],
+    ['0', () => 0, 'a value of type number'],
+    ['a promise', async () => false, 'cannot be async'],
+    ['a promise that rejects', () => Promise.reject(new Error('secret')), 'cannot be async'],
+  ])('fails the attempt if it returns %s', async (_, when, reason) => {
+    const shop = open(when, { maxAttempts: 2 })
+    const [id] = await shop.order([1])
+    await shop.run(HOUR)
+    const row = await stateOf(shop, id)
+    expect([row, shop.runs]).toMatchObject([{ status: 'dead', attempts: 2 }, []])
+    expect(row?.failure).toContain(reason)
+    expect(row?.failure).not.toContain('secret')
+  })
+
+  it.each([
+    [new Error('no'), 3],
+    [permanentError('no'), 1],
+  ])('fails the attempt if it throws (%#)', async (error, attempts) => {
+    const shop = open(
+      () => {
+        throw error
+      },
+      { maxAttempts: 3 },
+    )
+    const [id] = await shop.order([1])
+    await shop.run(HOUR)
+    expect(await stateOf(shop, id)).toMatchObject({ status: 'dead', attempts })
+  })
+
+  it('gets a copy of the event', async () => {
+    const shop = open(({ data }) => (data as number[]).splice(0).length > 0)
+    const seen: unknown[] = []
+    shop.handle = ({ event }) => seen.push(event.data)
+    await shop.write({ key: '1', data: [1, 2] })
+    await shop.run(MINUTE)
+    expect(seen).toEqual([[1, 2]])
+  })
+
+  it('gets checked data, and is not asked about data that does not fit', async () => {
+    const Raised = defineEvent({ type: 'raised', schema: z.object({ level: z.string().toLowerCase() }) })
+    const { when } = on(Raised, 'page', () => {}, {
+      when: ({ data }) => {
+        expectTypeOf(data).toEqualTypeOf<{ level: string }>()
+        return data.level === 'critical'
+      },
+    })
+    expect(await when?.({ type: 'raised', data: { level: 'CRITICAL' } } as never)).toBe(true)
+    await expect(when?.({ type: 'raised', data: {} } as never)).rejects.toMatchObject({ code: 'PERMANENT' })
+  })
+
+  it('is refused by the types unless it returns a boolean, and at once unless it is a function', () => {
+    // @ts-expect-error: a promise
+    on('t', 'a', () => {}, { when: async () => true })
+    // @ts-expect-error: no `return`
+    on('t', 'a', () => {}, { when: () => {} })
+    // @ts-expect-error: no function
+    expect(() => on('t', 'a', () => {}, { when: false })).toThrow('when must be a function')
+  })
+
+  it('needs a ledger that can note it', () => {
+    const { decline: _, ...ledger } = createLedger({ tableName: 'ledger' })
+    const handlers = [on('t', 'a', () => {}, { when: () => true })]
+    expect(() => createConsumer({ name: 'c', ledger, handlers })).toThrow('if a handler has `when`')
+  })
+})
