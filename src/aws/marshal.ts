@@ -129,11 +129,11 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
     return { L: elements.map((element) => marshalNativeValue(element, options)) }
   }
   if (types.isSet(value)) return marshalSet(value, options)
+  // The `NumberValue` of any version of the SDK.
+  if ('toAttributeValue' in value) return { N: String(value) }
   if (types.isBoxedPrimitive(value)) return marshalNativeValue(value.valueOf(), options)
   const bytes = bytesOf(value)
   if (bytes !== undefined) return bytes.length === 0 && convertEmptyValues ? { NULL: true } : { B: bytes }
-  // The `NumberValue` of any version of the SDK.
-  if ('toAttributeValue' in value) return { N: String(value) }
   const kind = value.constructor?.name
   if (types.isMap(value) || kind === undefined || kind === 'Object' || convertClassInstanceToMap)
     return { M: marshalMembers(value, options, removeUndefinedValues) }

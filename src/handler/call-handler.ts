@@ -5,7 +5,7 @@ import { cursorOf } from '../ledger/state.ts'
 import { createCommitContext } from './commit-context.ts'
 import type { HandlerEnd } from './decide-result.ts'
 import type { HandlerJob } from './jobs.ts'
-import { parseCursor } from './pages.ts'
+import { parseCursor } from './cursor.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import { startTimeLimit } from './time-limit.ts'
 

@@ -9,7 +9,7 @@ import { applied, commitError, skipped, type Unanswered, writtenBy } from './com
 import { type CommitOptions, planRequest } from './commit-request.ts'
 import { warnDropped } from './dropped-times.ts'
 import type { Commit } from './handler.ts'
-import { cursorText } from './pages.ts'
+import { checkNext } from './cursor.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import type { TimeLimit } from './time-limit.ts'
 
@@ -112,7 +112,7 @@ export function createCommitContext(
     let cursor: string | undefined
     try {
       checkOptions('commit', options, OPTIONS)
-      cursor = cursorText(options.next, claim)
+      cursor = checkNext(dependencies, attempt, options.next)
       hadNext ||= cursor !== undefined
       const request = planRequest(dependencies, attempt, items, skipsEvents ? {} : options, cursor)
       await checkOthers()

@@ -80,6 +80,8 @@ type RowDetails = {
   readonly openKey: string
   /** Where the next page begins, as JSON text. It may contain personal data. Read it with `cursorOf`. */
   readonly cursor: string
+  /** A short hash of the first cursor of this pass, until a later one equals it. Ask `goesRound`. */
+  readonly firstCursor: string
   /** The last page that had a `next`. */
   readonly paged: Paged
   /** Its place in the line of a rate limit. Read it with `turnOf`. */
@@ -222,6 +224,7 @@ const DETAILS = Object.entries({
   movedTo: isText,
   openKey: isText,
   cursor: isText,
+  firstCursor: isText,
   paged: (value) => Number.isSafeInteger(Object(value).count),
   turn: (value) => Number.isFinite(Object(value).at),
   outOfTime: isText,

@@ -1,3 +1,4 @@
+import { sha256 } from '../event/event.ts'
 import type { Item } from './items.ts'
 import { FOREVER, type LedgerRow, NEVER, type Turn } from './ledger-row.ts'
 
@@ -115,6 +116,16 @@ export function turnOf(row: LedgerRow | undefined): Turn | undefined {
 /** Where the next page of its handler begins, as JSON text. An older version leaves the cursor when it finishes a row. */
 export function cursorOf(row: LedgerRow | undefined): string | undefined {
   return stateOf(row) === 'handled' ? undefined : row?.cursor
+}
+
+/** With the id in it, it cannot be compared with the hash of another event. */
+export function hashCursor(id: string, cursor: string): string {
+  return sha256(`${id} ${cursor}`).slice(0, 12)
+}
+
+/** Whether a page would store the same cursor as the first page of this pass did. */
+export function goesRound(row: LedgerRow | undefined, cursor: string): boolean {
+  return row !== undefined && cursorOf(row) !== undefined && row.firstCursor === hashCursor(row.id, cursor)
 }
 
 /** Whether its last run has written a page, so that it only waits for the next one. The index has no pages. */

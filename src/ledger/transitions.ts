@@ -21,7 +21,7 @@ import {
 import type { Letter } from './letter.ts'
 import { changeRow, dropLetter, type Found, removed, storeLetter } from './letter-parts.ts'
 import { OPEN_KEYS, openKeys, placeOf } from './open-index.ts'
-import { cursorOf, isActive, isClaimed, isDead, isDone, nextTry, stateOf, turnOf, wasHandled } from './state.ts'
+import { cursorOf, goesRound, hashCursor, isActive, isClaimed, isDead, isDone, nextTry, stateOf, turnOf, wasHandled } from './state.ts'
 
 /*
  * Every change of a row's state, as data. `state.ts` names the states, and docs/internals/ledger.md draws the edges.
@@ -199,7 +199,7 @@ export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, 
     changed: times.now,
     ...(events.length > 0 && { wrote: JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }),
     ...(row && removed(...OPEN_KEYS)),
-    ...(row?.cursor !== undefined && { cursor: undefined, expires: expiry(done, times) }),
+    ...(row?.cursor !== undefined && { ...removed('cursor', 'firstCursor'), expires: expiry(done, times) }),
     ...keptForTimer(done, lastDeliverAt, times),
   }
 }
@@ -215,6 +215,8 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
     ...{ status: 'failed', waits: true, due: now, changed: now, attempts: 0, errors: undefined },
     failure: `page ${count} is written, and more follow`,
     cursor: page.cursor,
+    ...(cursorOf(row) === undefined && { firstCursor: hashCursor(claim.id, page.cursor) }),
+    ...(goesRound(row, page.cursor) && removed('firstCursor')),
     paged: { token, round, runs, count, inRound, receives: page.receives },
     ...listed(claim, now, now),
     ...keptForTimer(row, lastDeliverAt, times),
@@ -291,7 +293,7 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
       round: closingRound(found, as, now),
       changed: now,
     }),
-    ...(as !== 'discarded' && removed('failure', 'errors', 'cursor')),
+    ...(as !== 'discarded' && removed('failure', 'errors', 'cursor', 'firstCursor')),
     ...set,
   })
   return [{ ...change, ...(as !== 'moved' && whilePaging(row)) }, ...parts]
@@ -395,11 +397,11 @@ export function toRenamed(from: Handling, to: Handling, letter: Letter, act: His
 export function toCursorMoved(from: Handling, to: Handling, letter: Letter | undefined): readonly ItemChange[] {
   const { row, id, name } = to
   const now = from.ledger.clock.now()
-  const { cursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
+  const { cursor, firstCursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
   const runs = row?.runs ?? 0
   // The new token stops a run that has begun at an earlier page.
   const token = nextToken(row, now)
-  const place = { cursor, paged: { ...paged, runs, inRound: 0, receives: 0 }, token, ...given({ finished }) }
+  const place = { cursor, firstCursor, paged: { ...paged, runs, inRound: 0, receives: 0 }, token, ...given({ finished }) }
   const unforgotten = { key: tombstoneKey(id), set: { expires: seconds(now) }, expect: { forgotten: undefined } }
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
   const set = {

@@ -94,7 +94,7 @@ export function reasonOf(row: LedgerRow): string | undefined {
 
 /** A row as results have it. Its cursor is often the key of a person, so it comes only with the event's data. */
 export function shownRow(row: HandlerState, data = false): HandlerState {
-  const { cursor, turn, failure, ...rest } = row
+  const { cursor, firstCursor: _, turn, failure, ...rest } = row
   const current = { failure: reasonOf(row), turn: turnOf(row), pages: pagesOf(row) }
   return {
     ...rest,

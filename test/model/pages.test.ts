@@ -137,6 +137,47 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
   })
 
+  it('end if a service returns the same token, and the handler follows the advice of the error', async () => {
+    const site = open(({ commit }) => commit({ page: 2 }), { runner })
+    await site.settle()
+    expect(site.row()?.failure).toMatch(/token === ctx.cursor \? undefined : token.*page: page \+ 1 \}`\.$/)
+    const cured = open(({ commit, context }) => commit(context.cursor === 'same' ? false : 'same'), { runner })
+    await cured.settle()
+    expect([cured.effects.length, stateOf(cured.row()), cured.logs]).toEqual([2, 'handled', []])
+  })
+
+  it('get a Date back as text, with one warning for all pages and events', async () => {
+    const cursors = new Set<unknown>()
+    const handle = ({ page, commit, context }: Page) => {
+      cursors.add(context.cursor?.at)
+      return commit(page < 3 && { page: page + 1, at: new Date(0) })
+    }
+    const site = open(handle, { runner, atOnce: 1 })
+    site.write('g')
+    await site.settle()
+    expect([...cursors]).toEqual([undefined, '1970-01-01T00:00:00.000Z'])
+    expect(site.logs).toEqual([expect.stringMatching(/toJSON.*"class":"Date","place":"next.at"/)])
+  })
+
+  it('go on if they go round, with one warning, and leave no hash', async () => {
+    const site = open(({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }), {
+      runner,
+    })
+    await site.until(() => site.effects.length === 3, MINUTE)
+    expect(site.logs).toEqual([])
+    await site.settle()
+    expect([site.effects.length, site.logs]).toEqual([10, [expect.stringContaining('may go round')]])
+    expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
+  })
+
+  it('leave no hash of their first cursor after `forget`', async () => {
+    const site = open(({ page, commit }) => (page === 3 ? Promise.reject(permanentError('no')) : commit()), { runner })
+    await site.settle()
+    expect(site.row()?.firstCursor).toHaveLength(12)
+    await site.operate((system) => ops.forget(system, { id: site.id }, { by, undelivered: true }))
+    expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
+  })
+
   it('go on although `when` has become false', async () => {
     const site = open(undefined, { runner, options: { when: (): boolean => site.effects.length === 0 } })
     await site.settle()
@@ -324,6 +365,7 @@ describe('pages behind a queue', () => {
     await replay(site)
     await site.settle()
     expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(5)], 5])
+    expect(site.logs.join()).not.toContain('go round')
   })
 
   it('start anew in a replay if an older version has finished the row, and left the cursor', async () => {

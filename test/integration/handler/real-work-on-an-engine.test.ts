@@ -1,5 +1,6 @@
 import { once } from 'node:events'
-import { PutItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
+import { DynamoDBClient, PutItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocument, NumberValue } from '@aws-sdk/lib-dynamodb'
 import { afterAll, describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -65,6 +66,28 @@ describe('runHandler', () => {
       timeoutSeconds: 600,
     })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({ name: 'RetryLater' })
+  })
+
+  it('takes the key of a document client with `wrapNumbers` as the cursor, with all its digits', async () => {
+    const { dynamoEndpoint: endpoint } = aws.address
+    const client = new DynamoDBClient({ endpoint, region: 'us-east-1', credentials: aws.dynamo.config.credentials })
+    const db = DynamoDBDocument.from(client, { unmarshallOptions: { wrapNumbers: true } })
+    const numbers = ['1', '1.00000000000000000001', '1.00000000000000000002', '2.5', '9007199254740993']
+    for (const n of numbers) await db.put({ TableName: 'people', Item: { list: 'b', n: NumberValue.from(n) } })
+    const fan = on('t', 'fan', async (_, { cursor, commit }) => {
+      const { Items = [], LastEvaluatedKey } = await db.query({
+        TableName: 'people',
+        KeyConditionExpression: '#list = :b',
+        ExpressionAttributeNames: { '#list': 'list' },
+        ExpressionAttributeValues: { ':b': 'b' },
+        ExclusiveStartKey: cursor,
+        Limit: 1,
+      })
+      const events = Items.map(({ n }) => ({ source: 'mail', type: 'one', data: String(n) }))
+      await commit([], { events, next: LastEvaluatedKey })
+    })
+    const { events } = await aws.runHandler(fan, { data }).finally(() => client.destroy())
+    expect(events.map((event) => event.data)).toEqual(numbers)
   })
 
   it('says that `when` has declined an event, and rejects with its error', async () => {

@@ -1,8 +1,11 @@
 import type { QueryCommandInput } from '@aws-sdk/client-dynamodb'
+import { NumberValue } from '@aws-sdk/lib-dynamodb'
+import { marshall } from '@aws-sdk/util-dynamodb'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
+import { marshalItem } from '../../../src/aws/marshal.ts'
 import { createConsumer, createLedger, type HandlerOptions, on, type RateLimit } from '../../../src/consumer/index.ts'
-import { cursorText, parseCursor } from '../../../src/handler/pages.ts'
+import { cursorText, parseCursor } from '../../../src/handler/cursor.ts'
 import { defineEvent } from '../../../src/index.ts'
 import type { Claim } from '../../../src/ledger/decide-claim.ts'
 
@@ -89,6 +92,26 @@ describe('`next`', () => {
     'é'.repeat(4095),
   ])('comes back as it was given (%#)', (next) => {
     expect(parseCursor(text(next) ?? '')).toEqual(next)
+  })
+
+  it.each(['0', '-1.5', '9007199254740993', '1e+30', '0.12345678901234567890123', '-123456789012345678901234567890.5'])(
+    'keeps the wrapped number %s exact for a document client, also when it is passed on',
+    (N) => {
+      const stored = text({ at: NumberValue.from(N) }) ?? ''
+      const cursor = parseCursor(stored) as Record<string, unknown>
+      expect([marshall(cursor), marshalItem(cursor), text(cursor)]).toEqual([{ at: { N } }, { at: { N } }, stored])
+    },
+  )
+
+  it.each([
+    [new Date(0), ['Date', 'next']],
+    [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next.rows.0.at']],
+    [{ 'ann@example.com': new Date(0) }, ['Date', 'next.…']],
+    [{ bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' }, []],
+  ])('names the class and the place of a value that comes back as text (%#)', (next, expected) => {
+    const named: string[] = []
+    cursorText(next, {} as Claim, (...both) => named.push(...both))
+    expect(named).toEqual(expected)
   })
 
   const circular: { self?: unknown } = {}

@@ -1,0 +1,108 @@
+import { OutboxError } from '../base/errors.ts'
+import { isObject } from '../base/members.ts'
+import type { Claim } from '../ledger/decide-claim.ts'
+import { cursorOf, goesRound } from '../ledger/state.ts'
+import type { Attempt, AttemptDependencies } from './task.ts'
+
+const MAX_CURSOR_BYTES = 8192
+/** A key of DynamoDB can have bytes, or a number with more digits than JavaScript keeps. JSON has neither. */
+const BYTES = '\u0000bytes'
+const BIGINT = '\u0000bigint'
+const DECIMAL = '\u0000decimal'
+
+const EQUALS =
+  'equals ctx.cursor, so this page would repeat without end. If this is the last page, leave it out: `next: token === ctx.cursor ? undefined : token`. Otherwise begin each page at ctx.cursor, or make the two differ: `next: { token, page: page + 1 }`'
+const GOES_ROUND =
+  '`next` equals the `next` of the first page, so the pages may go round, and be written again. To end them, pass `next: undefined`: `{}` and `{ key: undefined }` are cursors'
+const CONVERTED =
+  '`next` has a value with toJSON, so ctx.cursor gets its text, and not an instance of its class. Convert it yourself, such as with `date.toISOString()`, and compare like with like'
+
+/** The handlers that were warned of a converted value, by the ledger of their consumer. */
+const warned = new WeakMap<object, Set<string>>()
+
+/** Like {@link cursorText}, and warns of a `next` that probably does not do what the handler means. */
+export function checkNext({ ledger }: AttemptDependencies, { claim, logger }: Attempt, next: unknown): string | undefined {
+  const text = cursorText(next, claim, (kind, place) => {
+    const names = warned.get(ledger) ?? new Set()
+    if (!names.has(claim.name)) logger.warn(CONVERTED, { class: kind, place })
+    warned.set(ledger, names.add(claim.name))
+  })
+  // A handler that polls may do that on purpose.
+  if (text !== undefined && goesRound(claim.row, text)) logger.warn(GOES_ROUND, {})
+  return text
+}
+
+/** Gets the class of a value that comes back as the result of its `toJSON`, and its place, such as `next.at`. */
+type OnConverted = (kind: string, place: string) => void
+
+/** The `next` of a commit as it is stored: equal values have equal text. Undefined for the last page. Throws `INVALID_USE`. */
+export function cursorText(next: unknown, claim: Claim, onConverted?: OnConverted): string | undefined {
+  if (next === undefined || next === null || next === false || next === '') return undefined
+  const text = toJson(next, onConverted)
+  const bytes = Buffer.byteLength(text)
+  if (bytes > MAX_CURSOR_BYTES)
+    throw refused(`has ${bytes} bytes as JSON, and can have ${MAX_CURSOR_BYTES}. Pass only where the next page begins`)
+  if (text === cursorOf(claim.row)) throw refused(EQUALS)
+  return text
+}
+
+function toJson(next: unknown, onConverted: OnConverted | undefined): string {
+  const places = new Map<unknown, string>()
+  try {
+    return JSON.stringify(next, function (this: Record<string, unknown>, name, value: unknown) {
+      const own = this[name]
+      if (own instanceof Uint8Array) return { [BYTES]: Buffer.from(own).toString('base64') }
+      if (typeof own === 'bigint') return { [BIGINT]: String(own) }
+      // The `NumberValue` of any version of the SDK.
+      if (isObject(own) && typeof Reflect.get(own, 'toAttributeValue') === 'function') return exactNumber(String(own))
+      // Only names that look like code are logged. Others could be data.
+      const place = places.has(this) ? `${places.get(this)}.${/^\w{1,40}$/.test(name) ? name : '…'}` : 'next'
+      if (isObject(own) && own !== value) onConverted?.(own.constructor?.name ?? 'Object', place)
+      const stored = plainValue(value)
+      places.set(stored, place)
+      return stored
+    })
+  } catch {
+    throw refused(
+      'must be JSON or a key of DynamoDB: text, finite numbers, bigints, bytes, and plain objects and arrays of them',
+    )
+  }
+}
+
+/** Sorts the members of an object. Throws for a value that would come back as something else. */
+function plainValue(value: unknown): unknown {
+  if (typeof value === 'function' || typeof value === 'symbol' || (typeof value === 'number' && !Number.isFinite(value)))
+    throw new TypeError()
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
+  // A Map, a promise or an instance of a class.
+  if (Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) !== null) throw new TypeError()
+  return Object.fromEntries(Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1)))
+}
+
+/** A document client accepts only its own class `NumberValue`, which this package cannot import. So the digits get another form. */
+function exactNumber(digits: string): unknown {
+  const number = Number(digits)
+  if (!Number.isFinite(number)) throw new TypeError()
+  if (String(number) === digits && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number
+  return /^-?\d+$/.test(digits) ? { [BIGINT]: digits } : { [DECIMAL]: digits }
+}
+
+/** A `Number` object whose text has all digits. A document client sends that text, but refuses a value above 2⁵³. */
+function decimalOf(digits: string): object {
+  const value = Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(digits), Number.MAX_SAFE_INTEGER))
+  const text = (): string => digits
+  return Object.assign(Object(value), { toString: text, toJSON: text, toAttributeValue: () => ({ N: digits }) })
+}
+
+function refused(rule: string): OutboxError {
+  return new OutboxError('INVALID_USE', `Nothing was written: \`next\` ${rule}.`, { details: { path: 'next' } })
+}
+
+/** Reverses {@link cursorText}. */
+export function parseCursor(text: string): unknown {
+  return JSON.parse(text, (_, value) => {
+    if (typeof value?.[BYTES] === 'string') return new Uint8Array(Buffer.from(value[BYTES], 'base64'))
+    if (typeof value?.[DECIMAL] === 'string') return decimalOf(value[DECIMAL])
+    return typeof value?.[BIGINT] === 'string' ? BigInt(value[BIGINT]) : value
+  })
+}
