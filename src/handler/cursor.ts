@@ -21,7 +21,11 @@ const CONVERTED =
 const warned = new WeakMap<object, Set<string>>()
 
 /** Like {@link cursorText}, and warns of a `next` that probably does not do what the handler means. */
-export function checkNext({ ledger }: AttemptDependencies, { claim, logger }: Attempt, next: unknown): string | undefined {
+export function checkNext(
+  { ledger }: AttemptDependencies,
+  { claim, logger }: Attempt,
+  next: unknown,
+): string | undefined {
   const text = cursorText(next, claim, (kind, place) => {
     const names = warned.get(ledger) ?? new Set()
     if (!names.has(claim.name)) logger.warn(CONVERTED, { class: kind, place })
@@ -71,7 +75,11 @@ function toJson(next: unknown, onConverted: OnConverted | undefined): string {
 
 /** Sorts the members of an object. Throws for a value that would come back as something else. */
 function plainValue(value: unknown): unknown {
-  if (typeof value === 'function' || typeof value === 'symbol' || (typeof value === 'number' && !Number.isFinite(value)))
+  if (
+    typeof value === 'function' ||
+    typeof value === 'symbol' ||
+    (typeof value === 'number' && !Number.isFinite(value))
+  )
     throw new TypeError()
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   // A Map, a promise or an instance of a class.

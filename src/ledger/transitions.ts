@@ -21,7 +21,19 @@ import {
 import type { Letter } from './letter.ts'
 import { changeRow, dropLetter, type Found, removed, storeLetter } from './letter-parts.ts'
 import { OPEN_KEYS, openKeys, placeOf } from './open-index.ts'
-import { cursorOf, goesRound, hashCursor, isActive, isClaimed, isDead, isDone, nextTry, stateOf, turnOf, wasHandled } from './state.ts'
+import {
+  cursorOf,
+  goesRound,
+  hashCursor,
+  isActive,
+  isClaimed,
+  isDead,
+  isDone,
+  nextTry,
+  stateOf,
+  turnOf,
+  wasHandled,
+} from './state.ts'
 
 /*
  * Every change of a row's state, as data. `state.ts` names the states, and docs/internals/ledger.md draws the edges.
@@ -401,7 +413,13 @@ export function toCursorMoved(from: Handling, to: Handling, letter: Letter | und
   const runs = row?.runs ?? 0
   // The new token stops a run that has begun at an earlier page.
   const token = nextToken(row, now)
-  const place = { cursor, firstCursor, paged: { ...paged, runs, inRound: 0, receives: 0 }, token, ...given({ finished }) }
+  const place = {
+    cursor,
+    firstCursor,
+    paged: { ...paged, runs, inRound: 0, receives: 0 },
+    token,
+    ...given({ finished }),
+  }
   const unforgotten = { key: tombstoneKey(id), set: { expires: seconds(now) }, expect: { forgotten: undefined } }
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
   const set = {

@@ -160,9 +160,12 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
   })
 
   it('go on if they go round, with one warning, and leave no hash', async () => {
-    const site = open(({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }), {
-      runner,
-    })
+    const site = open(
+      ({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }),
+      {
+        runner,
+      },
+    )
     await site.until(() => site.effects.length === 3, MINUTE)
     expect(site.logs).toEqual([])
     await site.settle()

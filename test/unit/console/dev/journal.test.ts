@@ -9,7 +9,6 @@ import type { Claim } from '../../../../src/ledger/decide-claim.ts'
 import { readEvent } from '../../../../src/ledger/handlings.ts'
 import type { Run } from '../../../../src/testing/lambda/function.ts'
 import { type SqsEvent, sqsRecord } from '../../../../src/testing/lambda-events.ts'
-import { sqsRecord as toSqsRecord } from '../../../model/stage/sqs-record.ts'
 import { bodyOf } from '../../../support/consumer-kit.ts'
 import { createFailureKit } from '../../../support/failure-kit.ts'
 
@@ -65,7 +64,7 @@ it('terminal and page give each handler its own time, also beside a crash', asyn
   })
   const consumer = consumerWith({ ledger: newLedger(), handlers: [takes('empty', 0), takes('slow', 5000), crash] })
   await send({ n: 1 })
-  const [record] = sqs.queue.receive(1).map((message) => toSqsRecord(message, sqs.queue.arn))
+  const [record] = sqs.queue.receive(1).map(({ body, handle = '' }) => sqsRecord({ body, receiptHandle: handle }))
   const invoked = invoke(({ event, report }) => {
     const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
     return Promise.race([consumer(event, context), crashed.promise])
@@ -79,6 +78,6 @@ it('terminal and page give each handler its own time, also beside a crash', asyn
 
   const { id } = key({ n: 1 })
   const handlers = (await readEvent(table, id)).handlings.flatMap(({ row }) => row ?? [])
-  const story = storyOf({ id, handlers } as never, [], { runs: journal.runs, unhandled: () => [] } as never)
+  const story = storyOf({ id, handlers, owedBy: [] } as never, [], { runs: journal.runs, unhandled: () => [] } as never)
   expect(story.handlers.map(({ steps }) => steps.map(({ ms }) => ms))).toEqual([[700], [0], [5000]])
 })
