@@ -1,6 +1,15 @@
 import type { Backoff } from '../base/backoff.ts'
 import { isOutboxError, OutboxError, permanentError } from '../base/errors.ts'
-import { checkBackoff, checkOptions, checkShortName, checkType, given, inRange, invalidSetting, RANGES } from '../base/options.ts'
+import {
+  checkBackoff,
+  checkOptions,
+  checkShortName,
+  checkType,
+  given,
+  inRange,
+  invalidSetting,
+  RANGES,
+} from '../base/options.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../event/event.ts'
 import { checkName } from '../event/validate.ts'

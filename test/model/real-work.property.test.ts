@@ -127,7 +127,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   /** A command may meet an outage. A replay is refused while a group is held. */
   const operate = (command: (system: ops.OutboxSystem) => Promise<unknown>) =>
     site.operate(command).catch((error) => {
-      const isHeld = isOutboxError(error, 'INVALID_USE') && /held/.test(error.message)
+      const isHeld = isOutboxError(error, 'INVALID_USE') && /c\/fan holds /.test(error.message)
       if (!isHeld && !isOutboxError(error, 'UNAVAILABLE') && !error.$metadata) throw error
     })
   const repair = () =>
