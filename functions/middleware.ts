@@ -33,7 +33,7 @@ export function instrumentConsumer(options: object = {}): Middleware {
         const powertools = byConsumer.get(key) ?? createPowertools(name, ledgerTable)
         byConsumer.set(key, powertools)
         powertools.middleware.before(request as Request)
-        return powertools
+        return { ...powertools, flush: () => end('onError', request) }
       }
       Reflect.set(request.context, INSTRUMENTS, instrument)
     },

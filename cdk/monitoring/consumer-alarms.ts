@@ -10,6 +10,8 @@ import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 import { sumOf, uncopiedLettersOf } from './metrics.ts'
 
+const IGNORED_LIMIT = 'Or a handler ignores its timeoutSeconds, which ends the process and uses up an attempt.'
+
 /** Settings for the alarms on dead letters and on messages that wait too long. */
 export type ConsumerAlarmOptions = AlarmOptions & {
   /** The alarm goes off if a message has waited this long. @default - 20 minutes. All retries take about 10 */
@@ -94,7 +96,7 @@ function consumerCauses({ handler, mapping, ledgerTable }: WatchedConsumer): rea
   const effect = 'Messages stay queued, and no attempt is used up.'
   const watched = { id: 'Handler', name: 'consumer', effect }
   return [
-    errorsAlarm(handler, watched),
+    errorsAlarm(handler, { ...watched, effect: `${IGNORED_LIMIT} ${watched.effect}` }),
     mappingAlarm(mapping, watched),
     throttledAlarm(ledgerTable.tableName, LEDGER_TABLE.index?.name, { id: 'Ledger', name: 'ledger table', effect }),
   ]

@@ -22,7 +22,7 @@ const MAX_GIVING_BACK_MS = 30_000
 const REFUSED_HANDLE =
   'SQS refused the receipt handle of messages, or they have no id, so no handler runs; in a test, receive them from the queue'
 
-type Batch = Omit<Received, 'message' | 'soFar'> & {
+type Batch = Omit<Received, 'message' | 'soFar' | 'isFirst'> & {
   readonly messages: readonly Message[]
   /** Messages that this process must not handle. The queue refused their receipt handle, or they have no id. */
   readonly lost: ReadonlySet<Message>
@@ -111,7 +111,9 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
     const soFar = { progress: false, late: place >= MAX_CONCURRENT_GROUPS }
     for (const [n, message] of group.entries()) {
       soFar.progress ||= n > 0
-      const due = lost.has(message) ? clock.now() : await runMessage(dependencies, { ...batch, message, soFar })
+      const due = lost.has(message)
+        ? clock.now()
+        : await runMessage(dependencies, { ...batch, message, soFar, isFirst: n === 0 })
       if (due === undefined) continue
       const inTime = dueBeforeExpiry(dependencies, message, due)
       const rest = group.slice(n)

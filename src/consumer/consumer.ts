@@ -138,7 +138,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const instruments = instrumentsOf(context, options, ledger.tableName)
     const report = beginReports(options, context)
     const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
-    const invocation = withEarlyTimeout(begun, fromMiddy, instruments.logger)
+    const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
     const messages = records.map((record) => readMessage(withTextBody(record), options))
     for (const { content, hasNumberAsText } of messages)
       if (hasNumberAsText) warnOfText(instruments.logger, options.logger, content)
@@ -146,7 +146,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const queueUrl = (): string | undefined => queue.urlOf?.(first?.queueArn ?? '')
     let writing: Promise<undefined> | undefined =
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
-    const exit = exitOnLambda(context)
+    const exit = exitOnLambda(context, instruments.flush)
     // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
     const isMapped =
       Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)

@@ -1,5 +1,5 @@
-import { isReplayed, type Job, planJob } from '../handler/jobs.ts'
-import { claimRequest } from '../handler/task.ts'
+import { givingUpEarly, isReplayed, type Job, planJob } from '../handler/jobs.ts'
+import { claimRequest, givesUpEarly } from '../handler/task.ts'
 import type { Held } from '../ledger/dynamo-reads.ts'
 import type { Hold } from '../ledger/items.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
@@ -36,13 +36,13 @@ export async function runHolding(
   const { letters } = dependencies.ledger
   const { message, soFar } = received
   const parking = await letters.park(claimRequest(taskOf(received, job)), message, isReplayed(message))
-  if (parking.status === 'deferred') return { status: 'retry', due: parking.until }
+  if (parking.status === 'deferred') return { status: 'retry', due: parking.until, because: 'row' }
   if (parking.status === 'free') return runJob(dependencies, received, job)
   let { hold } = parking
   while (hold.head < hold.tail) {
     if (!hasTimeFor(received, job)) return makeRoom(dependencies, received)
     const held = await letters.head(hold)
-    const outcome = held === undefined ? DONE : await runHead(dependencies, received, hold, held)
+    const outcome = held === undefined ? DONE : await runHead(dependencies, received, job, hold, held)
     if (outcome.status !== 'done') return outcome
     hold = await letters.advance(hold)
     soFar.progress = true
@@ -50,10 +50,11 @@ export async function runHolding(
   return DONE
 }
 
-/** The hold moves on only after `done`. */
+/** The hold moves on only after `done`. `own`: the job of the message in flight. If that gives up, the head is given up. */
 async function runHead(
   dependencies: ConsumerDependencies,
   received: Received,
+  own: Job,
   hold: Hold,
   { id, name, row, letter }: Held,
 ): Promise<JobOutcome> {
@@ -66,7 +67,8 @@ async function runHead(
     return { status: 'dead' }
   }
   const message = parkedMessage(dependencies, received.message, row, letter)
-  const job = { ...planJob(message, dependencies.registry, name), holds: true }
+  const planned = { ...planJob(message, dependencies.registry, name), holds: true }
+  const job = givesUpEarly(own) ? givingUpEarly(planned, own.reason ?? '') : planned
   return runJob(dependencies, { ...received, message, parked: row }, job)
 }
 

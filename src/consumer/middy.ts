@@ -6,7 +6,12 @@ import type { LambdaContext, SqsRecord } from './queue.ts'
 
 /** What a consumer has to do if it runs on middy. Nothing here imports middy. */
 
-type Instruments = { readonly logger: Logger; readonly telemetry: Telemetry }
+type Instruments = {
+  readonly logger: Logger
+  readonly telemetry: Telemetry
+  /** Writes the metrics that would wait for the end of the invocation. */
+  readonly flush?: (() => void) | undefined
+}
 
 /** The property of Lambda's context in which `instrumentConsumer` leaves its {@link Instrument}. */
 export const INSTRUMENTS: symbol = Symbol.for('dynamodb-outbox.instruments')
@@ -22,12 +27,13 @@ export function instrumentsOf(
   const own = unfailing(consumer)
   const instrument = hookIn<Instrument>(context, INSTRUMENTS)
   if (instrument === undefined) return own
-  const added = unfailing(instrument(consumer.name, ledgerTable))
+  const made = instrument(consumer.name, ledgerTable)
+  const added = unfailing(made)
   const count: Telemetry['count'] = (metric, value) => {
     own.telemetry.count(metric, value)
     added.telemetry.count(metric, value)
   }
-  return { logger: consumer.logger === undefined ? added.logger : own.logger, telemetry: { count } }
+  return { logger: consumer.logger === undefined ? added.logger : own.logger, telemetry: { count }, flush: made.flush }
 }
 
 /**
@@ -54,7 +60,7 @@ export function withTextBody(record: SqsRecord): SqsRecord {
  * would wake them up beside their own retries. If the answer is not an error, Lambda would also delete the whole batch.
  * So the process ends before middy answers. Outside Lambda, as in a test, it lives on and starts no more handlers.
  */
-export function withEarlyTimeout(invocation: Invocation, extra: unknown, logger: Logger): Invocation {
+export function withEarlyTimeout(invocation: Invocation, extra: unknown, { logger, flush }: Instruments): Invocation {
   const { signal }: { signal?: unknown } = Object(extra)
   if (!(signal instanceof AbortSignal)) return invocation
   const timeOut = (): void => {
@@ -62,7 +68,7 @@ export function withEarlyTimeout(invocation: Invocation, extra: unknown, logger:
       "middy's early timeout has fired while handlers still run; raise the timeout of the function, and use middy(consumer, { timeoutEarlyInMillis: 0 })",
       {},
     )
-    exitOnLambda()?.()
+    exitOnLambda({}, flush)?.()
   }
   signal.addEventListener('abort', timeOut)
   return {

@@ -3,7 +3,8 @@ import { isText } from '../base/options.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import { HANDLER_MISSING_MS, type Job } from '../handler/jobs.ts'
 import type { Registry } from '../handler/registry.ts'
-import { type AttemptDependencies, type Retry, rateOf, type Task } from '../handler/task.ts'
+import { type AttemptDependencies, givesUpEarly, type Retry, rateOf, type Task } from '../handler/task.ts'
+import { dueAfterOutage } from '../handler/waits.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import { deadLetter } from './dead-letter.ts'
 import type { Message, ReadingOptions } from './message.ts'
@@ -26,6 +27,8 @@ export type Received = {
   readonly invocation: Invocation
   /** Whether this process runs nothing else at the same time. */
   readonly alone: boolean
+  /** Whether no message of its group comes before it in the batch. */
+  readonly isFirst: boolean
   /** Whether the ledger answered when it was asked for suspects. */
   readonly looked: boolean
   /** What its group has done so far in this invocation. */
@@ -46,12 +49,11 @@ export type JobOutcome = { readonly status: 'done' | 'dead' } | (Omit<Retry, 'be
 export async function runJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
   const { clock, logger } = dependencies
   const { message, invocation, looked, soFar } = received
-  const soon = (): number => clock.now() + waitSeconds(message.receiveCount) * 1000
   const waitsUntil = message.sentAt + HANDLER_MISSING_MS
   if (job.kind === 'no-handler' && clock.now() < waitsUntil && !isExpiring(dependencies, message)) {
     const warning = 'no handler takes this type; the event waits 10 minutes for a new version of the consumer'
     logger.warn(warning, { eventId: message.id, handler: job.name })
-    return { status: 'retry', due: Math.min(soon(), waitsUntil) }
+    return { status: 'retry', due: Math.min(clock.now() + waitSeconds(message.receiveCount) * 1000, waitsUntil) }
   }
   let ignoring: Promise<unknown> | undefined
   const onIgnored = (running: Promise<unknown>): void => {
@@ -72,12 +74,18 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
   if (outcome.status === 'retry') return outcome
   // Next time, the suspect is found before anything is claimed. That needs the ledger, so wait longer if it did not
   // answer.
-  if (outcome.status === 'suspect') return looked ? makeRoom(dependencies, received) : { status: 'retry', due: soon() }
+  if (outcome.status === 'suspect')
+    return looked
+      ? makeRoom(dependencies, received)
+      : { status: 'retry', due: dueAfterOutage(dependencies, message.receiveCount) }
   soFar.progress ||= outcome.status === 'handled' || ran.status === 'exhausted'
   return { status: outcome.status === 'dead' ? 'dead' : 'done' }
 }
 
-export function taskOf({ message, invocation, alone, soFar, parked }: Omit<Received, 'looked'>, job: Job): Task {
+export function taskOf(
+  { message, invocation, alone, soFar, parked }: Omit<Received, 'looked' | 'isFirst'>,
+  job: Job,
+): Task {
   const { id, receiveCount, groupId, sentAt, content, rerun, envelope } = message
   const sequenceNumber = envelope.sqs?.attributes?.SequenceNumber
   const arrival = {
@@ -95,9 +103,9 @@ export function taskOf({ message, invocation, alone, soFar, parked }: Omit<Recei
   return { job, arrival, time: invocation, alone: alone && !soFar.late, late: soFar.late, onTimeUsed }
 }
 
-/** Under a rate limit, the handler may have to wait for its slot first. */
+/** Under a rate limit, the handler may have to wait for its slot first. Giving up cannot wait for a later receive. */
 export function hasTimeFor({ invocation }: Received, job: Job): boolean {
-  return invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
+  return givesUpEarly(job) || invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
 }
 
 /** For a message that goes back only to make room. A group that gets on does not have to wait. */

@@ -1,11 +1,13 @@
 import { waitSeconds } from '../base/backoff.ts'
 import { isFifo } from '../base/options.ts'
 import { thrownFields } from '../base/thrown.ts'
-import { givingUp, type Job, planJobs } from '../handler/jobs.ts'
+import { givingUp, givingUpEarly, type Job, planJobs } from '../handler/jobs.ts'
 import { reportUnavailable, waitForLedger } from '../handler/ledger-writes.ts'
 import { dueBetweenPages } from '../handler/pages.ts'
+import { dueAfterOutage } from '../handler/waits.ts'
 import { unavailable } from '../ledger/unavailable.ts'
 import { runHolding } from './hold.ts'
+import { whyReceivesEnd } from './last-receive.ts'
 import { type Message, readMessage } from './message.ts'
 import {
   type ConsumerDependencies,
@@ -31,6 +33,11 @@ export async function runMessage(dependencies: ConsumerDependencies, received: R
     const outcomes = new Map<string, JobOutcome>()
     for (let next = jobs; next.length > 0; next = dueBetweenPages(outcomes, clock.now(), planAgain))
       for (const job of next) outcomes.set(job.name, await startJob(dependencies, received, job))
+    for (const job of jobs) {
+      const reason = whyReceivesEnd(received, outcomes.get(job.name), clock.now())
+      if (reason !== undefined)
+        outcomes.set(job.name, await startJob(dependencies, received, givingUpEarly(job, reason)))
+    }
     const dues = [...outcomes.values()].flatMap((outcome) => (outcome.status === 'retry' ? outcome.due : []))
     return dues.length === 0 ? await closeMoved(dependencies, message, jobs) : Math.min(...dues)
   } catch (error) {
@@ -79,5 +86,5 @@ async function closeMoved(
   const failed = await dependencies.ledger.letters.closeMoved({ id, name }, round).catch(unavailable)
   if (!failed) return undefined
   reportUnavailable(dependencies, failed, { eventId: message.id, handler: name })
-  return dependencies.clock.now() + waitSeconds(message.receiveCount) * 1000
+  return dueAfterOutage(dependencies, message.receiveCount)
 }

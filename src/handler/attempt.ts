@@ -41,5 +41,6 @@ function mayStart({ ledger, clock }: AttemptDependencies, { job, time }: Attempt
 async function stepBack(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const reason = 'its handler was paused, or its process was busy or stopped, before it could start'
   await giveBack(dependencies, attempt, attempt.claim, reason)
-  return { status: 'retry', due: dependencies.clock.now(), because: 'stored' }
+  const because = dependencies.ledger.pauses.until(attempt.job.name) > 0 ? 'pause' : 'stored'
+  return { status: 'retry', due: dependencies.clock.now(), because }
 }

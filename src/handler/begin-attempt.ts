@@ -67,8 +67,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   }
   const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
   if (unanswered !== undefined) return releaseUnchecked(dependencies, task, claim, unanswered)
-  const reason =
-    tombstone.status === 'forgotten' ? FORGOTTEN : task.job.kind === 'run' ? whyPagesEnd(task, claim) : undefined
+  const reason = tombstone.status === 'forgotten' ? FORGOTTEN : task.job.kind === 'run' ? whyPagesEnd(claim) : undefined
   const fields = { eventId: claim.id, handler: name, attempt: claim.attempts + 1 }
   return {
     ...task,

@@ -6,6 +6,7 @@ import { createCommitContext } from './commit-context.ts'
 import { parseCursor } from './cursor.ts'
 import type { HandlerEnd } from './decide-result.ts'
 import type { HandlerJob } from './jobs.ts'
+import { watchNeighbors } from './neighbors.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import { startTimeLimit } from './time-limit.ts'
 
@@ -24,7 +25,7 @@ export async function callHandler(
 ): Promise<HandlerEnd> {
   const { clock, ledger } = dependencies
   const { claim, logger, knownAs, arrival, time } = attempt
-  const limit = startTimeLimit(clock, job.timeoutSeconds, time)
+  const limit = job.timeoutSeconds === undefined ? undefined : startTimeLimit(clock, job.timeoutSeconds, time)
   const commits = createCommitContext(dependencies, attempt, limit)
   const cursor = cursorOf(claim.row)
   const run = async (): Promise<HandlerEnd['thrown']> => {
@@ -53,6 +54,7 @@ export async function callHandler(
     if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
   const begun = clock.now()
+  const hadNeighbors = watchNeighbors(clock)
   const running = run()
   let thrown = await (limit === undefined ? running : Promise.race([running, limit.ignored(commits.running)]))
   if (thrown === 'ignored') {
@@ -61,6 +63,7 @@ export async function callHandler(
     thrown = attempt.onIgnored === undefined ? await running : undefined
   }
   const timeout = limit?.reached()
+  const wasAlone = !hadNeighbors() || claim.status === 'alone'
   limit?.stop()
   unwatch?.()
   dependencies.report?.({ id: claim.id, handler: claim.name, ms: clock.now() - begun })
@@ -69,7 +72,9 @@ export async function callHandler(
     commit: await commits.end(),
     thrown,
     timeout,
-    isOutOfTime,
+    wasAlone,
+    // Only a function has `onDeadline`. A busy handler can end before that timer fires.
+    isOutOfTime: isOutOfTime || (unwatch !== undefined && timeout?.isCutShort === true),
     isPaging: cursor !== undefined || commits.hadNext(),
   }
 }

@@ -144,7 +144,7 @@ export function createCommitContext(
 
   const start: Commit = (items, options) => {
     const timeout = limit?.reached()
-    if (timeout !== undefined) return Promise.reject(timeout)
+    if (timeout !== undefined) return Promise.reject(timeout.error)
     const rule = misuse()
     if (rule !== undefined) {
       // This does not change the state, because it says nothing about the other commit.
@@ -174,7 +174,7 @@ export function createCommitContext(
       const unfinished = answers.filter(({ failure }) => failure === undefined)
       await running
       const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure
-      if (state.status !== 'open' || lost === undefined || lost.error === limit?.signal.reason) return state
+      if (state.status !== 'open' || lost === undefined || lost.error === limit?.reached()?.error) return state
       const message =
         'ctx.commit failed, and the handler did not await it. Nothing was written. Use `await ctx.commit(…)`.'
       logger.error(message, {})

@@ -15,6 +15,7 @@ import type { CommitState } from './commit-context.ts'
 import type { AttemptResult, FailedResult, WaitResult } from './end-attempt.ts'
 import { planWait } from './retry-later.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
+import type { Timeout } from './time-limit.ts'
 import { waitNumber } from './waits.ts'
 
 /** What a handler has done. */
@@ -22,8 +23,10 @@ export type HandlerEnd = {
   readonly commit: CommitState
   /** What the handler threw. It can be any value, even undefined. */
   readonly thrown: { readonly error: unknown } | undefined
-  /** Only if it has reached its `timeoutSeconds`. */
-  readonly timeout: Error | undefined
+  /** Only if it has reached its time limit. */
+  readonly timeout: Timeout | undefined
+  /** No other handler can have used its time. */
+  readonly wasAlone: boolean
   /** It still ran when the time of its function ended. */
   readonly isOutOfTime: boolean
   /** It has a cursor, or has tried to store one. */
@@ -51,18 +54,29 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
   if (failed === undefined && timeout === undefined && !end.isPaging) return { status: 'succeeded' }
   const wait = isPermanent ? undefined : decideWait(dependencies, attempt, end)
   if (wait !== undefined) return wait
-  if (timeout !== undefined) return failure(dependencies, withCause(timeout, thrown?.error))
+  if (timeout?.wasBlocked && !end.wasAlone) {
+    attempt.logger.warn(BLOCKED, {})
+    return { status: 'suspect' }
+  }
+  if (timeout !== undefined) return withDeadline(failure(dependencies, withCause(timeout.error, thrown?.error)), end)
   if (failed === undefined) return failure(dependencies, new OutboxError('INVALID_USE', NO_PAGE))
 
-  const { reason, fields, ...result } = failure(dependencies, failed.error)
+  const { fields, ...result } = withDeadline(failure(dependencies, failed.error), end)
   return {
     ...result,
     isPermanent,
-    // The error of an aborted call rarely says why. 400 characters leave room for that.
-    reason: end.isOutOfTime ? failureReason(`${reason.slice(0, 400)} (the function's time ran out)`) : reason,
     fields: thrown === undefined ? { ...fields, error: 'commit refused', code: fields['error'] } : fields,
   }
 }
+
+/** The error of an aborted call rarely says why. 400 characters leave room for that. */
+function withDeadline(result: FailedResult, { isOutOfTime, timeout }: HandlerEnd): FailedResult {
+  if (!isOutOfTime || timeout?.isCutShort === false) return result
+  return { ...result, reason: failureReason(`${result.reason.slice(0, 400)} (the function's time ran out)`) }
+}
+
+const BLOCKED =
+  'the event loop was blocked, and the handler has reached its timeoutSeconds; it runs again alone, and no attempt is used up'
 
 const NO_PAGE =
   'The handler has more pages, and returned without a commit. Do not catch the errors of ctx.commit. To stop, commit without `next`.'
@@ -106,7 +120,7 @@ function decideWait(
     return { status: 'asked', ...asked }
   }
 
-  const trouble = troubleOf(commit.status === 'undecided' ? commit.error : (timeout ?? thrown?.error))
+  const trouble = troubleOf(commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error))
   if (trouble !== undefined) {
     logger.warn(WAITS, trouble)
     const where = trouble.table === undefined ? '' : ` (table ${trouble.table})`
@@ -114,7 +128,8 @@ function decideWait(
     return { status: 'waits', due: clock.now() + waitSeconds(number) * 1000, reason }
   }
 
-  if (!late || !time.signal.aborted || timeout !== undefined) return undefined
+  const metDeadline = timeout?.isCutShort ?? time.signal.aborted
+  if (!late || !metDeadline) return undefined
   const reason = 'earlier handlers had used a part of its time'
   logger.warn(WAITS, { reason })
   return { status: 'waits', due: clock.now(), reason }

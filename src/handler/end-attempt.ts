@@ -6,9 +6,13 @@ import { unavailable } from '../ledger/unavailable.ts'
 import { dropLetter, nextPage, notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from './task.ts'
 import { allowedTexts, readBeforeTexts } from './tombstone.ts'
+import { endOutage } from './waits.ts'
 
 /** How an attempt has ended. Times are in ms since 1970. */
-export type AttemptResult = Success | FailedResult | WaitResult
+export type AttemptResult = Success | FailedResult | WaitResult | Suspect
+
+/** It has run out of time, and another handler may be the cause. It uses up no attempt. */
+type Suspect = { readonly status: 'suspect' }
 
 /** `committed`: its transaction has stored that already. `paged`: it has stored a cursor instead. `declined`: by `when`. */
 type Success = { readonly status: 'succeeded' | 'declined' | 'committed' | 'paged' }
@@ -34,6 +38,7 @@ export async function endAttempt(
   result: AttemptResult,
 ): Promise<TaskOutcome> {
   const outcome = await store(dependencies, attempt, result)
+  if (outcome.status !== 'retry' || outcome.because !== 'ledger') endOutage(dependencies)
   const hasEnded = outcome.status === 'handled' || outcome.status === 'done'
   return hasEnded && hasLetter(attempt.claim.row) ? dropLetter(dependencies, attempt, attempt.claim, outcome) : outcome
 }
@@ -42,6 +47,7 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   const { ledger, telemetry } = dependencies
   if (result.status === 'failed') return storeFailure(dependencies, attempt, result)
   if (result.status === 'waits' || result.status === 'asked') return storeWait(dependencies, attempt, result)
+  if (result.status === 'suspect') return storeSuspect(dependencies, attempt)
   if (result.status === 'paged') return nextPage(dependencies)
   if (result.status === 'succeeded' || result.status === 'declined') {
     const end = result.status === 'declined' ? 'decline' : 'complete'
@@ -77,6 +83,15 @@ async function storeFailure(
   if (job.kind === 'no-handler') telemetry.count(job.metric)
   if (retryAt !== undefined) return { status: 'retry', due: retryAt, because: 'stored' }
   return { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure: texts.reason } }
+}
+
+/** Ends the lease, so the row looks as it does after a crash. If the write fails, that only takes longer. */
+async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
+  const { ledger, clock, telemetry } = dependencies
+  const written = await ledger.renew(attempt.claim, clock.now())
+  if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
+  telemetry.count('deferred')
+  return { status: 'suspect' }
 }
 
 /**

@@ -170,6 +170,11 @@ export function givingUp(name: string, reason: string): Job {
   return { kind: 'give-up', name, reason, maxAttempts: 1, backoff: DEFAULT_BACKOFF }
 }
 
+/** Turns a job into one that gives its event up now, because its message cannot wait any longer. */
+export function givingUpEarly(job: Job, reason: string): Job {
+  return { ...job, kind: 'give-up', reason, early: true }
+}
+
 function withoutHandler(name: string, reason: string, metric: MetricKey): Job {
   return { ...givingUp(name, reason), kind: 'no-handler', metric }
 }

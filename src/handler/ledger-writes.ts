@@ -7,7 +7,7 @@ import type { LedgerKey } from '../ledger/ledger-row.ts'
 import { committedBy, isDead, isDone, nextTry } from '../ledger/state.ts'
 import { type Unavailable, unavailable } from '../ledger/unavailable.ts'
 import type { AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
-import { waitNumber } from './waits.ts'
+import { dueAfterOutage, waitNumber } from './waits.ts'
 
 /* What both ends of an attempt write, and what they do if the ledger does not answer or refuses a write. */
 
@@ -98,7 +98,7 @@ export function nextPage({ clock }: AttemptDependencies): Retry {
 
 export function waitForLedger(dependencies: AttemptDependencies, task: Task, failure: Unavailable): Retry {
   reportUnavailable(dependencies, failure, { eventId: task.arrival.id, handler: task.job.name })
-  return { status: 'retry', due: dependencies.clock.now() + waitSeconds(waitNumber(task)) * 1000, because: 'ledger' }
+  return { status: 'retry', due: dueAfterOutage(dependencies, waitNumber(task)), because: 'ledger' }
 }
 
 /** Counts and logs that the ledger did not answer. */

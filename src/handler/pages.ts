@@ -1,20 +1,14 @@
 import type { Claim } from '../ledger/decide-claim.ts'
 import { cursorOf } from '../ledger/state.ts'
 import type { Job } from './jobs.ts'
-import type { Task } from './task.ts'
 
-/** SQS moves a message to the dead-letter queue after 1,000 receives, without a letter. */
-const MAX_RECEIVES = 500
 const MAX_PAGES = 100_000
 
 /** Why an event with more pages must become a dead letter now. Undefined if it may go on. */
-export function whyPagesEnd({ arrival: { receiveCount = 1 } }: Task, { row, round }: Claim): string | undefined {
+export function whyPagesEnd({ row, round }: Claim): string | undefined {
   const paged = cursorOf(row) === undefined ? undefined : row?.paged
-  if (paged === undefined) return undefined
-  const advice = `Redrive it, and it goes on with page ${paged.count + 1}`
-  if (paged.round === round && paged.inRound >= MAX_PAGES) return `it has more than ${MAX_PAGES} pages. ${advice}`
-  if (receiveCount <= MAX_RECEIVES || receiveCount === paged.receives) return undefined
-  return `its message was received ${MAX_RECEIVES} times before the last page. ${advice}. Under a rate limit with a backlog, each page takes a receive`
+  if (paged?.round !== round || paged.inRound < MAX_PAGES) return undefined
+  return `it has more than ${MAX_PAGES} pages. Redrive it, and it goes on with page ${paged.count + 1}`
 }
 
 /**

@@ -9,6 +9,7 @@ import type { HandlerJob } from './jobs.ts'
 import { notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
 import { spread } from './retry-later.ts'
 import type { Attempt, AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
+import { endOutage } from './waits.ts'
 
 /** The limit of a job, for its event. Rejects with what the user's `key` throws. */
 async function keyedRate({ rateKey }: HandlerJob, rate: Rate): Promise<KeyedRate> {
@@ -86,6 +87,7 @@ async function awaitTurn(
   const due = Math.ceil(Math.max(clock.now() + leastMs, at - (time.sleepMs ?? 0) / 2))
   const written = await persist(dependencies, time.deadline, () => ledger.limits.awaitTurn(claim, { ...rate, at }, due))
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
+  endOutage(dependencies)
   telemetry.count('deferred')
   return lookAgain(dependencies, attempt, due)
 }

@@ -75,7 +75,7 @@ export type TaskOutcome =
   /** There is nothing left to do. The event was handled now, or was done or dead before. */
   | { readonly status: 'handled' | 'done' | 'dead' }
   | Retry
-  /** Its process crashed before, so it may only run alone. */
+  /** Its process crashed or was blocked before, so it may only run alone. */
   | { readonly status: 'suspect' }
   /** Make the event a dead letter, then mark the row as dead. */
   | { readonly status: 'exhausted'; readonly exhausted: Exhausted }

@@ -3,33 +3,66 @@ import type { Task } from './task.ts'
 
 /** How long a handler may go on after its signal has aborted, in ms. */
 const GRACE_MS = 2000
+/** How often the timer of a limit wakes. A wake that is a whole step late shows that the event loop was blocked. */
+const STEPS = 10
 
-/** The `timeoutSeconds` of one run. */
+/** How a run has reached its time limit. */
+export type Timeout = {
+  readonly error: Error
+  /** The deadline of its function or lease came before its `timeoutSeconds`. */
+  readonly isCutShort: boolean
+  readonly wasBlocked: boolean
+}
+
+/** The `timeoutSeconds` of one run. The deadline of the invocation ends it too. */
 export type TimeLimit = {
-  /** Aborts at the limit, or at the deadline of the invocation. */
+  /** Aborts when the limit is reached. */
   readonly signal: AbortSignal
   /** When the limit is reached, in ms since 1970. */
   readonly end: number
-  /** The `TimeoutError`, once the limit is reached. It asks the clock, because a busy handler delays the timer. */
-  readonly reached: () => Error | undefined
-  /** Resolves if the handler still runs two seconds after the limit, and after `committed`. Otherwise never. */
+  /** Undefined until the limit is reached. It asks the clock, because a busy handler delays the timer. */
+  readonly reached: () => Timeout | undefined
+  /** Resolves if the handler still runs two seconds after its whole `timeoutSeconds`, and after `committed`. Otherwise never. */
   readonly ignored: (committed: () => Promise<unknown> | undefined) => Promise<'ignored'>
   readonly stop: () => void
 }
 
-/** Undefined without the option, or if the invocation ends first. */
-export function startTimeLimit(clock: Clock, seconds: number | undefined, time: Task['time']): TimeLimit | undefined {
-  const end = clock.now() + (seconds ?? 0) * 1000
-  if (seconds === undefined || end > time.deadline) return undefined
+export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']): TimeLimit {
+  const begun = clock.now()
+  const wholeEnd = begun + seconds * 1000
+  const end = Math.min(wholeEnd, time.deadline)
+  const step = (seconds * 1000) / STEPS
   const abort = new AbortController()
   const timer = new AbortController()
-  const expire = (): void => {
-    const message = `the handler has not ended after ${seconds} s (timeoutSeconds)`
-    abort.abort(Object.assign(new Error(message), { name: 'TimeoutError' }))
+  let wakeAt = begun
+  let wasBlocked = false
+  let timeout: Timeout | undefined
+
+  const isLate = (): boolean => clock.now() >= wakeAt + step
+  const expire = (): Timeout => {
+    if (timeout !== undefined) return timeout
+    const isCutShort = end < wholeEnd || (time.signal.aborted && clock.now() < end)
+    const message = isCutShort
+      ? `the handler's time ended before its timeoutSeconds (${seconds} s)`
+      : `the handler has not ended after ${seconds} s (timeoutSeconds)`
+    const error = Object.assign(new Error(message), { name: 'TimeoutError' })
+    timeout = { error, isCutShort, wasBlocked: wasBlocked || isLate() }
+    abort.abort(error)
+    return timeout
   }
+  const watch = async (): Promise<Timeout> => {
+    do {
+      wakeAt = Math.min(end, Math.max(wakeAt, clock.now()) + step)
+      await clock.sleep(Math.max(0, wakeAt - clock.now()), timer.signal)
+      wasBlocked ||= isLate()
+    } while (wakeAt < end)
+    return expire()
+  }
+  // The timer starts before the handler, which may block at once.
+  const expired = watch()
   const ignored: TimeLimit['ignored'] = async (committed) => {
-    await clock.sleep(end - clock.now(), timer.signal)
-    expire()
+    // The function or lease ends sooner than the grace would.
+    if ((await expired).isCutShort) return never()
     await committed()
     await clock.sleep(GRACE_MS, timer.signal)
     return 'ignored'
@@ -37,12 +70,11 @@ export function startTimeLimit(clock: Clock, seconds: number | undefined, time: 
   return {
     signal: AbortSignal.any([time.signal, abort.signal]),
     end,
-    reached: () => {
-      if (clock.now() > end) expire()
-      return abort.signal.reason
-    },
+    reached: () => (clock.now() > end || time.signal.aborted ? expire() : timeout),
     // It rejects when the timer is stopped.
-    ignored: (committed) => ignored(committed).catch(() => new Promise(() => {})),
+    ignored: (committed) => ignored(committed).catch(never),
     stop: () => timer.abort(ENDED),
   }
 }
+
+const never = (): Promise<never> => new Promise(() => {})

@@ -5,8 +5,9 @@ import { formatSequence } from '../event/event.ts'
 import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 
-/** If other events wait, a group gives up its place after this time (ms) or after this many events. */
-const TURN_MS = 1000
+/** If other events wait, a group or an event with pages gives up its place after this time, in ms. */
+export const TURN_MS = 1000
+/** A group also does after this many events. */
 const TURN_EVENTS = 25
 /** For how many groups the next row is remembered. */
 const MOST_GROUPS = 10_000

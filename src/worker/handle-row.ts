@@ -14,6 +14,7 @@ import type { Unavailable } from '../ledger/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { createGate } from './gate.ts'
+import { TURN_MS } from './group-turn.ts'
 import type { WorkerTable } from './table.ts'
 
 /** The shortest delay before a row is looked at again. */
@@ -27,6 +28,8 @@ export type Worker = WorkerTable & {
   readonly registry: Registry
   /** Aborts when no more handlers may start. */
   readonly stop: AbortSignal
+  /** Whether another event waits for a place. */
+  readonly isWanted: () => boolean
   /** Told when an event comes back for its turn under a rate limit, in ms since 1970. */
   readonly onTurn: (due: number) => void
 }
@@ -99,8 +102,10 @@ export function createHandlerDestination(worker: Worker): Destination {
           ends.set(job.name, await runJob(worker, open, job, alone))
         }
       }
+      const begun = clock.now()
       while (next.length > 0) {
         await (alone ? gate.alone(runNext) : gate.beside(runNext))
+        if (clock.now() - begun >= TURN_MS && worker.isWanted()) break
         next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
         alone = false
       }

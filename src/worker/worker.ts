@@ -107,8 +107,11 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const onTurn = (due: number): void => {
     lastTurn = Math.max(lastTurn, due)
   }
+  const busy = new Set<string>()
+  const isWanted = (): boolean => busy.size > concurrency
   const handlers = createHandlerDestination({
     ...table,
+    isWanted,
     onTurn,
     outbox,
     logErrorMessages,
@@ -117,8 +120,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   })
   const run = await table.begin(handlers, () => signal.aborted)
   const pool = createPool(concurrency)
-  const busy = new Set<string>()
-  const takeTurn = createTurns(() => busy.size > concurrency)
+  const takeTurn = createTurns(isWanted)
 
   const warn = (error: unknown): never[] => {
     logger.warn('events could not be read', { reason: errorName(error) })

@@ -226,6 +226,15 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
   })
 
+  it('go on within seconds after a claim between two of them has failed', async () => {
+    const faults = [{ ...commitFault('dropped', 50), op: 'BatchExecuteStatement' }]
+    const site = open(undefined, { runner, faults, pages: 30, options: { rateLimit: { runs: 1, perSeconds: 5 } } })
+    await site.settle(4 * MINUTE)
+    const gaps = site.runs.slice(1).map(({ at }, n) => at - (site.runs[n]?.at ?? 0))
+    expect([site.counts.get('ledgerUnavailable'), site.effects]).toEqual([1, upTo(30)])
+    expect(Math.max(...gaps)).toBeLessThan(15_000)
+  })
+
   it('wait for a pause, and go on after it', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(4000).then(() => commit()), {
       runner,
@@ -269,6 +278,22 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
   })
 })
 
+it('pages give up their places in a worker while other events wait', async () => {
+  const site = open(
+    ({ name, commit, process }) => process.clock.sleep(500).then(() => commit(name === 'k1' ? false : undefined)),
+    {
+      runner: 'worker',
+      pages: 40,
+    },
+  )
+  for (const group of 'abcdefhij') site.write(group)
+  await site.pass(3000)
+  site.write()
+  expect(await site.until(() => site.effects.includes('fan k1.1'), 5000)).toBe(true)
+  await site.settle(MINUTE)
+  expect([site.effects.length, site.runs.length]).toEqual([401, 401])
+})
+
 describe('pages behind a queue', () => {
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
@@ -294,18 +319,22 @@ describe('pages behind a queue', () => {
     ])
   })
 
-  it('end in a dead letter after 500 receives, and a redrive goes on', async () => {
+  it('end in a dead letter at the 950th receive, and a redrive goes on', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { functionMs: 3000 })
-    await site.until(() => site.queue.depth().visible > 0, MINUTE)
-    for (let receives = 0; receives < 497; receives += 1) site.queue.receive(1, 0)
+    site.calm()
+    await site.useUpReceives(947)
     await site.settle()
-    expect([site.effects, site.row()?.failure]).toEqual([
-      upTo(3),
-      expect.stringMatching(/500 times.*page 4.*rate limit/),
-    ])
+    expect([site.effects, site.row()?.failure]).toEqual([upTo(3), expect.stringContaining('received 950 times')])
     await site.redrive()
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
+  })
+
+  it('of ten events in one group all run, although each of the 600 takes a receive', async () => {
+    const site = open(undefined, { pages: 60, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
+    for (let n = 1; n < 10; n += 1) site.write('g')
+    await site.settle(110 * MINUTE)
+    expect([site.effects.length, site.rows().map(stateOf)]).toEqual([600, Array(10).fill('handled')])
   })
 
   it('come back at once, however often their message was received', async () => {
@@ -316,10 +345,9 @@ describe('pages behind a queue', () => {
     expect([site.effects, stateOf(site.row())]).toEqual([upTo(12), 'handled'])
   })
 
-  it('go on to the end of the invocation in which they began, even after 500 receives', async () => {
+  it('go on to the end of the invocation in which they began, even at the last receive', async () => {
     const site = open()
-    await site.until(() => site.queue.depth().visible > 0, MINUTE)
-    for (let receives = 0; receives < 600; receives += 1) site.queue.receive(1, 0)
+    await site.useUpReceives(960)
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
   })

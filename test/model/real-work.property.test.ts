@@ -10,7 +10,7 @@ import { encodeSent, queueHash } from '../../src/table/sent.ts'
 import { peakOf } from '../support/starts.ts'
 import { runs } from './runs.ts'
 import type { Process } from './stage/process.ts'
-import { count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+import { blockEventLoop, count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
 import { REGION } from './stage/stage.ts'
 import { faultsOf, outagesOf } from './stage/troubles.ts'
 
@@ -53,6 +53,8 @@ const plan = fc.record({
       'die',
       'hang',
       'ignore',
+      'block',
+      'block',
       'swallow',
       'commit-die',
       'commit-ignore',
@@ -63,7 +65,7 @@ const plan = fc.record({
   answers: fc.array(fc.constantFrom(true, true, false, false, 'throw', 'die'), { maxLength: 8 }),
   commands: fc.array(
     fc.record({
-      kind: fc.constantFrom('pause', 'resume', 'redrive', 'replay', 'purge and repair', 'forget'),
+      kind: fc.constantFrom('pause', 'resume', 'redrive', 'replay', 'purge and repair', 'forget', 'use up receives'),
       afterMs: fc.constantFrom(300, 3000, 20_000),
       event: fc.nat({ max: 5 }),
     }),
@@ -85,6 +87,7 @@ async function act(
   if (what === 'die') await new Promise(() => process.kill('by its handler'))
   if (what === 'hang') await process.clock.sleep(MINUTE, signal)
   if (what === 'ignore') await process.clock.sleep(20_000)
+  if (what === 'block') await blockEventLoop(process, 6000)
   await (what === 'swallow' ? commit().catch(() => {}) : commit())
   if (what === 'commit-die') process.kill('by its handler, afterwards')
   if (what === 'commit-ignore') await process.clock.sleep(20_000)
@@ -123,7 +126,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   const sent = { S: encodeSent({ at: site.scheduler.now(), to: [queueHash(site.queue.url, REGION)] }) }
   if (hasQueue) for (const row of site.outbox.items()) site.outbox.put({ ...row, sent } as never)
   const forgotten = new Set<string>()
-  let [mayRepeat, mayReorder] = [false, false]
+  let [mayRepeat, mayReorder, mayWaitLong] = [false, false, false]
   /** A command may meet an outage. A replay is refused while a group is held. */
   const operate = (command: (system: ops.OutboxSystem) => Promise<unknown>) =>
     site.operate(command).catch((error) => {
@@ -153,6 +156,10 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
       site.queue.purge()
       await repair()
     }
+    if (kind === 'use up receives' && hasQueue) {
+      mayWaitLong = true
+      await site.useUpReceives(945 + event)
+    }
     const { id = '' } = written[event % written.length] ?? {}
     if (kind === 'forget') await forget(forgotten.add(id) && id)
   }
@@ -167,6 +174,8 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   for (let round = 0; round < 8 && !(isOver() && isQuiet()); round += 1) {
     await redrive()
     for (let minute = 0; minute < 12 && !(isOver() && isQuiet()); minute += 1) await site.pass(MINUTE)
+    // After so many receives, most waits take 12 hours.
+    if (mayWaitLong) await site.pass(DAY)
     if (mayReorder && !isOver()) await repair()
   }
   // After a crash behind a commit and a purge, only a command empties the letter.

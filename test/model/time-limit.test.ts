@@ -4,7 +4,7 @@ import { type HandlerContext, type HandlerOptions, on, permanentError, retryLate
 import type { Event } from '../../src/event/event.ts'
 import { stateOf } from '../../src/ledger/state.ts'
 import type { Process } from './stage/process.ts'
-import { count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+import { blockEventLoop, count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
 
 type SiteOptions = Partial<Parameters<typeof openSite>[0]>
 type First = (context: HandlerContext, event: Event, process: Process) => unknown
@@ -222,6 +222,68 @@ describe.for([{}, { timeoutSeconds: 60 }])("a handler that still runs when its f
       expect.stringContaining("the function's time ran out"),
     ])
     expect(site.logged('time is running out')).toHaveLength(site.runs.length)
+  })
+})
+
+describe.for(RUNNERS)('in a %s whose own time ends before timeoutSeconds', (runner) => {
+  it.each<[string, First]>([
+    ['returns', ({ signal }) => once(signal, 'abort')],
+    ['commits', (context, event) => once(context.signal, 'abort').then(() => count('h', event, context))],
+    ['gives up', ({ signal }) => once(signal, 'abort').then(() => permanentError('no answer'))],
+  ])('a first run uses up an attempt if it %s after the abort', async (_, first) => {
+    const site = open(first, { timeoutSeconds: 60, maxAttempts: 2 }, { runner })
+    site.write('g')
+    await site.pass(3 * MINUTE)
+    expect([stateOf(site.row()), site.runs.length, site.effects]).toEqual(['dead', 2, []])
+    expect(site.row()?.failure).toContain("the handler's time ended before its timeoutSeconds (60 s)")
+    expect(site.row()?.failure?.includes("the function's time ran out")).toBe(runner === 'Lambda consumer')
+  })
+})
+
+it('a run that began late, and catches the abort of its function, waits without using an attempt', async () => {
+  const attempts: number[] = []
+  const handlers = ({ clock }: Process) => {
+    const handle = async (event: Event, context: HandlerContext) => {
+      const hangs = event.sequence === 8 && attempts.push(context.attempt) === 1
+      await (hangs ? once(context.signal, 'abort') : clock.sleep(3000).then(() => count('h', event, context)))
+    }
+    return [on('t', 'h', handle, { timeoutSeconds: 10 })]
+  }
+  const site = openSite({ runner: 'Lambda consumer', handlers })
+  site.calm()
+  for (let n = 0; n < 9; n += 1) site.write('g')
+  await site.pass(MINUTE)
+  expect([attempts, site.effects]).toEqual([[1, 1], [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => `h g${n}`)])
+})
+
+describe.for(RUNNERS)('a handler that blocks the event loop of a %s', (runner) => {
+  const blocks: First = (_, __, process) => process.clock.sleep(100).then(() => blockEventLoop(process, 6000))
+  const options = { timeoutSeconds: 5, maxAttempts: 2 }
+
+  it('becomes a dead letter, and its nine neighbors use no attempt', async () => {
+    const site = open(blocks, options, { runner }, 1000)
+    for (const group of 'abcdgefhij') site.write(group)
+    await site.pass(5 * MINUTE)
+    const others = site.rows().filter(({ event }) => event?.group !== 'g')
+    expect(others.map((row) => [stateOf(row), row.attempts])).toEqual(Array(9).fill(['handled', 0]))
+    expect([stateOf(site.row()), site.row()?.failure]).toEqual(['dead', expect.stringContaining('(timeoutSeconds)')])
+    expect([site.effects.length, site.breaches, site.counts.get('crashed')]).toEqual([9, [], undefined])
+    expect(site.runs.length).toBeLessThanOrEqual(22)
+    expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
+  })
+
+  it('fails as usual if it runs alone', async () => {
+    const site = open(blocks, options, { runner })
+    site.write('g')
+    await site.pass(MINUTE)
+    expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 2, []])
+  })
+
+  it('is not suspected if a handler only hangs beside others', async () => {
+    const site = open(({ signal }) => once(signal, 'abort'), options, { runner }, 1000)
+    for (const group of 'agb') site.write(group)
+    await site.pass(MINUTE)
+    expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 4, []])
   })
 })
 

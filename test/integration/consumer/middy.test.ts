@@ -3,6 +3,7 @@ import middy from '@middy/core'
 import eventNormalizer from '@middy/event-normalizer'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { instrumentConsumer } from '../../../functions/middleware.ts'
+import { EXIT } from '../../../src/consumer/exit.ts'
 import { type Consumer, createConsumer, on, permanentError } from '../../../src/consumer/index.ts'
 import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
 import { listenToOutput } from '../../support/output.ts'
@@ -47,6 +48,21 @@ describe('instrumentConsumer', () => {
     expect(kit.lines).toMatchObject([{ message: 'shipped' }])
     expect(kit.counts.get('handled')).toBe(1)
     expect(lines()).toMatchObject([{ Handled: 1 }])
+  })
+
+  it('writes the metrics before a handler that ignores its time limit ends the process', async () => {
+    const lines = listenToOutput()
+    const hang = on('order.placed', 'hang', () => new Promise(() => {}), { timeoutSeconds: 1 })
+    const kit = createConsumerKit({ handlers: [hang] })
+    const handler = middy(kit.consumer, { timeoutEarlyInMillis: 0 }).use(instrumentConsumer())
+    let atExit: unknown
+    const exit = { [Symbol.for(EXIT)]: () => (atExit = lines()) }
+    await kit.send({ n: 1 })
+    const invoked = kit.invoke(10, (event, context) => inRequest('r', handler)(event, { ...context, ...exit }))
+    await kit.pass(5000)
+    await invoked
+    expect(atExit).toMatchObject([{ HandlerFailed: 1 }])
+    expect(lines()).toHaveLength(1)
   })
 
   it('refuses options', () => {

@@ -67,8 +67,9 @@ export function openSite(options: SiteOptions) {
   const { scheduler, dynamo, sqs, spawn } = stage
   const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: String(retentionSeconds) }
   const ending = isStandard ? '' : '.fifo'
-  const queue = sqs.create(`q${ending}`, attributes)
   const deadLetters = sqs.create(`q-dead${ending}`, attributes)
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: deadLetters.arn, maxReceiveCount: 1000 })
+  const queue = sqs.create(`q${ending}`, { ...attributes, RedrivePolicy })
   const urls = { queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
   const logs: string[] = []
   const log = (...line: readonly unknown[]) => void logs.push(JSON.stringify(line))
@@ -161,6 +162,13 @@ export function openSite(options: SiteOptions) {
       if (hasQueue) void sqs.put(queue.name, { Id: '0', MessageBody: body, ...order })
       return { id, key, names, group, sequence, name: nameOf(names) }
     },
+    /** Receives the next ten messages without running them, until one of them has been received so many times. */
+    useUpReceives: async (count: number): Promise<void> => {
+      const receive = (): number => Math.max(0, ...queue.receive(10, 0).map(({ receiveCount }) => receiveCount))
+      let receives = receive()
+      for (let waited = 0; receives === 0 && waited < MINUTE; waited += 50) receives = await pass(50).then(receive)
+      while (receives > 0 && receives < count) receives = receive()
+    },
     /** Runs one command of an operator to its end. */
     operate: async <Result>(command: (system: OutboxSystem) => Promise<Result>): Promise<Result> => {
       const result = Promise.withResolvers<Result>()
@@ -185,6 +193,12 @@ export function openSite(options: SiteOptions) {
 
 export function nameOf({ key, group, sequence }: Pick<Event, 'key' | 'group' | 'sequence'>): string {
   return key ?? `${group}${sequence}`
+}
+
+/** What a handler does that computes for so long: no timer fires, and no answer arrives. */
+export function blockEventLoop(process: Process, ms: number): Promise<void> {
+  process.freeze(process.clock.now() + ms)
+  return process.clock.sleep(ms)
 }
 
 /** Commits one effect of this handler and event. */

@@ -1,0 +1,123 @@
+import { describe, expect, it } from 'vitest'
+import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
+import type { Event } from '../../src/event/event.ts'
+import { stateOf } from '../../src/ledger/state.ts'
+import * as ops from '../../src/ops/index.ts'
+import { upTo } from '../support/up-to.ts'
+import type { Process } from './stage/process.ts'
+import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
+
+const by = 'me'
+
+/** Each event commits once `before` has returned. */
+function open(before: (name: string, process: Process) => unknown, options: HandlerOptions = {}, more = {}) {
+  const handlers = (process: Process) => {
+    const handle = async (event: Event, context: HandlerContext) => {
+      await before(nameOf(event), process)
+      await count('h', event, context)
+    }
+    return [on('t', 'h', handle, options)]
+  }
+  const site = openSite({ runner: 'Lambda consumer', handlers, ...more })
+  const redrive = () => site.operate((system) => ops.redrive(system, { select: { all: true }, by }))
+  return { ...site, redrive, dead: () => site.rows().filter((row) => stateOf(row) === 'dead') }
+}
+
+const fail = (error: Error): never => {
+  throw error
+}
+
+describe('a message whose receives run out', { timeout: 60_000 }, () => {
+  it.for([
+    ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3 } }, 0],
+    ['a slow handler', {}, 16_000],
+  ] as const)(
+    'makes the head of its hold a dead letter under %s, and a redrive goes on in order',
+    async ([, options, ms]) => {
+      let isBroken = true
+      const site = open((_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.sleep(ms)), {
+        ...options,
+        onDeadLetter: 'hold',
+      })
+      for (const _ of upTo(70)) site.write('g')
+      await site.pass(MINUTE)
+      isBroken = false
+      await site.redrive()
+      await site.useUpReceives(940)
+      await site.pass(30 * MINUTE)
+      expect(site.dead()).toMatchObject([
+        { event: { sequence: site.effects.length + 1 }, failure: expect.stringContaining('received 950 times') },
+      ])
+      const { items } = await site.operate((system) => ops.listDeadLetters(system))
+      expect(items.filter(({ handler }) => handler === 'sqs')).toEqual([])
+      await site.redrive()
+      await site.pass(30 * MINUTE)
+      expect([site.effects, site.breaches]).toEqual([upTo(70).map((n) => `h g${n}`), []])
+    },
+  )
+
+  it.for([{}, { isStandard: true }])('runs for the last time, and the events behind it survive: %j', async (queue) => {
+    const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
+    for (const _ of upTo(10)) site.write('g')
+    await site.useUpReceives(949)
+    await site.pass(MINUTE)
+    expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
+    expect(site.deadLetters.depth().visible).toBe(1)
+  })
+
+  it('leaves a further receive to an event that fails behind it', async () => {
+    const failing = new Set(['g2'])
+    const site = open((name) => failing.delete(name) && fail(new Error('once')))
+    for (const _ of upTo(3)) site.write('g')
+    await site.useUpReceives(949)
+    await site.pass(MINUTE)
+    expect(site.effects).toEqual(['h g1', 'h g2', 'h g3'])
+  })
+
+  it.for([
+    ['again and again', 0, {}],
+    ['at once, after 949 receives', 949, { seconds: 12.9 * 86_400 }],
+  ] as const)('still waits for 13 days if its handler asks %s', async ([, receives, wait]) => {
+    const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
+    const end = site.scheduler.now() + 12.7 * DAY
+    site.write('g')
+    if (receives > 0) await site.useUpReceives(receives)
+    await site.pass(14 * DAY)
+    expect(site.effects).toEqual(['h g1'])
+  })
+
+  it('is stored as a dead letter at the 1,000th, however long its waits are', async () => {
+    const site = open(() => fail(retryLater()))
+    site.write('g')
+    await site.useUpReceives(990)
+    await site.pass(7 * DAY)
+    expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 1000 times') }])
+  })
+
+  it('still waits for 13 days while its handler is paused', async () => {
+    const site = open(() => {})
+    await site.operate((system) => ops.pause(system, { name: 'c/h', by }))
+    site.write('g')
+    await site.useUpReceives(949)
+    await site.pass(12.7 * DAY)
+    await site.operate((system) => ops.resume(system, { name: 'c/h' }))
+    await site.pass(DAY)
+    expect(site.effects).toEqual(['h g1'])
+  })
+
+  it('still waits for 13 days for a parked event', async () => {
+    let isBroken = true
+    const site = open(
+      (_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.now() < end && fail(retryLater())),
+      { onDeadLetter: 'hold' },
+    )
+    const end = site.scheduler.now() + 13 * DAY
+    site.write('g')
+    await site.pass(MINUTE)
+    isBroken = false
+    await site.redrive()
+    await site.useUpReceives(500)
+    await site.pass(14 * DAY)
+    expect(site.effects).toEqual(['h g1'])
+  })
+})
