@@ -47,7 +47,8 @@ export const send = on(
     if (!response.ok) throw new Error(`The provider answered ${response.status}`)
     await ctx.commit([putMail(data.campaignId, data.to, 'sent')])
   },
-  { timeoutSeconds: 3, rateLimit: { runs: 50, perSeconds: 1 } },
+  // A tenth below the provider's quota of 50.
+  { timeoutSeconds: 3, rateLimit: { runs: 45, perSeconds: 1 } },
 )
 
 export const mail = { name: 'mail', handlers: [fanOut, send] }

@@ -10,6 +10,8 @@ type Row = Limited & {
   readonly play: (system: LimitedConsumer) => unknown
   /** Whether a backlog must use 90 % of the limit. */
   readonly isFull?: boolean
+  /** The figures are those of the seed that uses the least of the limit. That must be half of it. */
+  readonly seeds?: readonly string[]
   /** The peer would need minutes of CPU time. A smaller row has its figures. */
   readonly isAlone?: boolean
 }
@@ -38,6 +40,7 @@ const limit = { runs: 14, perSeconds: 1 }
 const FIVE = { runs: 5, perSeconds: 1 }
 const HOURLY = { runs: 100, perSeconds: 3600 }
 const FAULTS = { kills: 0.05, lostAnswers: 0.02 }
+const SEEDS = ['bench', '2', '3', '4', '5']
 
 const ROWS: readonly Row[] = [
   { key: 'below', label: '2 a second, 14 allowed', limit, play: belowLimit },
@@ -48,7 +51,14 @@ const ROWS: readonly Row[] = [
   { key: 'hourly', label: '500 at 100 an hour', limit: HOURLY, play: backlog(500), isFull: true },
   { key: 'timeout10', label: '2,000, timeout of 10 s', limit, timeoutSeconds: 10, play: backlog(2000), isFull: true },
   { key: 'timeout3', label: '2,000, timeout of 3 s', limit, timeoutSeconds: 3, play: backlog(2000) },
-  { key: 'faults', label: '2,000, kills and lost answers', limit, faults: FAULTS, play: backlog(2000) },
+  {
+    key: 'faults',
+    label: '2,000, kills and lost answers, worst of 5 seeds',
+    limit,
+    faults: FAULTS,
+    seeds: SEEDS,
+    play: backlog(2000),
+  },
   { key: 'pause', label: '2,000, a pause', limit, play: interrupted('pauseFor') },
   { key: 'outage', label: '2,000, the ledger is down', limit, play: interrupted('ledgerDownFor') },
 ]
@@ -58,7 +68,7 @@ export const measureRateLimit: Part = async (say) => {
   const figures: Figure[] = []
   for (const row of ROWS) {
     say(row.label)
-    const ours = await measure(row)
+    const ours = await measureWorst(row)
     const peer = row.isAlone ? undefined : await measure({ ...row, withoutOption: true })
     const add = (name: keyof typeof ours, label: string, bound?: Bound): void => {
       const sides = peer && { unit: '', ours: ours[name], peer: peer[name] }
@@ -66,7 +76,7 @@ export const measureRateLimit: Part = async (say) => {
     }
     add('peak', `${row.label}: most calls in a period`, { atMost: row.limit.runs })
     add('refused', '  refused calls', { atMost: 0 })
-    add('use', '  use of the limit, %', row.isFull ? { atLeast: 90 } : undefined)
+    add('use', '  use of the limit, %', row.isFull ? { atLeast: 90 } : row.seeds && { atLeast: 50 })
     add('receives', '  receives of an event')
     add('writeUnits', '  write units of an event in the ledger')
   }
@@ -85,6 +95,17 @@ export const measureRateLimit: Part = async (say) => {
     })
   }
   return figures
+}
+
+async function measureWorst(row: Row) {
+  const all = []
+  for (const seed of row.seeds ?? ['bench']) all.push(await measure({ ...row, seed }))
+  const worst = all.reduce((one, other) => (other.use < one.use ? other : one))
+  return {
+    ...worst,
+    peak: Math.max(...all.map(({ peak }) => peak)),
+    refused: Math.max(...all.map(({ refused }) => refused)),
+  }
 }
 
 async function measure(row: Row) {
