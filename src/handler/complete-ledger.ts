@@ -1,4 +1,5 @@
 import { OutboxError } from '../base/errors.ts'
+import type { Limits } from '../ledger/dynamo-limits.ts'
 import type { Pauses } from '../ledger/dynamo-pauses.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Letters } from '../ledger/letters.ts'
@@ -7,6 +8,7 @@ import type { Letters } from '../ledger/letters.ts'
 export type CompleteLedger = Required<Ledger> & {
   readonly letters: Required<Letters>
   readonly pauses: Required<Pauses>
+  readonly limits: Required<Limits>
 }
 
 const nothing = async (): Promise<undefined> => undefined
@@ -23,7 +25,7 @@ const MISSING = {
   nextPage: refuse('next'),
   noteOutOfTime: async () => ({ status: 'written' }),
   noteManifest: nothing,
-  limits: { takeTurn: noLimits, takeSlot: noLimits, isTurnLost: no, awaitTurn: noLimits },
+  limits: { takeTurn: noLimits, takeSlot: noLimits, isTurnLost: no, fasterTaker: () => undefined, awaitTurn: noLimits },
   pauses: { refresh: nothing, until: () => 0, failure: () => undefined, extend: nothing },
   letters: {
     ...{ isForgotten: no, isEnded: no, raiseAlarm: nothing, drop: nothing, closeMoved: nothing },

@@ -53,24 +53,38 @@ async function takeSlot(
   const { ledger, clock } = dependencies
   const { claim, time } = attempt
   const { sleepMs = 0 } = time
-  const latest = clock.now() + sleepMs
+  // However slow the ledger is, the handler keeps half of the time that is left.
+  const latest = clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2)
   // Every event takes a turn, so that a new one does not pass those that wait.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
-  if (turn > latest - (claim.turn === undefined ? sleepMs / 2 : 0)) return awaitTurn(dependencies, attempt, rate, turn)
-  for (let slots = 0; slots < MAX_SLOTS; slots++) {
-    const slot = await ledger.limits.takeSlot(rate, latest)
-    if (slot === undefined) break
-    if (clock.now() < slot) attempt.onTimeUsed?.()
+  if (turn > clock.now() + (claim.turn === undefined ? sleepMs / 2 : sleepMs)) return awaitTurn(dependencies, attempt, rate, turn)
+  for (let slots = 0, slept = 0; slots < MAX_SLOTS && slept <= sleepMs && clock.now() <= latest; slots++) {
+    const slot = await ledger.limits.takeSlot(rate, clock.now() + sleepMs - slept)
+    if (slot === undefined) warnOfFasterLimit(dependencies, attempt, rate)
+    if (slot === undefined || slot > latest) break
+    const answeredAt = clock.now()
+    if (answeredAt < slot) attempt.onTimeUsed?.()
     // A timer can fire early.
     while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
     // With a long period, the tolerance outlasts the lease.
     const startBy = Math.min(slot + toleranceOf(rate), time.deadline)
     if (clock.now() <= startBy) return { status: 'free', startBy }
-    if (clock.now() > latest) break
+    slept += clock.now() - answeredAt
   }
   // An event that keeps losing its turn must not use up the receives that SQS allows.
   const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
   return awaitTurn(dependencies, attempt, rate, await ledger.limits.takeTurn(rate), least)
+}
+
+/** A slot comes a whole step after the last one. So while a faster handler keeps taking them, a slower one gets none. */
+function warnOfFasterLimit({ ledger }: AttemptDependencies, { logger }: Attempt, rate: KeyedRate): void {
+  const faster = ledger.limits.fasterTaker(rate)
+  if (faster === undefined) return
+  const [limit, otherLimit] = [rate, faster].map(({ runs, perSeconds }) => `${runs} in ${perSeconds} s`)
+  logger.warn(
+    'the handler gets no slot, because another one has a higher rateLimit of the same name; give both the same runs and perSeconds',
+    { rateLimit: rate.name, limit, otherLimit },
+  )
 }
 
 /** The event comes back a little before its turn, because a queue counts in whole seconds. `leastMs`: its shortest wait. */

@@ -104,6 +104,10 @@ const UNKNOWN_FAILURE = 'no reason stored'
 
 /** If a row was changed more than this far in the future, a wrong clock wrote its times. In ms. */
 export const MAX_SKEW_MS = 600_000
+
+/** Whether something was written at a time that is too far in the future. Times are in ms since 1970. */
+export const isFromWrongClock = (writtenAt: number, now: number): boolean => writtenAt > now + MAX_SKEW_MS
+
 /** How long an event waits after another process has changed its row, in ms. */
 export const CONTENDED_MS = 1000
 
@@ -142,14 +146,14 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   const later = round > row.round
   // Ignore times from a wrong clock. Otherwise a clock that is a day ahead would block the event for a day.
   const wait = (until: number): Refusal | undefined =>
-    until > now && row.changed <= now + MAX_SKEW_MS ? { status: 'deferred', until } : undefined
+    until > now && !isFromWrongClock(row.changed, now) ? { status: 'deferred', until } : undefined
   // A message of an older round is a second copy of the same work. It never sets the row back to the older round.
   const state = { attempts: row.attempts, round: Math.max(row.round, round), runs }
   if (turnOf(row) !== undefined) {
     // Nothing runs while a row waits for its turn, even if it is that of a suspect.
     const isSuspect = row.status === 'running' && !request.early
     // A request that gives the event up has no rate limit.
-    if (turnUnder(row, request) && wait(row.due))
+    if (turnUnder(row, request, now) && wait(row.due))
       return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
     if (isSuspect && !request.alone) return { status: 'suspect' }
     return { status: 'free', state: { ...state, status: isSuspect ? 'alone' : 'running' } }
@@ -179,8 +183,9 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   }
 }
 
-/** The turn of a row, if it is in the line of the request's rate limit. */
-export function turnUnder(row: LedgerRow | undefined, { rate }: ClaimRequest): Turn | undefined {
+/** The turn of a row, if it is in the line of the request's rate limit, and no wrong clock has given it. */
+export function turnUnder(row: LedgerRow | undefined, { rate }: ClaimRequest, now: number): Turn | undefined {
+  if (row === undefined || isFromWrongClock(row.changed, now)) return undefined
   const turn = turnOf(row)
   const isSame = turn?.name === rate?.name && turn?.runs === rate?.runs && turn?.perSeconds === rate?.perSeconds
   return isSame ? turn : undefined

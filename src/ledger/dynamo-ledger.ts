@@ -56,7 +56,7 @@ const TABLE = {
   option: 'tableName',
   variable: VARIABLES.ledgerTable,
   example: 'ledger-table',
-  synchronous: ['completion', 'nextPage', 'until', 'failure'],
+  synchronous: ['completion', 'nextPage', 'until', 'failure', 'fasterTaker'],
 }
 const KEEP_DAYS: Range = { min: 1, max: 3650, default: 30, unit: 'days' }
 const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/

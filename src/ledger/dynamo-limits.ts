@@ -4,7 +4,7 @@ import { asUpdate, type Change } from '../aws/update.ts'
 import { errorName, memberOf } from '../base/errors.ts'
 import { sha256 } from '../event/event.ts'
 import { coalesce } from './coalesce.ts'
-import { MAX_SKEW_MS } from './decide-claim.ts'
+import { isFromWrongClock, MAX_SKEW_MS } from './decide-claim.ts'
 import { readItems } from './dynamo-reads.ts'
 import { seconds } from './dynamo-transactions.ts'
 import { gateKey, type Item, type ItemKey, type LedgerTable, lineKey } from './items.ts'
@@ -18,14 +18,18 @@ import type { Rate } from './ledger-row.ts'
 /** A rate limit, for one value of its `key`. */
 export type KeyedRate = Rate & { readonly key: string }
 
+type Pace = Pick<Rate, 'runs' | 'perSeconds'>
+
 /** Times are in ms since 1970. The functions reject if DynamoDB does not answer. That may waste a time, but never doubles one. */
 export type Limits = {
   /** The next free place in the line. */
   readonly takeTurn: (rate: KeyedRate) => Promise<number>
-  /** The next free slot. Undefined if that is later than `latest`. */
+  /** The next free slot. Undefined if that is later than `latest`, plus the time that DynamoDB takes to answer. */
   readonly takeSlot: (rate: KeyedRate, latest: number) => Promise<number | undefined>
   /** Whether a turn that was given at this time belongs to a line that no longer moves. */
   readonly isTurnLost: (rate: KeyedRate, givenAt: number) => Promise<boolean>
+  /** The limit of the handler that took the last slot, as far as this process knows, if it allows more than `rate`. */
+  readonly fasterTaker?: (rate: KeyedRate) => Pace | undefined
 }
 
 /**
@@ -34,7 +38,7 @@ export type Limits = {
  */
 export const toleranceOf = ({ perSeconds }: Rate): number => perSeconds * 30
 /** The time between two slots, or two turns, in ms. */
-export const stepOf = ({ runs, perSeconds }: Rate): number => (perSeconds * 1050) / runs
+export const stepOf = ({ runs, perSeconds }: Pace): number => (perSeconds * 1050) / runs
 
 /** Stored times are in µs, because a step can be 2.1 ms. */
 const MICRO = 1000
@@ -43,14 +47,18 @@ const KEEP_SECONDS = 2 * 86_400
 const IDLE_MS = 60_000
 /** How much clocks may differ before a turn looks older than its line, and how long a read of a line holds. In ms. */
 const FRESH_MS = 5000
-const LONGEST_ROUND_TRIP_MS = 1000
+/** A round trip that takes longer is slow, in ms. */
+const SLOW_MS = 100
+/** How far ahead a time is taken at most, in ms: after one slow round trip, and after two. */
+const LONGEST_LEAD_MS = { once: 1000, twice: 5000 }
 /** How often a take is planned while other processes keep moving the time. */
 const MAX_TRIES = 6
 const MAX_TAKES = 100
 /** For how many items a process remembers what it has seen. */
 const MOST_ITEMS = 10_000
 
-type Take = { readonly rate: Rate; readonly latest: number }
+/** `withinMs`: how long after the answer the time may be. */
+type Take = { readonly rate: Rate; readonly withinMs: number }
 
 /** One item, as this process saw it last. `last` is in µs, the other times in ms. */
 type Schedule = {
@@ -59,17 +67,25 @@ type Schedule = {
   /** When it last started from the present, because it had no time to continue from. */
   began: number
   seenAt: number
+  /** The limit of its last taker. Older versions do not store it. */
+  taker?: Pace | undefined
   reading?: Promise<void> | undefined
+}
+
+/** How far ahead a time must be, so that it has not passed when the answer comes. A slow table also varies more. */
+function leadOf([last, before]: readonly [number, number]): number {
+  if (Math.min(last, before) <= SLOW_MS) return Math.min(LONGEST_LEAD_MS.once, last)
+  return Math.min(LONGEST_LEAD_MS.twice, 1.5 * Math.max(last, before))
 }
 
 export function createLimits(table: LedgerTable): Limits {
   const { client, tableName, clock } = table
   const known = new Map<string, Schedule & { readonly take: (take: Take) => Promise<number | undefined> }>()
-  let roundTrip = 0
+  let roundTrips: readonly [number, number] = [0, 0]
   let takes = 0
 
-  const learn = (schedule: Schedule, { last = 0, began = 0 }: Item = {}): void => {
-    Object.assign(schedule, { last: Number(last), began: Number(began), seenAt: clock.now() })
+  const learn = (schedule: Schedule, { last = 0, began = 0, taker }: Item = {}): void => {
+    Object.assign(schedule, { last: Number(last), began: Number(began), taker, seenAt: clock.now() })
   }
   /** The events of a batch share one read. */
   const read = (first: Schedule, ...more: readonly Schedule[]): Promise<void> => {
@@ -92,8 +108,9 @@ export function createLimits(table: LedgerTable): Limits {
     const input = asUpdate(tableName, marshalItem(schedule.key), { ...change, set })
     try {
       const returning = { ReturnValues: 'ALL_NEW', ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } as const
-      const { Attributes = {} } = await client.send(new UpdateItemCommand({ ...input, ...returning }))
-      roundTrip = Math.min(LONGEST_ROUND_TRIP_MS, clock.now() - sentAt)
+      const { Attributes = {} } = await client.send(new UpdateItemCommand({ ...input, ...returning })).finally(() => {
+        roundTrips = [clock.now() - sentAt, roundTrips[0]]
+      })
       learn(schedule, plainItem(Attributes))
       return schedule.last
     } catch (error) {
@@ -105,28 +122,30 @@ export function createLimits(table: LedgerTable): Limits {
     }
   }
 
-  /** Takes up to `count` times with one write, none later than `latest`. A write that is sent twice only wastes times. */
-  const reserve = async (schedule: Schedule, { rate, latest }: Take, count: number): Promise<readonly number[]> => {
+  /** Takes up to `count` times with one write. A write that is sent twice only wastes times. */
+  const reserve = async (schedule: Schedule, { rate, withinMs }: Take, count: number): Promise<readonly number[]> => {
     const step = Math.ceil(stepOf(rate) * MICRO)
-    const end = Math.floor(latest) * MICRO
+    const taker = { runs: rate.runs, perSeconds: rate.perSeconds }
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const now = clock.now()
-      const earliest = Math.ceil(now + roundTrip) * MICRO
+      const earliest = Math.ceil(now + leadOf(roundTrips)) * MICRO
+      const end = Math.min(LAST_TURN * MICRO, earliest + Math.max(0, Math.floor(withinMs)) * MICRO)
       // A time that has only just passed can still be used. So one late start does not delay all that follow.
       const oldest = earliest - step - (toleranceOf(rate) / 2) * MICRO
       // No gate is so far ahead, unless a wrong clock has set it.
       const wrong = Math.min(Number.MAX_SAFE_INTEGER, end + MAX_SKEW_MS * MICRO)
       const isIdle = schedule.last < oldest || schedule.last > wrong
-      const room = Math.floor((end - (isIdle ? Math.min(earliest, end) : schedule.last + step)) / step) + 1
+      const room = Math.floor((end - (isIdle ? earliest : schedule.last + step)) / step) + 1
       const length = Math.min(count, room)
       if (length <= 0) break
       const change: Change = isIdle
         ? {
-            set: marshalItem({ last: earliest + (length - 1) * step, began: now }),
+            set: marshalItem({ last: earliest + (length - 1) * step, began: now, taker }),
             condition: 'attribute_not_exists(#last) OR #last < :oldest OR #last > :wrong',
             values: marshalItem({ ':oldest': oldest, ':wrong': wrong }),
           }
         : {
+            set: marshalItem({ taker }),
             add: marshalItem({ last: length * step }),
             condition: '#last BETWEEN :oldest AND :newest',
             values: marshalItem({ ':oldest': oldest, ':newest': end - length * step }),
@@ -143,7 +162,7 @@ export function createLimits(table: LedgerTable): Limits {
     const found = known.get(id)
     if (found !== undefined) return found
     const send = async (all: readonly Take[]): Promise<readonly { readonly time: number | undefined }[]> => {
-      const times = await reserve(schedule, { rate, latest: Math.min(...all.map(({ latest }) => latest)) }, all.length)
+      const times = await reserve(schedule, { rate, withinMs: Math.min(...all.map(({ withinMs }) => withinMs)) }, all.length)
       return all.map((_, n) => ({ time: times[n] }))
     }
     const shared = coalesce({ maxJobs: MAX_TAKES, keyOf: () => String(takes++), send })
@@ -157,12 +176,13 @@ export function createLimits(table: LedgerTable): Limits {
     return { gate: open(gateKey(hash), rate), line: open(lineKey(hash, rate), rate) }
   }
 
-  /** Whether the events in this line have stopped coming for their turns, as after a purge. */
+  /** Whether the events in this line have stopped coming for their turns, as after a purge, or a wrong clock has begun it. */
   const isAbandoned = async (rate: KeyedRate): Promise<boolean> => {
     const { gate, line } = itemsOf(rate)
     const looksIdle = (): boolean => {
       const now = clock.now()
-      const signs = [gate.last / MICRO, line.began].filter((time) => time < now + MAX_SKEW_MS)
+      if (isFromWrongClock(line.began, now)) return true
+      const signs = [gate.last / MICRO, line.began].filter((time) => !isFromWrongClock(time, now))
       return now - Math.max(0, ...signs) > IDLE_MS + 2 * stepOf(rate)
     }
     if (looksIdle() && clock.now() - gate.seenAt > FRESH_MS) await read(gate, line)
@@ -170,10 +190,10 @@ export function createLimits(table: LedgerTable): Limits {
   }
 
   return {
-    takeSlot: (rate, latest) => itemsOf(rate).gate.take({ rate, latest }),
+    takeSlot: (rate, latest) => itemsOf(rate).gate.take({ rate, withinMs: latest - clock.now() }),
     takeTurn: async (rate) => {
       const { line } = itemsOf(rate)
-      const take = async (): Promise<number> => (await line.take({ rate, latest: LAST_TURN })) ?? clock.now()
+      const take = async (): Promise<number> => (await line.take({ rate, withinMs: LAST_TURN })) ?? clock.now()
       const turn = await take()
       const { began } = line
       if (turn < clock.now() + FRESH_MS || !(await isAbandoned(rate).catch(() => false))) {
@@ -182,6 +202,10 @@ export function createLimits(table: LedgerTable): Limits {
       }
       await update(line, { set: marshalItem({ last: 0, began: clock.now() }), expect: marshalItem({ began }) })
       return take()
+    },
+    fasterTaker: (rate) => {
+      const { taker } = itemsOf(rate).gate
+      return taker && stepOf(taker) < stepOf(rate) ? taker : undefined
     },
     isTurnLost: async (rate, givenAt) => {
       const { gate, line } = itemsOf(rate)

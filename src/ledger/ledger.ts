@@ -208,7 +208,7 @@ export function createClaims(options: ClaimsOptions): Claims {
       token,
       lease,
       ...state,
-      ...given({ about, row, turn: turnUnder(seen, request) }),
+      ...given({ about, row, turn: turnUnder(seen, request, now) }),
     }
     const outcome = await write(change)
     if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...given({ takenOver }) }

@@ -113,9 +113,14 @@ export function turnOf(row: LedgerRow | undefined): Turn | undefined {
   return isActive(row) && row?.turn?.token === row?.token ? row?.turn : undefined
 }
 
-/** Where the next page of its handler begins, as JSON text. An older version leaves the cursor when it finishes a row. */
+/** Whether a replay starts at the first page. The row may still have a cursor, of an older version or a discarded replay. */
+export function restartsPages(row: LedgerRow | undefined): boolean {
+  return stateOf(row) === 'handled' || (isDone(row) && wasHandled(row))
+}
+
+/** Where the next page of its handler begins, as JSON text. */
 export function cursorOf(row: LedgerRow | undefined): string | undefined {
-  return stateOf(row) === 'handled' ? undefined : row?.cursor
+  return restartsPages(row) ? undefined : row?.cursor
 }
 
 /** With the id in it, it cannot be compared with the hash of another event. */

@@ -29,7 +29,7 @@ import {
   isClaimed,
   isDead,
   isDone,
-  nextTry,
+  nextTry, restartsPages,
   stateOf,
   turnOf,
   wasHandled,
@@ -184,7 +184,7 @@ function reopened(row: LedgerRow, now: number, life = 0): Item {
   const anew = row.cursor !== undefined && { cursor: null }
   if (isExpired(row, now) || row.round < life) return { ...ended, errors: null, wrote: null, finished: null, ...anew }
   if (!isDone(row)) return {}
-  return { ...ended, ...(stateOf(row) === 'handled' && { ...(wasHandled(row) && { finished: true }), ...anew }) }
+  return { ...ended, ...(wasHandled(row) && { finished: true }), ...(restartsPages(row) && anew) }
 }
 
 /** Each write of a row costs one unit for each KB. */

@@ -409,6 +409,21 @@ describe('pages behind a queue', () => {
     expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
   })
 
+  it('start anew in a replay of a handled event, although the replay before it was discarded halfway', async () => {
+    let isBroken = false
+    const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
+    await site.settle()
+    isBroken = true
+    await replay(site)
+    await site.settle()
+    await site.operate((system) => ops.discard(system, { select: { all: true }, by, reason: 'a test' }))
+    isBroken = false
+    await site.pass(1000)
+    await replay(site, { again: true })
+    await site.settle()
+    expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(2), ...upTo(5)], 5])
+  })
+
   it('keep the cursor of a discarded event for a replay, in a row that expires', async () => {
     let isBroken = true
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { type HandlerContext, on, permanentError, type RateLimit, retryLater } from '../../src/consumer/index.ts'
+import { createLedger, type LedgerOptions, type HandlerContext, on, permanentError, type RateLimit, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { stateOf, turnOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
+import { simulateLimited } from '../lab/bench/simulated/limited-consumer.ts'
 import { peakOf, useOf } from '../support/starts.ts'
 import type { Fault } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
@@ -140,6 +141,34 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect((site.counts.get('deferred') ?? 0) - before).toBe(1)
     await site.pass(3 * MINUTE)
     expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
+  })
+
+  it('keeps no turn and no line of a process whose clock was a day ahead', async () => {
+    let skew = 86_400_000
+    const site = open({ runs: 1, perSeconds: 5 }, 10, { runner, skewOf: () => skew })
+    await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)
+    skew = 0
+    await site.restart()
+    site.writeMany(3)
+    await site.drain(13, 2 * MINUTE)
+  })
+
+  it('warns of both limits if a faster handler of the same name takes every slot', async () => {
+    const site = open({ name: 'provider', runs: 10, perSeconds: 1 }, 1, { runner })
+    await site.drain()
+    site.limit.now = { name: 'provider', runs: 1, perSeconds: 10 }
+    await site.restart()
+    site.writeMany(1)
+    const other = { name: 'provider', runs: 10, perSeconds: 1, key: '' }
+    await site.operate(async ({ dynamo: client, clock }) => {
+      const { limits } = createLedger({ client, tableName: 'ledger', clock } as LedgerOptions)
+      for (let seconds = 0; seconds < 15; seconds += 1) await limits?.takeSlot(other, site.now() + 2000).then(() => clock?.sleep(1000))
+    })
+    expect([site.runs.length, JSON.parse(site.logs[0] ?? '')]).toMatchObject([
+      1,
+      [expect.stringContaining('higher rateLimit'), { rateLimit: 'provider', limit: '1 in 10 s', otherLimit: '10 in 1 s' }],
+    ])
+    await site.drain(2, MINUTE)
   })
 
   it('holds at once if it is lowered', async () => {
@@ -290,7 +319,7 @@ describe('the rate limit', () => {
 
   it.for([
     ['waits for its turn', { runs: 1, perSeconds: 86_400 }, []],
-    ['keeps missing its slots', { runs: 5, perSeconds: 1 }, [gate('slow-answer', 0, 1e6, 2.5)]],
+    ['keeps missing its slots', { runs: 5, perSeconds: 1 }, [gate('slow-answer', 0, 1e6, 6)]],
   ] as const)('does not use up the 1,000 receives of a message that %s', async ([, limit, faults]) => {
     const site = open(limit, 0, { faults, batch: 1 })
     if (faults.length === 0) site.writeMany(1)
@@ -359,4 +388,13 @@ describe('the rate limit', () => {
     await site.pass(10 * MINUTE)
     expect([site.runs.length, Object.values(site.queue.depth())]).toEqual([1, [0, 0, 0]])
   })
+})
+
+it('a backlog goes on if the ledger answers 50 invocations one at a time', { timeout: 60_000 }, async () => {
+  const { calls } = await simulateLimited({ limit: { runs: 50, perSeconds: 1 }, slowLedgerMs: 25 }, ({ send }) => {
+    for (let n = 0; n < 500; n += 1) send()
+  })
+  const starts = calls.map(({ at }) => at)
+  expect([starts.length, calls.every(({ isAccepted }) => isAccepted)]).toEqual([500, true])
+  expect(Math.max(...starts) - Math.min(...starts)).toBeLessThan(2 * MINUTE)
 })

@@ -27,6 +27,8 @@ export type Limited = {
   readonly timeoutSeconds?: number
   /** The share of invocations that are killed, and that of answers that are lost. */
   readonly faults?: { readonly kills: number; readonly lostAnswers: number }
+  /** The ledger answers one request at a time, each after so many ms, and the mapping begins with 50 invocations. */
+  readonly slowLedgerMs?: number
   readonly seed?: string
 }
 
@@ -51,7 +53,7 @@ export async function simulateLimited(
 }
 
 /** A consumer in processes that can die, whose handler calls a provider with a quota. No relay runs. */
-function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faults, seed }: Limited) {
+function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faults, slowLedgerMs, seed }: Limited) {
   const queues = ['mail.fifo', 'dead.fifo'].map((name) => ({ name, visibilitySeconds: 6 * timeoutSeconds }))
   const cloud = createCloud({ queues }, undefined, seed)
   const { scheduler, clock, tables, usage } = cloud
@@ -78,6 +80,12 @@ function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faul
     return true
   }
 
+  let busyUntil = 0
+  const waitInLine = (ms: number): Promise<void> => {
+    busyUntil = Math.max(busyUntil, clock.now()) + ms
+    return clock.sleep(busyUntil - clock.now())
+  }
+
   let born = 0
   const startProcess = () => {
     const ignore = (): void => {}
@@ -97,7 +105,8 @@ function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faul
       }
       return Object.assign(Object.create(real), { send }) as Client
     }
-    const { dynamo, sqs } = cloud.clients()
+    const { sqs } = cloud.clients()
+    const { dynamo } = cloud.clients(slowLedgerMs === undefined ? undefined : () => waitInLine(slowLedgerMs))
     const handler = on(
       TYPE,
       'send',
@@ -121,7 +130,7 @@ function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faul
   }
 
   const idle: ReturnType<typeof startProcess>[] = []
-  const mapping = { running: 0, most: CONCURRENCY }
+  const mapping = { running: 0, most: slowLedgerMs === undefined ? CONCURRENCY : 50 }
   const invoke = async (messages: readonly StoredMessage[]): Promise<void> => {
     const Records = messages.map((message) => sqsRecord(message, queue.arn))
     mapping.running += 1
