@@ -82,7 +82,7 @@ export function setVisibility(
   settings: readonly KeptMessage[],
   now: number,
 ): Promise<readonly VisibilityOutcome[]> {
-  return inPages(settings, (some) =>
+  return inRequests(settings, (some) =>
     queue.setVisibility(
       some[0]?.message.queueArn ?? '',
       some.map(({ message: { receiptHandle }, due }) => ({ receiptHandle, seconds: secondsUntil(due, now) })),
@@ -95,7 +95,7 @@ export function deleteMessages(
   queue: ConsumerQueue,
   messages: readonly Message[],
 ): Promise<readonly VisibilityOutcome[]> {
-  return inPages(messages, (some) =>
+  return inRequests(messages, (some) =>
     queue.deleteMessages?.(
       some[0]?.queueArn ?? '',
       some.map(({ receiptHandle }) => receiptHandle),
@@ -103,7 +103,7 @@ export function deleteMessages(
   )
 }
 
-async function inPages<Entry>(
+async function inRequests<Entry>(
   entries: readonly Entry[],
   request: (some: readonly Entry[]) => Promise<readonly VisibilityOutcome[]> | undefined,
 ): Promise<readonly VisibilityOutcome[]> {

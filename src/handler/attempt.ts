@@ -3,7 +3,7 @@ import { beginAttempt } from './begin-attempt.ts'
 import { callHandler } from './call-handler.ts'
 import { decideResult, failure } from './decide-result.ts'
 import { endAttempt } from './end-attempt.ts'
-import { giveBack } from './ledger-writes.ts'
+import { releaseUnrun } from './ledger-writes.ts'
 import { type Slot, waitForSlot } from './rate-limit.ts'
 import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task.ts'
 import { askWhen } from './when.ts'
@@ -40,7 +40,7 @@ function mayStart({ ledger, clock }: AttemptDependencies, { job, time }: Attempt
 
 async function stepBack(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const reason = 'its handler was paused, or its process was busy or stopped, before it could start'
-  await giveBack(dependencies, attempt, attempt.claim, reason)
+  await releaseUnrun(dependencies, attempt, attempt.claim, reason)
   const because = dependencies.ledger.pauses.until(attempt.job.name) > 0 ? 'pause' : 'stored'
   return { status: 'retry', due: dependencies.clock.now(), because }
 }

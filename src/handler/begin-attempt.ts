@@ -5,7 +5,7 @@ import type { ClaimOutcome } from '../ledger/ledger.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { createHandlerLogger } from './handler-logger.ts'
 import { givingUp } from './jobs.ts'
-import { dropLetter, giveBack, releaseUnchecked, waitForLedger } from './ledger-writes.ts'
+import { dropLetter, releaseUnchecked, releaseUnrun, waitForLedger } from './ledger-writes.ts'
 import { lookUnderLongId } from './long-id.ts'
 import { whyPagesEnd } from './pages.ts'
 import { isTurnLost, lookAgain } from './rate-limit.ts'
@@ -62,7 +62,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const tombstone = claim.id === id ? read : await readBeforeStart(dependencies, task, claim.id)
   if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
   if (isPaused()) {
-    await giveBack(dependencies, task, claim, 'the handler is paused')
+    await releaseUnrun(dependencies, task, claim, 'the handler is paused')
     return waitForResume(dependencies, task)
   }
   const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
@@ -132,7 +132,7 @@ async function notClaimed(
       // The claim may have been written, although there was no answer. One to run alone would count as a crash when its
       // lease ends. And a user's own loop asks again at once.
       if (claim !== undefined && (claim.status === 'alone' || task.job.kind === 'own-loop'))
-        await giveBack(dependencies, task, claim, reason)
+        await releaseUnrun(dependencies, task, claim, reason)
       return waitForLedger(dependencies, task, outcome)
     }
   }

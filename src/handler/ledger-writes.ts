@@ -27,7 +27,7 @@ export async function persist<Outcome extends { readonly status: string }>(
 }
 
 /** Ends a claim whose handler has not run. If that fails, the lease ends it. */
-export async function giveBack(
+export async function releaseUnrun(
   dependencies: AttemptDependencies,
   { time }: Task,
   claim: Claim,
@@ -45,7 +45,7 @@ export async function releaseUnchecked(
   failure: Unavailable,
 ): Promise<Retry> {
   const reason = failureReason(`waits because of ${failure.reason} (table ${dependencies.ledger.tableName})`)
-  await giveBack(dependencies, task, claim, reason)
+  await releaseUnrun(dependencies, task, claim, reason)
   return waitForLedger(dependencies, task, failure)
 }
 

@@ -57,7 +57,8 @@ async function takeSlot(
   const latest = clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2)
   // Every event takes a turn, so that a new one does not pass those that wait.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
-  if (turn > clock.now() + (claim.turn === undefined ? sleepMs / 2 : sleepMs)) return awaitTurn(dependencies, attempt, rate, turn)
+  if (turn > clock.now() + (claim.turn === undefined ? sleepMs / 2 : sleepMs))
+    return awaitTurn(dependencies, attempt, rate, turn)
   for (let slots = 0, slept = 0; slots < MAX_SLOTS && slept <= sleepMs && clock.now() <= latest; slots++) {
     const slot = await ledger.limits.takeSlot(rate, clock.now() + sleepMs - slept)
     if (slot === undefined) warnOfFasterLimit(dependencies, attempt, rate)

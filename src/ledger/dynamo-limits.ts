@@ -162,7 +162,11 @@ export function createLimits(table: LedgerTable): Limits {
     const found = known.get(id)
     if (found !== undefined) return found
     const send = async (all: readonly Take[]): Promise<readonly { readonly time: number | undefined }[]> => {
-      const times = await reserve(schedule, { rate, withinMs: Math.min(...all.map(({ withinMs }) => withinMs)) }, all.length)
+      const times = await reserve(
+        schedule,
+        { rate, withinMs: Math.min(...all.map(({ withinMs }) => withinMs)) },
+        all.length,
+      )
       return all.map((_, n) => ({ time: times[n] }))
     }
     const shared = coalesce({ maxJobs: MAX_TAKES, keyOf: () => String(takes++), send })

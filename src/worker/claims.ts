@@ -17,7 +17,7 @@ import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { isOrderedKey } from '../table/row.ts'
-import { createTurns } from './group-turn.ts'
+import { createShares } from './group-share.ts'
 import { gaveUp } from './handle-row.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions, type Work } from './table.ts'
 
@@ -134,10 +134,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     }
   }
 
-  const takeTurn = createTurns(() => true)
+  const takeShare = createShares(() => true)
   const claimWork = async (run: Run, work: Work): Promise<unknown> => {
     const [key] = work
-    if (isOrderedKey(key)) return takeTurn(run, key.pk, work)
+    if (isOrderedKey(key)) return takeShare(run, key.pk, work)
     const readAt = clock.now()
     const images = await run.ask((store, signal) => store.readRows([key], signal))
     return relayRows(run, openLane(), { readings: images.map(run.read), readAt })

@@ -13,8 +13,8 @@ import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/ta
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
-import { createGate } from './gate.ts'
-import { TURN_MS } from './group-turn.ts'
+import { SHARE_MS } from './group-share.ts'
+import { createLock } from './lock.ts'
 import type { WorkerTable } from './table.ts'
 
 /** The shortest delay before a row is looked at again. */
@@ -52,7 +52,7 @@ type Outcomes = Map<string, TaskOutcome>
  */
 export function createHandlerDestination(worker: Worker): Destination {
   const { ledger, clock, logger, leaseMs, stop } = worker
-  const gate = createGate()
+  const lock = createLock()
   return {
     paused: () => false,
     send: async (row) => {
@@ -80,7 +80,7 @@ export function createHandlerDestination(worker: Worker): Destination {
       const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
       const requests = jobs.map((job) => claimRequest(taskOf(job)))
       const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
-      if ('status' in decisions) return postpone(worker, row, unavailable(worker, id, decisions))
+      if ('status' in decisions) return postpone(worker, row, dueAfterNoAnswer(worker, id, decisions))
       const ends: Outcomes = new Map()
       for (const [n, job] of jobs.entries()) {
         const decision = decisions[n]
@@ -104,8 +104,8 @@ export function createHandlerDestination(worker: Worker): Destination {
       }
       const begun = clock.now()
       while (next.length > 0) {
-        await (alone ? gate.alone(runNext) : gate.beside(runNext))
-        if (clock.now() - begun >= TURN_MS && worker.isWanted()) break
+        await (alone ? lock.alone(runNext) : lock.beside(runNext))
+        if (clock.now() - begun >= SHARE_MS && worker.isWanted()) break
         next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
         alone = false
       }
@@ -117,7 +117,7 @@ export function createHandlerDestination(worker: Worker): Destination {
 const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
 
 /** Reports that the ledger did not answer. Returns when to try again. */
-function unavailable(worker: Worker, eventId: string, failure: Unavailable): number {
+function dueAfterNoAnswer(worker: Worker, eventId: string, failure: Unavailable): number {
   reportUnavailable(worker, failure, { eventId })
   return worker.clock.now() + IGNORE_MS
 }
@@ -136,7 +136,11 @@ async function runJob(
   const time = { lease, deadline, signal, sleepMs, isStopped }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
   const running = runAttempt(worker, { job: withinLease(worker, job), arrival, time, alone })
-  const giveUp = (): TaskOutcome => ({ status: 'retry', due: unavailable(worker, id, NO_ANSWER), because: 'ledger' })
+  const giveUp = (): TaskOutcome => ({
+    status: 'retry',
+    due: dueAfterNoAnswer(worker, id, NO_ANSWER),
+    because: 'ledger',
+  })
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
   // During a pause, an event waits as long as it is old. So its row is read less and less often.
@@ -185,7 +189,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
     // The row keeps the event until it is marked as dead. So nothing is lost if the process crashes here.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status !== 'written')
-      return postpone(worker, row, marked.status === 'stale' ? 0 : unavailable(worker, id, marked))
+      return postpone(worker, row, marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked))
     telemetry.count('deadLettered')
     worker.logger.error('event became a dead letter', {
       eventId: id,

@@ -10,7 +10,7 @@ import { createManifestWriter } from '../handler/manifest.ts'
 import { checkRegistry } from '../handler/registry.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { isOrderedKey } from '../table/row.ts'
-import { createTurns } from './group-turn.ts'
+import { createShares } from './group-share.ts'
 import { createHandlerDestination } from './handle-row.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions, type Work, workName } from './table.ts'
 
@@ -120,7 +120,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   })
   const run = await table.begin(handlers, () => signal.aborted)
   const pool = createPool(concurrency)
-  const takeTurn = createTurns(isWanted)
+  const takeShare = createShares(isWanted)
 
   const warn = (error: unknown): never[] => {
     logger.warn('events could not be read', { reason: errorName(error) })
@@ -147,7 +147,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
         await start(workName(reading.key), () => relayRows(run, openLane(), { readings: [reading], readAt }))
     for (const work of page) {
       const [key] = work
-      if (isOrderedKey(key)) await start(workName(key), () => takeTurn(run, key.pk, work))
+      if (isOrderedKey(key)) await start(workName(key), () => takeShare(run, key.pk, work))
     }
   }
   /** Starts all events that are due and not running yet. Returns the number of their groups and single rows. */

@@ -1,5 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { createLedger, type LedgerOptions, type HandlerContext, on, permanentError, type RateLimit, retryLater } from '../../src/consumer/index.ts'
+import {
+  createLedger,
+  type HandlerContext,
+  type LedgerOptions,
+  on,
+  permanentError,
+  type RateLimit,
+  retryLater,
+} from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { stateOf, turnOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
@@ -162,11 +170,15 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     const other = { name: 'provider', runs: 10, perSeconds: 1, key: '' }
     await site.operate(async ({ dynamo: client, clock }) => {
       const { limits } = createLedger({ client, tableName: 'ledger', clock } as LedgerOptions)
-      for (let seconds = 0; seconds < 15; seconds += 1) await limits?.takeSlot(other, site.now() + 2000).then(() => clock?.sleep(1000))
+      for (let seconds = 0; seconds < 15; seconds += 1)
+        await limits?.takeSlot(other, site.now() + 2000).then(() => clock?.sleep(1000))
     })
     expect([site.runs.length, JSON.parse(site.logs[0] ?? '')]).toMatchObject([
       1,
-      [expect.stringContaining('higher rateLimit'), { rateLimit: 'provider', limit: '1 in 10 s', otherLimit: '10 in 1 s' }],
+      [
+        expect.stringContaining('higher rateLimit'),
+        { rateLimit: 'provider', limit: '1 in 10 s', otherLimit: '10 in 1 s' },
+      ],
     ])
     await site.drain(2, MINUTE)
   })

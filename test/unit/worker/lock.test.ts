@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest'
 import { createManualClock } from '../../../src/testing/clocks.ts'
-import { createGate } from '../../../src/worker/gate.ts'
+import { createLock } from '../../../src/worker/lock.ts'
 
 it('nothing runs beside a task that runs alone, also if one comes later or fails', async () => {
   const clock = createManualClock()
-  const gate = createGate()
+  const lock = createLock()
   const story: string[] = []
   const start = (how: 'alone' | 'beside', name: string) =>
-    gate[how](async () => {
+    lock[how](async () => {
       story.push(`+${name}`)
       await clock.sleep(10)
       story.push(`-${name}`)

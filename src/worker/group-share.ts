@@ -6,18 +6,18 @@ import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 
 /** If other events wait, a group or an event with pages gives up its place after this time, in ms. */
-export const TURN_MS = 1000
+export const SHARE_MS = 1000
 /** A group also does after this many events. */
-const TURN_EVENTS = 25
+const SHARE_EVENTS = 25
 /** For how many groups the next row is remembered. */
 const MOST_GROUPS = 10_000
 
-/** Handles a group from its lowest pending row upward, for one turn. Throws if the table does not answer. */
-export type TakeTurn = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
+/** Handles a group from its lowest pending row upward, for one share of a place. Throws if the table does not answer. */
+export type TakeShare = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
 
 /** `isWanted`: whether another event waits for a place. */
-export function createTurns(isWanted: () => boolean): TakeTurn {
-  /** Where the last turn of a group has stopped. The index may show only rows deep in its backlog. */
+export function createShares(isWanted: () => boolean): TakeShare {
+  /** Where the last share of a group has stopped. The index may show only rows deep in its backlog. */
   const heads = new Map<string, number>()
 
   return async (run, pk, entries) => {
@@ -25,8 +25,8 @@ export function createTurns(isWanted: () => boolean): TakeTurn {
     let events = 0
     let isOver = false
     let earlier: number | undefined
-    const hasHadShare = (): boolean => events >= TURN_EVENTS || (events > 0 && run.clock.now() - begun >= TURN_MS)
-    const inTurn = (destination: Destination): Destination => ({
+    const hasHadShare = (): boolean => events >= SHARE_EVENTS || (events > 0 && run.clock.now() - begun >= SHARE_MS)
+    const inShare = (destination: Destination): Destination => ({
       ...destination,
       send: async (row, notAfter) => {
         heads.set(pk, Number(row.sk))
@@ -40,14 +40,14 @@ export function createTurns(isWanted: () => boolean): TakeTurn {
         return answer
       },
     })
-    const destinations = new Map([...run.destinations].map(([name, destination]) => [name, inTurn(destination)]))
-    const turn = { ...run, destinations, over: () => isOver || run.over() }
+    const destinations = new Map([...run.destinations].map(([name, destination]) => [name, inShare(destination)]))
+    const share = { ...run, destinations, over: () => isOver || run.over() }
 
     const sequences = entries.map(({ sk }) => Number(sk)).concat(heads.get(pk) ?? [])
     heads.delete(pk)
     if (heads.size > MOST_GROUPS) heads.clear()
-    await relayGroup(turn, { pk, sequences: sequences.sort((a, b) => a - b), bounded: false })
-    if (earlier !== undefined) await relayGroup(turn, { pk, sequences: [earlier], bounded: false })
+    await relayGroup(share, { pk, sequences: sequences.sort((a, b) => a - b), bounded: false })
+    if (earlier !== undefined) await relayGroup(share, { pk, sequences: [earlier], bounded: false })
   }
 }
 

@@ -1,11 +1,11 @@
 type Task<Result> = () => Promise<Result>
-type Gate = Readonly<Record<'beside' | 'alone', <Result>(task: Task<Result>) => Promise<Result>>>
+type Lock = Readonly<Record<'beside' | 'alone', <Result>(task: Task<Result>) => Promise<Result>>>
 
 /**
  * Runs tasks at the same time (`beside`), or one task `alone`. An event whose process crashed runs alone, because it
  * may crash the process again. Each task must end in bounded time, because others wait for it.
  */
-export function createGate(): Gate {
+export function createLock(): Lock {
   const running = new Set<Promise<unknown>>()
   let last: Promise<unknown> = Promise.resolve()
   let singles = 0
@@ -18,15 +18,15 @@ export function createGate(): Gate {
     },
     alone: <Result>(task: Task<Result>): Promise<Result> => {
       singles += 1
-      const turn = last.then(async () => {
+      const run = last.then(async () => {
         await Promise.allSettled(running)
         return task()
       })
       const end = (): void => {
         singles -= 1
       }
-      last = turn.then(end, end)
-      return turn
+      last = run.then(end, end)
+      return run
     },
   }
 }
