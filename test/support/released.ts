@@ -33,10 +33,7 @@ export function folderOf(version: Release | 'main'): string {
   if (version === 'main') return ROOT
   const folder = join(PARENT, version)
   if (existsSync(folder)) return folder
-  const archive = spawnSync('git', ['archive', COMMITS[version] ?? version, ...FILES], {
-    cwd: ROOT,
-    maxBuffer: 2 ** 26,
-  })
+  const archive = spawnSync('git', ['archive', COMMITS[version], ...FILES], { cwd: ROOT, maxBuffer: 2 ** 26 })
   if (archive.status !== 0) {
     throw new Error(
       `This test needs the commit ${version} from the git history. Run it in a clone, after \`git fetch --unshallow\`.`,

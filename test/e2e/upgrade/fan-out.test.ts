@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
-import type { Release, Untyped } from '../../support/released.ts'
+import type { Untyped } from '../../support/released.ts'
 import { createWorld, order } from './world.ts'
 
 it('a consumer of fdd27bdf runs no queued, pending or scheduled effect of a stopped fan-out', async () => {
   const world = await createWorld('main')
-  const [old, now] = [await world.deploy('fdd27bdf' as Release), await world.deploy('main')]
+  const [old, now] = [await world.deploy('fdd27bdf'), await world.deploy('main')]
   const { clock } = world.system
   const sent: string[] = []
   const fan = ({ key }: Untyped, { cursor = 0, commit }: Untyped) => {
