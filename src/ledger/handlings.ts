@@ -1,7 +1,7 @@
 import { OutboxError } from '../base/errors.ts'
 import { type HistoryEntry, readHistory } from '../table/history.ts'
 import { isTombstone, readItems, readPartition } from './dynamo-reads.ts'
-import { type Item, type LedgerTable, parsePartKey, rowKey } from './items.ts'
+import { type Item, type LedgerTable, parsePartKey, rowKey, tombstoneKey } from './items.ts'
 import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './ledger-row.ts'
 import { type Letter, unpackLetter } from './letter.ts'
 import { redrivenAt } from './state.ts'
@@ -41,7 +41,7 @@ export type LedgerEvent = {
   readonly forgotten: boolean
   /** When, in ms since 1970. A later life of a hashed id is not forgotten. */
   readonly forgottenAt?: number
-  /** It was forgotten with `undelivered`, so no handler starts it. Only {@link readEvent} says so. */
+  /** It was forgotten with `undelivered`, so no handler starts it. */
   readonly isEnded?: true
 }
 
@@ -98,6 +98,15 @@ export async function readHandlings(ledger: LedgerTable, keys: readonly LedgerKe
   return items
     .flatMap((item) => eventFrom(ledger, String(item['pk']), [item]).handlings)
     .map((found) => ({ ...found, parts: found.row?.letter ?? 0 }))
+}
+
+/** Reads only whether these events are forgotten, 100 in a request. */
+export async function readTombstones(
+  ledger: LedgerTable,
+  ids: readonly string[],
+): Promise<ReadonlyMap<string, LedgerEvent>> {
+  const items = ids.length === 0 ? [] : await readItems(ledger, ids.map(tombstoneKey))
+  return new Map(ids.map((id, n) => [id, eventFrom(ledger, id, items[n] === undefined ? [] : [items[n]])]))
 }
 
 function handlerState(item: Item): HandlerState[] {

@@ -48,7 +48,7 @@ export function createFindUnfinished(
       if (known.length + handlings.length === 0) doubts.add(NO_DESTINATION)
     }
     for (const doubt of doubts) unchecked.add(doubt)
-    // No handler counts as owing a forgotten event, but a message that is in a queue still runs.
+    // A forgotten event may have lost what says who gets it, but a message that is in a queue still runs.
     const isInDoubt = doubts.size > 0 || event.forgotten || row?.summary.forgotten !== undefined
     const open = handlings.filter((one) => !isDone(one.row))
     // A message that comes again meets the newest version, which may have more handlers than the one that took it.

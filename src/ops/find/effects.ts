@@ -1,16 +1,17 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { readEffects } from '../../ledger/dynamo-pages.ts'
-import { type Handling, readHandlings } from '../../ledger/handlings.ts'
+import { type Handling, readHandlings, readTombstones } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
-import { readEverywhere, type StoredEvent } from '../store/read-event.ts'
-import type { CheckedSystem } from '../system.ts'
+import { joinLedgers, readEverywhere, type StoredEvent } from '../store/read-event.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { takers } from '../wiring/judge.ts'
 import { handlersOfType } from '../wiring/known-handlers.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
+import { shellWord } from '../words.ts'
 import { rowKeyOf } from './find-event.ts'
 
 /*
@@ -83,8 +84,11 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
   ])
   // A key can be used again after its row has expired.
   const rowsById = new Map(rows.map((row) => [row.summary.id, row]))
+  const forgotten = rows.flatMap(({ summary }) => (summary.forgotten === undefined ? [] : summary.id))
+  const tombstones = await Promise.all(ledgers(system).map((ledger) => readTombstones(ledger, forgotten)))
   const effects = batch.map(({ id, names }): Effect => {
-    return { id, names, row: rowsById.get(id), handlings: handlings.get(id) ?? [], forgotten: false }
+    const known = joinLedgers(tombstones.flatMap((ofLedger) => ofLedger.get(id) ?? []))
+    return { ...known, id, names, row: rowsById.get(id), handlings: handlings.get(id) ?? [] }
   })
   const unhandled = await readInLedgers(effects.flatMap((effect) => keysOfNoHandler(recipients, effect)))
   return effects.map((effect) => ({ ...effect, handlings: [...effect.handlings, ...(unhandled.get(effect.id) ?? [])] }))
@@ -105,13 +109,13 @@ function keysOfNoHandler(recipients: Recipients, { id, names, row, handlings }: 
 
 /** The rows that exist, by the id of their event. */
 async function readInLedgers(keys: readonly Key[]): Promise<ReadonlyMap<string, readonly Handling[]>> {
-  const ledgers = new Map<string, LedgerTable>(keys.map(({ ledger }) => [ledger.tableName, ledger]))
+  const tables = new Map<string, LedgerTable>(keys.map(({ ledger }) => [ledger.tableName, ledger]))
   const read = (ledger: LedgerTable): Promise<readonly Handling[]> =>
     readHandlings(
       ledger,
       keys.filter((key) => key.ledger.tableName === ledger.tableName),
     )
-  return Map.groupBy((await Promise.all([...ledgers.values()].map(read))).flat(), ({ id }) => id)
+  return Map.groupBy((await Promise.all([...tables.values()].map(read))).flat(), ({ id }) => id)
 }
 
 /** The ids of an event and of all its effects. */
@@ -126,6 +130,8 @@ export async function readTree(
   ])
   const walk = { ...progress, system, recipients, withOwed: false }
   const { ids } = await walkAllEffects(walk, handlings, (effects) => effects.flatMap((effect) => effect.handlings))
+  if (handlings.length === 0)
+    unchecked.add(`the effects of ${shellWord(id)}: no ledger knows this id. It is wrong, not started, or has expired`)
   for (const { name, current } of ids.size === 0 ? [] : recipients.all)
     if (current === undefined) unchecked.add(`what ${name} has written for effects: it has never stored its handlers`)
   return new Set([id, ...ids])

@@ -11,7 +11,7 @@ import { checkRef, eventIdOf, type FoundEvent, hasNames } from '../find/find-eve
 import { type NameInOutbox, nameInOutbox } from '../state-names.ts'
 import { type FoundRow, foundRow, readGroupItems } from '../store/dynamo-outbox-rows.ts'
 import { ifListed, scanLedger } from '../store/open-lists.ts'
-import { readNamed } from '../store/read-event.ts'
+import { joinLedgers, readNamed } from '../store/read-event.ts'
 import { eventIn } from '../store/row-event.ts'
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
@@ -235,13 +235,12 @@ async function lookUp(
     return found ?? []
   }
   const found = (await Promise.all(ledgers(system).map(read))).flat()
-  const handlings = found.flatMap((one) => one.handlings)
+  const joined = joinLedgers(found)
   return {
+    ...joined,
     id: found.find((one) => one.id !== id)?.id ?? id,
-    names: names ?? handlings.find(({ event }) => event)?.event,
+    names: names ?? joined.handlings.find(({ event }) => event)?.event,
     row,
-    handlings,
-    forgotten: found.some(({ forgotten }) => forgotten),
     needsScan: false,
     unread,
   }

@@ -15,7 +15,16 @@ export type StoredEvent = LedgerEvent & {
 /** Reads an event in all ledgers of the system. */
 export async function readEverywhere(system: CheckedSystem, id: string): Promise<LedgerEvent> {
   const all = await Promise.all(ledgers(system).map((ledger) => readEvent(ledger, id)))
-  return { handlings: all.flatMap(({ handlings }) => handlings), forgotten: all.some(({ forgotten }) => forgotten) }
+  return joinLedgers(all)
+}
+
+/** What several ledgers have about one event. */
+export function joinLedgers(all: readonly LedgerEvent[]): LedgerEvent {
+  return {
+    handlings: all.flatMap(({ handlings }) => handlings),
+    forgotten: all.some(({ forgotten }) => forgotten),
+    ...(all.length > 0 && all.every(({ isEnded }) => isEnded) && { isEnded: true }),
+  }
 }
 
 /** Reads the event with these names. If an event of another source has taken its id, it is stored under a longer one. */
@@ -30,9 +39,5 @@ export async function readNamed(
   const longer = sourcedId({ id, ...names })
   const beside = await readEverywhere(system, longer)
   const handlings = [...found.handlings.filter(isOwn), ...beside.handlings]
-  return {
-    id: beside.handlings.length === 0 && handlings.length > 0 ? id : longer,
-    handlings,
-    forgotten: beside.forgotten,
-  }
+  return { ...beside, id: beside.handlings.length === 0 && handlings.length > 0 ? id : longer, handlings }
 }

@@ -84,7 +84,10 @@ export function progressAmong(system: CheckedSystem, recipients: Recipients, unc
     const { source = row?.summary.source, type = row?.summary.type ?? '' } = content ?? names ?? {}
     const found: Case = { recipients, unchecked, row: row?.summary, source, type, handlings }
     const isForgotten = row?.summary.forgotten !== undefined || (event.forgotten && content?.life === undefined)
-    const ways = isForgotten ? [] : waysOf(system, event, found).filter(({ taker }) => !unread.has(taker.ledgerTable))
+    // Only a `forget` with `undelivered` stops a message that was sent.
+    const stillRuns = event.forgotten && !event.isEnded && row?.sent !== undefined
+    const allWays = isForgotten && !stillRuns ? [] : waysOf(system, event, found)
+    const ways = allWays.filter(({ taker }) => !unread.has(taker.ledgerTable))
     const missing = ways.flatMap((way) => missingHandlers(way, found, system.clock.now()))
     const open = new Set<Trace>()
     const traces = handlings.map((handling) => ({ ...traceOf(handling), progress: progressOf(handling) }))

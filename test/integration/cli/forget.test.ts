@@ -1,10 +1,12 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/handler.ts'
+import { forget } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
+import { openWiredShop, WHY } from '../../support/wired-shop.ts'
 
 let engine: Awaited<ReturnType<typeof startDynamo>>
 beforeAll(async () => {
@@ -64,7 +66,7 @@ async function openQueuedMails() {
 }
 
 it('forget says that a queued event is still handled, and --undelivered stops it, also afterwards', async () => {
-  const { type, finish } = await openQueuedMails()
+  const { id, type, finish } = await openQueuedMails()
   const warning = '! 1 event is sent, but not started. shop/send will still run'
   expect(JSON.parse(await type('forget mail a --json')).events).toMatchObject([
     { undelivered: true, queuedFor: ['shop/send'] },
@@ -78,7 +80,11 @@ it('forget says that a queued event is still handled, and --undelivered stops it
   expect(await type('forget mail b --undelivered')).toContain('1 event is not finished, and would never be handled')
   expect(await type('forget mail b --undelivered --yes')).not.toContain('will still run')
   expect(await type('forget mail b')).not.toMatch(/will still|not finished/)
+  expect(await type('show mail a')).toContain('not finished by shop/send')
+  expect(await type('show mail b')).not.toContain('not finished by')
+  expect(JSON.parse(await type(`show ${id} --json`)).totals).toMatchObject({ effects: 3, unfinished: 2 })
   expect(await finish()).toEqual(['a', 'c'])
+  expect(await type('show mail a')).not.toContain('not finished by')
 })
 
 it('the dry run of forget marks every event that --undelivered drops', async () => {
@@ -96,4 +102,25 @@ it('forget of one recipient does not advise to forget the campaign', async () =>
   expect(plan).toContain(`They are about others too, and are kept: ${id}`)
   expect(plan).not.toContain('forget each')
   expect(JSON.parse(await type('forget mail a --json')).related).toMatchObject([{ relation: 'cause', shared: true }])
+})
+
+it.each([
+  ['its only effect', undefined, undefined],
+  ['the only effect on its pages so far', 1, true],
+])('whether forget calls a cause shared, for %s', async (_, next, shared) => {
+  const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
+    ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
+  )
+  const shop = openWiredShop({ handlers: [fanOut, on('mail', 'send', () => {})] })
+  await shop.order([1])
+  const { related = [] } = await forget(shop.system, { source: 'mail', key: 'a' }, { ...WHY, dryRun: true })
+  expect(related.map((one) => one.shared)).toEqual([shared])
+})
+
+it('forget marks a queued event whose handlers are not known', async () => {
+  const shop = openWiredShop()
+  const id = await shop.write({ key: 'a' })
+  await shop.relayPending()
+  const { events } = await forget(shop.system, { source: 'shop', key: 'a' }, { ...WHY, dryRun: true })
+  expect(events).toMatchObject([{ id, queuedFor: [] }])
 })
