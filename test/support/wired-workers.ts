@@ -74,6 +74,7 @@ export function openWiredWorkers() {
 
   return {
     clock,
+    outbox,
     ledger: shared.ledger,
     counts,
     rows,

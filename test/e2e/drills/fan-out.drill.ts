@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/on-call.ts'
 import { openDrill } from './drill.ts'
 
 it('a mistaken campaign is stopped, and the password reset is still sent', async () => {
@@ -39,4 +40,21 @@ it('a mistaken campaign is stopped, and the password reset is still sent', async
   expect((await drill.json(`show ${id}`)).totals).toMatchObject({ unfinished: 0, dead: 0 })
   await drill.type('dead-letters')
   await drill.type('verify')
+})
+
+it('the alarm OldestMessage goes off for a healthy backlog, and a higher limit ends it', async () => {
+  const sent: unknown[] = []
+  const limitedTo = (runs: number) => ({
+    handlers: [on('order.placed', 'send', ({ key }) => void sent.push(key), { rateLimit: { runs, perSeconds: 3600 } })],
+  })
+  const drill = await openDrill({ mail: limitedTo(1) })
+  for (let n = 0; n < 5; n += 1) await drill.write({ key: String(n) })
+  await drill.run(30 * MINUTE)
+  const { words } = await (await drill.read('operate/runbook.md#oldestmessage'))('status')
+  expect(words).toMatch(/mail\/send 1 run in 1 h 4 in 3 h/)
+
+  drill.deploy(limitedTo(3600))
+  await drill.run(7 * MINUTE)
+  expect(sent).toHaveLength(5)
+  await (await drill.read('operate/runbook.md#a-backlog-is-too-slow'))('status')
 })

@@ -2,17 +2,17 @@ import { expect, it } from 'vitest'
 import { stopHandlings } from '../../../src/ledger/change-handling.ts'
 import { noHandling, readHandlings } from '../../../src/ledger/handlings.ts'
 import { messageDue, stateOf } from '../../../src/ledger/state.ts'
-import { asks } from '../../support/wire.ts'
+import { asks, precededBy, refused } from '../../support/wire.ts'
 import { DAY, openWiredShop } from '../../support/wired-shop.ts'
 
-function open(ids: readonly string[], shop = openWiredShop(), { inMs = 0, keepDays = 7 } = {}) {
+function open(ids: readonly string[], shop = openWiredShop(), { inMs = 0, keepDays = 7, takes = true } = {}) {
   const ledger = { client: shop.system.dynamo, tableName: shop.ledgerTable, clock: shop.clock }
   const keys = ids.map((id) => ({ id, name: 'c/pay' }))
   const now = shop.clock.now()
   const rows = keys.map((key) => ({ ...noHandling(ledger, key), dueAt: now + inMs, keepSeconds: keepDays * 86_400 }))
   return {
     now,
-    stop: () => stopHandlings(rows, { action: 'discard', by: 'ann', at: now }, () => true),
+    stop: () => stopHandlings(rows, { action: 'discard', by: 'ann', at: now }, () => takes),
     read: async () => (await readHandlings(ledger, keys)).flatMap(({ row }) => row ?? []),
     transactions: () => shop.operator.requests.filter(asks('TransactWrite')).length,
   }
@@ -35,6 +35,36 @@ it('leaves a row that was handled meanwhile, and writes the others singly', asyn
     [true, 'none'],
   ])
   expect((await read()).map((row) => stateOf(row))).toEqual(['handled', 'discarded'])
+})
+
+it('leaves a changed row that the caller no longer takes', async () => {
+  const shop = openWiredShop()
+  const [dead] = await shop.order([1])
+  const { stop, read } = open([dead], shop, { takes: false })
+  expect(await stop()).toMatchObject([{ isClosed: false }])
+  expect((await read()).map((row) => stateOf(row))).toEqual(['dead'])
+})
+
+it('writes singly if the transaction is too large', async () => {
+  const shop = openWiredShop()
+  shop.operator.once(asks('TransactWrite'), refused('ValidationException'))
+  const { stop, read } = open(['a', 'b'], shop)
+  await stop()
+  expect((await read()).map((row) => stateOf(row))).toEqual(['discarded', 'discarded'])
+})
+
+it('rejects after another error, but only when its other writes have ended', async () => {
+  const shop = openWiredShop()
+  shop.operator.once(asks('TransactWrite'), refused('AccessDeniedException'))
+  let isLateWriteSent = false
+  const late = async (): Promise<void> => {
+    await new Promise(setImmediate)
+    isLateWriteSent = true
+  }
+  shop.operator.once(asks('TransactWrite'), precededBy(late))
+  const ids = Array.from({ length: 26 }, (_, n) => `event-${n}`)
+  await expect(open(ids, shop).stop()).rejects.toMatchObject({ name: 'AccessDeniedException' })
+  expect(isLateWriteSent).toBe(true)
 })
 
 it.each([

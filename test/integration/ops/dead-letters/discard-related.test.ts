@@ -1,10 +1,23 @@
 import { describe, expect, it } from 'vitest'
-import { retryLater } from '../../../../src/consumer/index.ts'
-import { discard, forget, listDeadLetters, redrive, showEvent, verify } from '../../../../src/ops/index.ts'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
+import { walkAllEffects } from '../../../../src/ops/find/effects.ts'
+import {
+  discard,
+  discardRelated,
+  forget,
+  listDeadLetters,
+  redrive,
+  showEvent,
+  verify,
+} from '../../../../src/ops/index.ts'
+import { readEverywhere } from '../../../../src/ops/store/read-event.ts'
+import { checkSystem } from '../../../../src/ops/system.ts'
+import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
 import { TRIES_ALL } from '../../../model/runs.ts'
 import { openFanOut } from '../../../support/fan-out.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
-import { ANN, DAY, HOUR, WHY } from '../../../support/wired-shop.ts'
+import { ANN, DAY, HOUR, openWiredShop, WHY } from '../../../support/wired-shop.ts'
+import { openWiredWorkers } from '../../../support/wired-workers.ts'
 
 const broken = (): never => {
   throw new Error('the provider is down')
@@ -115,6 +128,22 @@ describe('discardRelated', () => {
     )
   })
 
+  it.each(['dead', 'redriven'])('keeps the %s head of a hold while a parked mail is not closed', async (state) => {
+    const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
+    const { shop } = world
+    world.onSend = broken
+    const id = await world.start()
+    await shop.run()
+    const [head] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/0')
+    if (state === 'redriven') await redrive(shop.direct, { select: { ids: [head?.id ?? ''] }, ...ANN })
+    const [last] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/29')
+    shop.operator.once(asks('TransactWrite', last?.id ?? ''), refused('AccessDeniedException'))
+    await expect(world.stop(id)).rejects.toThrow()
+    await world.start('b')
+    await shop.run(HOUR)
+    expect(new Set(world.started)).toEqual(new Set(['a/0']))
+  })
+
   it('with a handler, lets the audit get everything', async () => {
     const world = openFanOut({ audit: true })
     const result = await world.stop(await world.start(), { handler: 'c/send' })
@@ -164,6 +193,17 @@ describe('discardRelated', () => {
     expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
   })
 
+  it('keeps in the row of a waiting mail when its message comes back', async () => {
+    const world = openFanOut({ pages: 1, perPage: 1 })
+    const { shop } = world
+    world.onSend = later
+    const id = await world.start()
+    await shop.run()
+    await world.stop(id)
+    const { remains } = await forget(shop.system, { source: 'mail', key: 'a/0' }, WHY)
+    expect(remains).toContainEqual(expect.objectContaining({ where: 'queue' }))
+  })
+
   it('stops a forgotten mail that is still queued', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
@@ -172,6 +212,107 @@ describe('discardRelated', () => {
     expect(await world.stop(id)).toMatchObject({ stopped: true, rows: 5 })
     await world.shop.run()
     expect(world.started).toEqual([])
+  })
+
+  it('finds the first page of an effect that is written between its read and its write', async () => {
+    const sent: unknown[] = []
+    const writes = (from: string, type: string, isPaged: boolean) =>
+      on(from, type, (_, ctx) =>
+        ctx.cursor ? later() : ctx.commit([], { events: [{ source: 's', type, data: {} }], next: isPaged && 1 }),
+      )
+    const send = on('mail', 'send', ({ id }) => void sent.push(id))
+    const shop = openWiredShop({
+      handlers: [writes('order.placed', 'list', false), writes('list', 'mail', true), send],
+    })
+    const id = await shop.write({ key: 'a' })
+    await shop.relayPending()
+    await shop.deliver()
+    await shop.relayPending()
+    shop.operator.once(asks('TransactWrite'), precededBy(shop.deliver))
+    expect(await discardRelated(shop.system, { id }, WHY)).toMatchObject({ stopped: true, effects: 2, rows: 2 })
+    await shop.run(HOUR)
+    expect(sent).toEqual([])
+  })
+
+  it('closes a handler that was deployed while the mails waited', async () => {
+    const world = openFanOut({ pages: 1 })
+    const { shop } = world
+    world.onSend = later
+    const id = await world.start()
+    await shop.run()
+    shop.skip(1000)
+    shop.deploy({
+      handlers: [on(['mail.due', 'order.placed'], 'text', ({ key = '' }) => void world.audited.push(key))],
+    })
+    await shop.order(['other'])
+    expect(await world.stop(id)).toMatchObject({ stopped: true })
+    await shop.run(HOUR)
+    expect(world.audited).toEqual(['other'])
+  })
+
+  it('closes every handler of the type for a mail whose outbox row is gone', async () => {
+    const world = openFanOut({ pages: 1 })
+    const { shop } = world
+    const id = await world.start()
+    await shop.relayPending()
+    const { outboxTable: _, ...withoutOutbox } = shop.system
+    expect(await discardRelated(withoutOutbox, { id }, WHY)).toMatchObject({ stopped: true, rows: 5 })
+    await shop.run()
+    expect(world.started).toEqual([])
+  })
+
+  it('is not stopped if nothing says where an effect went', async () => {
+    const world = openFanOut({ pages: 1, mail: () => ({ type: 'for.others' }) })
+    const id = await world.start()
+    const { outboxTable: _, ...withoutOutbox } = world.shop.system
+    expect(await discardRelated(withoutOutbox, { id }, WHY)).toMatchObject({
+      stopped: false,
+      unchecked: [expect.stringContaining('where some events were sent')],
+    })
+  })
+
+  it('stops the events of workers, whose rows then leave the outbox', async () => {
+    const world = openWiredWorkers()
+    const mails = [1, 2, 3].map((n) => ({ source: 'shop', type: 'mail.due', group: 'g', data: n }))
+    const fan = world.handler('fan', (_, ctx) => ctx.commit([], { events: mails }))
+    const started: unknown[] = []
+    const send = on('mail.due', 'send', ({ data }) => started.push(data) && later())
+    const worker = world.start([fan, send], { outbox: world.outbox })
+    await world.write({ key: 'a' })
+    await world.until(() => started.length === 1)
+    await world.pass(1000)
+    const result = await world.answered(discardRelated(world.system, { source: 'shop', key: 'a' }, WHY))
+    expect([result.stopped, result.counts]).toEqual([true, { 'shop/send': { waiting: 1, 'not started': 2 } }])
+    await world.drain()
+    await worker.stop()
+    expect(started).toEqual([1])
+  })
+
+  it('is not stopped if the fifth pass still finds something', async () => {
+    const world = openFanOut({ pages: 1 })
+    const { rows, operator } = world.shop
+    const id = await world.start()
+    // Each write is answered, and none has an effect.
+    operator.always(asks('TransactWrite'), async () => ({}))
+    rows.put({ ...rows.items().find(({ sk }) => sk?.S === 'c/fan'), status: { S: 'failed' } })
+    expect(await world.stop(id)).toMatchObject({ stopped: false, problems: [expect.stringContaining('5 passes')] })
+  })
+
+  it('reports its progress, and is not stopped if the signal aborts', async () => {
+    const world = openFanOut({ pages: 3, perPage: 50 })
+    const id = await world.start()
+    const stop = new AbortController()
+    const seen: number[] = []
+    const onProgress = (effects: number): void => void (seen.push(effects) && effects >= 100 && stop.abort())
+    expect(await world.stop(id, { signal: stop.signal, onProgress })).toMatchObject({ stopped: false, aborted: true })
+    expect(await world.stop(id, { onProgress })).toMatchObject({ stopped: true, rows: 50 })
+    expect([...new Set(seen)]).toEqual([100, 150])
+  })
+
+  it('refuses an event that does not exist', async () => {
+    const { shop } = openFanOut()
+    for (const ref of [{ id: shop.clock.id() }, { source: 'shop', key: 'typo' }])
+      await expect(discardRelated(shop.system, ref, WHY)).rejects.toThrow('Event not found')
   })
 
   it.each([{ reason: undefined }, { handler: '' }, { handler: ['a'] }, { dryRun: 'no' }, { related: true }])(
@@ -226,6 +367,24 @@ describe('the dead letters of a cause', () => {
     await world.shop.run()
     expect(await world.shop.listed()).toEqual(['b/17 dead', 'b/7 dead'])
   })
+
+  it('include dead rows, with their data', async () => {
+    const world = openFanOut({ pages: 1, perPage: 1 })
+    const { shop } = world
+    const id = await world.start()
+    for (const row of shop.outboxRows.items().filter(({ type }) => type?.S === 'mail.due'))
+      shop.outboxRows.put({ ...row, shard: { S: 'd#0' } })
+    const { items } = await listDeadLetters(shop.system, { select: { cause: id }, data: true })
+    expect(items.map(({ handler, body = '' }) => [handler, JSON.parse(body).data])).toEqual([['relay', { n: 0 }]])
+    expect(await world.stop(id)).toMatchObject({ stopped: true })
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it('are not said to be none if no ledger knows the cause', async () => {
+    const { shop } = openFanOut()
+    const { unchecked } = await listDeadLetters(shop.system, { select: { cause: shop.clock.id() } })
+    expect(unchecked).toEqual([expect.stringContaining('no ledger knows this id')])
+  })
 })
 
 it('discard with retrying says how many messages it cannot see', async () => {
@@ -235,6 +394,16 @@ it('discard with retrying says how many messages it cannot see', async () => {
   await world.shop.run()
   const summary = await discard(world.shop.system, { select: { handler: 'c/send' }, retrying: true, ...WHY })
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
+})
+
+it('the walk of effects says that it has stopped counting', async () => {
+  const world = openFanOut()
+  const id = await world.start()
+  const system = checkSystem('test', world.shop.system)
+  const walk = { system, recipients: await readRecipients(system, [], new Set()), withOwed: false }
+  const { handlings } = await readEverywhere(system, id)
+  const walked = await Promise.all([19, 20].map((most) => walkAllEffects({ ...walk, most }, handlings, () => [])))
+  expect(walked.map(({ ids, isWhole }) => `${ids.size} ${isWhole}`)).toEqual(['19 false', '20 true'])
 })
 
 it('show works without totals if the role may not read them', async () => {

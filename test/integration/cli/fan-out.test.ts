@@ -1,0 +1,68 @@
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { on } from '../../../src/handler/handler.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+import { MINUTE } from '../../support/on-call.ts'
+
+let engine: Awaited<ReturnType<typeof startDynamo>>
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+/** Four mails of one group. The first has failed, and its retry waits for a turn. */
+async function openBacklog() {
+  const events = ['a', 'b', 'c', 'd'].map((key) => ({ source: 'mail', type: 'mail', key, group: 'g', data: {} }))
+  const refuse = () => Promise.reject(new Error('no credit'))
+  const handlers = [
+    on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events })),
+    on('mail', 'send', refuse, { rateLimit: { runs: 1, perSeconds: 3600 } }),
+  ]
+  const world = await openCommanded(engine.client, { shop: { handlers } })
+  await world.write({ key: 'spring' })
+  await world.run(3 * MINUTE)
+  return async (line: string) => {
+    const { code, out, err } = await runCommand([...line.split(' '), ...world.where])
+    return { code, words: (out + err).replace(/[\s│]+/g, ' ') }
+  }
+}
+
+it('list gives the error before the wait, and counts the events that it cannot see', async () => {
+  const { code, words } = await (await openBacklog())('list --state retrying')
+  expect(code).toBe(0)
+  expect(words).toMatch(/shop\/send, failed: Error: no credit. Its retry is waiting .* 1 of them has failed/)
+  expect(words).toMatch(/only queued.* about 3 more messages for shop.*--related/)
+})
+
+it('discard --related exits with 1 after an error, and with 0 when it is repeated', async () => {
+  const type = await openBacklog()
+  let mayWrite = false
+  const proxy = createServer(async (request, response) => {
+    const [target, body] = [String(request.headers['x-amz-target']), await text(request)]
+    const headers = { 'x-amz-target': target, 'content-type': 'application/x-amz-json-1.0' }
+    const signed = {
+      authorization: String(request.headers.authorization),
+      'x-amz-date': String(request.headers['x-amz-date']),
+    }
+    const answer =
+      mayWrite || !target.endsWith('TransactWriteItems')
+        ? await fetch(engine.endpoint, { method: 'POST', headers: { ...headers, ...signed }, body })
+        : Response.json({ __type: 'AccessDeniedException', message: 'not allowed' }, { status: 400 })
+    response.writeHead(answer.status, headers).end(await answer.text())
+  })
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))
+  onTestFinished(() => void proxy.close().closeAllConnections())
+  vi.stubEnv('AWS_ENDPOINT_URL_DYNAMODB', `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`)
+
+  const line = 'discard shop spring --related --reason test --yes'
+  expect(await type(line)).toEqual({
+    code: 1,
+    words: expect.stringMatching(/permission is missing.* may not be stopped/),
+  })
+  mayWrite = true
+  expect(await type(line)).toEqual({ code: 0, words: expect.stringContaining('4 rows discarded') })
+})
