@@ -8,15 +8,24 @@ export type ConsumerDeclaration = {
     readonly types: readonly string[]
     readonly onDeadLetter?: 'continue' | 'hold'
     readonly timeoutSeconds?: number | undefined
+    readonly emits?: readonly string[] | undefined
+    readonly rateLimit?: object | undefined
   }[]
   readonly ignore?: readonly string[]
   readonly decodeFirst?: boolean
+  readonly ledger?: unknown
+  readonly outbox?: unknown
 }
 
-/** Which types a consumer takes, as plain data. */
+/** Which types a consumer takes and writes, and the rate limits that it shares, as plain data. */
 export type ConsumerOutline = {
   readonly name: string
-  readonly handlers: readonly { readonly name: string; readonly types: readonly string[] }[]
+  readonly handlers: readonly {
+    readonly name: string
+    readonly types: readonly string[]
+    readonly emits?: readonly string[]
+    readonly rateLimit?: { readonly name: string }
+  }[]
   readonly ignore: readonly string[]
   /** Its `decode` may give an event any type. So the types of its handlers do not say which events it needs. */
   readonly decodeFirst?: true
@@ -40,16 +49,25 @@ export function checkDeclaration(path: string, declaration: ConsumerDeclaration)
     if (!isTextList(handler?.types) || handler.types.length === 0)
       throw invalidSetting(`${path}.handlers[${n}]`, 'must be made by on')
     checkShortName(`${path}.handlers[${n}].name`, handler.name)
+    if (!isTextList(handler.emits ?? [])) throw invalidSetting(`${path}.handlers[${n}].emits`, 'must be an array of types')
   }
   if (!isTextList(ignore)) throw invalidSetting(`${path}.ignore`, 'must be an array of types')
 }
 
-const isTextList = (value: unknown): boolean => Array.isArray(value) && value.every(isText)
+const isTextList = (value: unknown): value is readonly string[] => Array.isArray(value) && value.every(isText)
 
 export function outlineOf({ name, handlers, ignore = [], decodeFirst }: ConsumerDeclaration): ConsumerOutline {
   return {
     name,
-    handlers: handlers.map(({ name, types }) => ({ name, types: [...types] })),
+    handlers: handlers.map(({ name, types, emits, rateLimit }) => {
+      const { name: shared } = Object(rateLimit)
+      return {
+        name,
+        types: [...types],
+        ...(isTextList(emits) && { emits: [...emits] }),
+        ...(isText(shared) && { rateLimit: { name: shared } }),
+      }
+    }),
     ignore: [...ignore],
     ...(decodeFirst && { decodeFirst }),
   }
@@ -73,12 +91,18 @@ export function handlerNames({ name, handlers }: ConsumerOutline): string[] {
   return [...new Set(handlers.map((handler) => `${name}/${handler.name}`))]
 }
 
+/** The types that these handlers declare in `emits`, sorted. Undefined if none has this option. */
+export function emittedTypes(handlers: ConsumerDeclaration['handlers']): string[] | undefined {
+  const lists = handlers.map(({ emits }) => emits).filter(isTextList)
+  return lists.length === 0 ? undefined : [...new Set(lists.flat())].sort()
+}
+
 /** Whether this could be a result of {@link handlerNames}. */
 export function isHandlerList(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((name) => typeof name === 'string' && HANDLER.test(name))
 }
 
-/** The `timeoutSeconds` of a handler. It is not part of an outline, whose hash is the version of a consumer. */
+/** The `timeoutSeconds` of a handler. It is not part of an outline. */
 export type DeclaredTimeLimit = { readonly handler: string; readonly seconds: number }
 
 /** Undefined if no handler has a time limit. */

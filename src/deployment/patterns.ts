@@ -1,5 +1,5 @@
 import type { Logger } from '../base/telemetry.ts'
-import type { ConsumerDeclaration, Selection } from './declaration.ts'
+import { type ConsumerDeclaration, emittedTypes, type Selection } from './declaration.ts'
 
 const WILDCARDS: readonly RegExp[] = [
   /\*/,
@@ -18,9 +18,9 @@ export function patternsInRoutes(routes: readonly Selection[]): string[] {
   return patternsAmong(routes.flatMap(({ source = [], type = [] }) => [source, type].flat()))
 }
 
-/** The handled and ignored types of a consumer or worker that look like patterns. */
+/** The handled, emitted and ignored types of a consumer or worker that look like patterns. */
 export function patternsInHandlers({ handlers, ignore = [] }: ConsumerDeclaration): string[] {
-  return patternsAmong([...handlers.flatMap(({ types }) => types), ...ignore])
+  return patternsAmong([...handlers.flatMap(({ types }) => types), ...(emittedTypes(handlers) ?? []), ...ignore])
 }
 
 function patternsAmong(names: readonly unknown[]): string[] {

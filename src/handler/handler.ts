@@ -8,6 +8,7 @@ import {
   given,
   inRange,
   invalidSetting,
+  isText,
   RANGES,
 } from '../base/options.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
@@ -31,6 +32,7 @@ export type Handler = {
   readonly backoff: Backoff
   readonly onDeadLetter?: 'continue' | 'hold'
   readonly timeoutSeconds?: number
+  readonly emits?: readonly string[]
   /** Its `key` validates the data first. */
   readonly rateLimit?: Omit<RateLimit, 'key'> & { readonly key?: (event: Event) => unknown }
   /** Validates the data, then asks the option `when`. */
@@ -40,6 +42,11 @@ export type Handler = {
 }
 
 export type HandlerOptions<Limited extends Event = Event> = {
+  /**
+   * The types of events that it commits, also as timers. `[]` if it only cancels. `addConsumer` then lets its function write
+   * to the outbox. A commit of another type is not refused. Default: it commits no events or cancels.
+   */
+  readonly emits?: readonly Handled[]
   /** After so many failed attempts, the event becomes a dead letter. 1–100. Default: 8. */
   readonly maxAttempts?: number
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
@@ -64,6 +71,7 @@ export type HandlerOptions<Limited extends Event = Event> = {
 }
 
 const OPTIONS = {
+  emits: true,
   maxAttempts: true,
   backoff: true,
   onDeadLetter: true,
@@ -112,7 +120,7 @@ export function on<const What extends Handled>(
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
   const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, when } = options
-  const retries = checkHandlerOptions(name, options)
+  const checked = checkHandlerOptions(name, options)
   const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
   const hasSchema = kinds.some(({ schema }) => schema)
@@ -122,7 +130,7 @@ export function on<const What extends Handled>(
     type: types[0],
     name,
     onDeadLetter,
-    ...retries,
+    ...checked,
     ...given({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
     ...(when && { when: async (event: Event) => checkAnswer(when(typed(event, await validated(kinds, event)))) }),
     run: async (event, context) => {
@@ -132,20 +140,37 @@ export function on<const What extends Handled>(
   }
 }
 
-/** Returns the options for retries, with their defaults. An error names the handler. */
-function checkHandlerOptions(name: string, options: HandlerOptions<never>): Pick<Handler, 'maxAttempts' | 'backoff'> {
-  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, maxAttempts, backoff } = options
+/** Returns `emits` as types, and the options for retries with their defaults. An error names the handler. */
+function checkHandlerOptions(
+  name: string,
+  options: HandlerOptions<never>,
+): Pick<Handler, 'emits' | 'maxAttempts' | 'backoff'> {
+  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, maxAttempts, backoff, emits } = options
   try {
     if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
       throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
     inRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
     if (rateLimit !== undefined) checkRateLimit(rateLimit)
     checkType('when', options.when, 'function')
-    return { maxAttempts: inRange('maxAttempts', maxAttempts, RANGES.maxAttempts), backoff: checkBackoff(backoff) }
+    return {
+      maxAttempts: inRange('maxAttempts', maxAttempts, RANGES.maxAttempts),
+      backoff: checkBackoff(backoff),
+      ...(emits !== undefined && { emits: checkEmits(emits) }),
+    }
   } catch (error) {
     if (!isOutboxError(error)) throw error
     throw new OutboxError(error.code, `on("${name}"): ${error.message}`, { details: error.details })
   }
+}
+
+function checkEmits(emits: readonly Handled[]): string[] {
+  const types = Array.isArray(emits)
+    ? Array.from(emits, (one) => (typeof one === 'string' ? one : one?.type))
+    : undefined
+  // A circular import gives undefined.
+  if (!types?.every(isText))
+    throw invalidSetting('emits', 'must be an array of types, or of definitions made by defineEvent')
+  return [...new Set(types.map((type) => checkName('emits', type, 'type')))]
 }
 
 type Kind = { readonly type: string; readonly schema?: StandardSchema }

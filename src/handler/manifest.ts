@@ -2,7 +2,7 @@ import { type Clock, ENDED } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { given } from '../base/options.ts'
 import type { Logger } from '../base/telemetry.ts'
-import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../deployment/declaration.ts'
+import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, outlineOf } from '../deployment/declaration.ts'
 import { sha256 } from '../event/event.ts'
 import { type DeclaredLimit, MANIFEST_EVERY_MS, type Running } from '../ledger/dynamo-manifests.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
@@ -16,7 +16,9 @@ export function describeRunning(declaration: ConsumerDeclaration): Running {
   let running = described.get(declaration)
   if (running === undefined) {
     const outline = sorted(outlineOf(declaration))
-    running = { outline, version: sha256(JSON.stringify(outline)).slice(0, 10) }
+    // `emits` does not change which events a consumer owes, so it makes no new version.
+    const hashed = JSON.stringify(outline, (key, value) => (key === 'emits' ? undefined : value))
+    running = { outline, version: sha256(hashed).slice(0, 10) }
     described.set(declaration, running)
   }
   return running
@@ -25,7 +27,7 @@ export function describeRunning(declaration: ConsumerDeclaration): Running {
 function sorted(outline: ConsumerOutline): ConsumerOutline {
   const handlers = [...Map.groupBy(outline.handlers, ({ name }) => name)]
     .sort(([one], [other]) => (one < other ? -1 : 1))
-    .map(([name, same]) => ({ name, types: same.flatMap(({ types }) => types).sort() }))
+    .map(([name, same]) => ({ name, types: same.flatMap(({ types }) => types).sort(), ...given({ emits: emittedTypes(same) }) }))
   return { ...outline, handlers, ignore: outline.ignore.toSorted() }
 }
 

@@ -43,6 +43,23 @@ describe('a manifest', () => {
     expect(manifests.map(({ firstSeen, lastSeen }) => Math.round((lastSeen - firstSeen) / MINUTE))).toEqual([0, 1])
   })
 
+  it('has what the handlers emit, and keeps its version if only that changes', async () => {
+    const { deliver, wiring, deployed, pass } = setUp()
+    const before = await deliver()
+    const rateLimit = { name: 'provider', runs: 5, perSeconds: 1 }
+    deployed.handlers = [on('t', 'a', () => {}, { emits: ['v'] }), on('u', 'b', () => {}, { rateLimit })]
+    await pass(61 * MINUTE)
+    const after = await deliver()
+    const [{ manifests = [] } = {}] = (await wiring()).consumers
+    expect(manifests.map(({ handlers }) => handlers)).toEqual([
+      [
+        { name: 'a', types: ['t'], emits: ['v'] },
+        { name: 'b', types: ['u'] },
+      ],
+    ])
+    expect([before('a')?.version, after('a')?.version]).toEqual([manifests[0]?.version, manifests[0]?.version])
+  })
+
   it('is named by a parked row, and not by the row of a replay. A row keeps its first version', async () => {
     const { deliver, deployed, operate, pass } = setUp()
     const old = await deliver()

@@ -23,6 +23,7 @@ describe('when a handler is made', () => {
     ...[undefined, 0, 86_401, '1m'].map(
       (perSeconds) => ['rateLimit.perSeconds', { rateLimit: { ...limit, perSeconds } }] as const,
     ),
+    ...['a', true, null, [undefined], [{}], ['']].map((emits) => ['emits', { emits }] as const),
     ['rateLimit.name', { rateLimit: { ...limit, name: 'a b' } }] as const,
     ['rateLimit.key', { rateLimit: { ...limit, key: 'tenant' } }] as const,
     ['rateLimit: "max"', { rateLimit: { max: 5 } }] as const,
@@ -40,6 +41,12 @@ describe('when a handler is made', () => {
   it('the limits themselves are allowed', () => {
     const options = { timeoutSeconds: 3600, rateLimit: { runs: 43_200_000, perSeconds: 86_400 } }
     expect(make(options)).toMatchObject(options)
+  })
+
+  it('`emits` keeps the type of each name and definition, once', () => {
+    const Sent = defineEvent({ type: 'sent', schema: z.object({}) })
+    const declared = [[Sent, 'read', 'sent'], [], undefined].map((emits) => make({ emits }).emits)
+    expect(declared).toEqual([['sent', 'read'], [], undefined])
   })
 
   it('`key` gets the event of the handler, with checked data, and a cursor needs no cast', async () => {
