@@ -1,5 +1,5 @@
 import { Annotations, Duration } from 'aws-cdk-lib'
-import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import type { CfnFunction, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { invalidSetting } from '../../src/base/options.ts'
 import { ON_MANAGED_INSTANCES } from '../../src/deployment/declaration.ts'
@@ -29,6 +29,14 @@ export function timeoutOf(handler: IFunction): Duration | undefined {
   if (!isOwn(handler)) return undefined
   const timeout = handler.timeout ?? DEFAULT_TIMEOUT
   return timeout.isUnresolved() ? undefined : timeout
+}
+
+/** Whether the function has Lambda's default timeout. False if that is not known. An aspect may set it until synthesis. */
+export function lacksTimeout(handler: IFunction): boolean {
+  // A version or an alias has its function in `lambda`, and a `SingletonFunction` in `lambdaFunction`.
+  const own: IFunction = Reflect.get(handler, 'lambda') ?? Reflect.get(handler, 'lambdaFunction') ?? handler
+  const resource = own.node.defaultChild as CfnFunction | undefined
+  return resource?.cfnResourceType === 'AWS::Lambda::Function' && resource.timeout === undefined
 }
 
 /**
@@ -64,18 +72,23 @@ type ManagedFunction = {
 /** The outbox table in the environment of each function. */
 const outboxTables = new WeakMap<IFunction, string>()
 
+/** The name of the outbox table to which the constructs let this function write. */
+export function outboxTableOf(handler: IFunction): string | undefined {
+  return outboxTables.get(handler)
+}
+
 /** Sets the variables of a function. If the CDK cannot change the function, adds a warning that lists them. */
 export function setEnvironment(scope: Construct, handler: IFunction, environment: Record<string, string>): void {
+  const earlier = outboxTables.get(handler)
+  const table = environment[VARIABLES.outboxTable] ?? earlier
+  if (table !== undefined) outboxTables.set(handler, table)
   if (isOwn(handler)) {
-    const earlier = outboxTables.get(handler)
-    const table = environment[VARIABLES.outboxTable] ?? earlier
     // Otherwise the events of one outbox would go to the other.
     if (earlier !== undefined && earlier !== table)
       throw invalidSetting(
         `${scope.node.path}: the function`,
         'already writes to another outbox. Use `grantEnqueue` for the second one, and `createOutbox({ tableName })`',
       )
-    if (table !== undefined) outboxTables.set(handler, table)
     for (const [name, value] of Object.entries(environment)) handler.addEnvironment(name, value)
     return
   }

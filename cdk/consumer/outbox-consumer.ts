@@ -15,7 +15,8 @@ import {
   handlerNames,
   longestTimeLimit,
 } from '../../src/deployment/declaration.ts'
-import { declaredTypes } from '../../src/deployment/declared-types.ts'
+import { declaredEmits, declaredTypes } from '../../src/deployment/declared-types.ts'
+import { type OwnParts, ownPartsOf } from '../../src/deployment/gaps.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { isElsewhere, known } from '../destinations/routes.ts'
@@ -35,6 +36,7 @@ import { createTable } from '../tables.ts'
 import { registerConsumer, setEnvironment, sharedProcess, timeoutOf, visibilityFor } from './consumer-function.ts'
 import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 import { readDeclaration } from './declared-consumer.ts'
+import { reportConsumerGaps } from './report-gaps.ts'
 
 export type OutboxConsumerProps = {
   /**
@@ -163,6 +165,8 @@ export class OutboxConsumer extends Construct {
   readonly consumerName: string | undefined
   /** The handlers of `consumer`, as plain data. @hidden */
   readonly outline: ConsumerOutline | undefined
+  /** Whether `consumer` has a ledger or an outbox of its own. @hidden */
+  readonly ownParts: OwnParts
 
   constructor(scope: Construct, id: string, props: OutboxConsumerProps) {
     super(scope, id)
@@ -170,6 +174,7 @@ export class OutboxConsumer extends Construct {
     check(this, props)
     this.handler = handler
     this.outline = readDeclaration(this, props)
+    this.ownParts = ownPartsOf(props.consumer ?? {})
     this.consumerName = this.outline?.name ?? props.consumerName
     const { queue, deadLetterQueue } = this.queues(props, removalPolicy)
     this.queue = queue
@@ -206,9 +211,14 @@ export class OutboxConsumer extends Construct {
       ...given({
         timeLimit: props.consumer && longestTimeLimit(props.consumer),
         takes: this.outline && declaredTypes(this.outline),
+        emits: this.outline && declaredEmits(this.outline),
       }),
     })
-    this.node.addValidation({ validate: () => [...sharedProcess(this, handler)] })
+    const validate = (): string[] => {
+      reportConsumerGaps(this, consumersInApp(this))
+      return [...sharedProcess(this, handler)]
+    }
+    this.node.addValidation({ validate })
     const { alarms = {} } = props
     if (alarms === false) return
     // A warning of the CDK would fail `cdk synth --strict` for a table that nothing else reads.
@@ -308,6 +318,10 @@ export class OutboxConsumer extends Construct {
     grantOnTable(this.ledgerTable, handler, { actions: ACTIONS.ledger, key: ACTIONS.writeKey })
     return mapping
   }
+}
+
+export function consumersInApp(scope: Construct): readonly OutboxConsumer[] {
+  return scope.node.root.node.findAll().filter((one) => one instanceof OutboxConsumer)
 }
 
 const QUEUE_SETTINGS = ['fifo', 'queueName', 'retentionPeriod', 'visibilityTimeout'] as const

@@ -120,8 +120,8 @@ export type AddConsumerProps = Omit<OutboxConsumerProps, 'outbox'> & {
    */
   readonly type?: string | readonly string[]
   /**
-   * Whether its handlers write follow-up events.
-   * @default - false: the function has no permission to write to the outbox
+   * Whether the function may write events to the outbox.
+   * @default - true if a handler of `consumer` has `emits`
    */
   readonly emitsEvents?: boolean
 }

@@ -6,14 +6,15 @@ import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
 import { checkOptionsLeniently } from '../../src/base/lenient-options.ts'
 import { given } from '../../src/base/options.ts'
-import { deriveRoutes } from '../../src/deployment/declaration.ts'
+import { deriveRoutes, emittedTypes } from '../../src/deployment/declaration.ts'
 import { RELAY, SWEEPER } from '../../src/deployment/deployed-settings.ts'
 import { patternsInRoutes } from '../../src/deployment/patterns.ts'
 import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { checkTypes, findSameNames, routesTo, warnOfPatterns, warnOfUnrouted } from '../consumer/declared-consumer.ts'
-import { OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
+import { consumersInApp, OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
 import { placeConsumer } from '../consumer/place-consumer.ts'
+import { noteDenied, reportRouteGaps } from '../consumer/report-gaps.ts'
 import { withDestinations } from '../deprecated.ts'
 import { bindRoute, type OutboxRoute } from '../destinations/routes.ts'
 import { SqsDestination } from '../destinations/sqs-destination.ts'
@@ -140,22 +141,26 @@ export class TransactionalOutbox extends OutboxBase {
   }
 
   /**
-   * Creates a consumer and a route to it. With `consumer`, the route has the types of its handlers. Never change the
-   * `id`, because it is stored in rows. The consumer uses the outbox's encryption key, removal policy and alarm
+   * Creates a consumer and a route to it. With `consumer`, the route has the types of its handlers, and `emits` lets the
+   * function write events. Never change the `id`, because it is stored in rows. The consumer uses the outbox's encryption key, removal policy and alarm
    * settings, unless you set others. If `handler` is in another stack that is not nested in this one, the consumer is
    * created there.
    */
   addConsumer(id: string, { source, type, emitsEvents, handler, ...props }: AddConsumerProps): OutboxConsumer {
     const { encryptionKey, removalPolicy, deletionProtection } = this.props
     const { scope, queueName } = placeConsumer(this, id, { handler, ...props })
+    // The constructor explains a `consumer` that has another form.
+    const handlers = Array.isArray(props.consumer?.handlers) ? props.consumer.handlers.filter(Boolean) : []
+    const emits = emitsEvents ?? emittedTypes(handlers) !== undefined
     const consumer = new OutboxConsumer(scope, id, {
       handler,
       ...given({ encryptionKey, removalPolicy, deletionProtection, queueName }),
       ...given(props),
       ...('consumer' in props && { consumer: props.consumer }),
       alarms: this.consumerAlarms(props.alarms),
-      ...(emitsEvents ? { outbox: this } : {}),
+      ...(emits ? { outbox: this } : {}),
     })
+    if (!emits && emitsEvents !== undefined) noteDenied(consumer)
     warnOfTypos(consumer, { source, type, emitsEvents, ...props }, { source: true, type: true, emitsEvents: true })
     const { outline } = consumer
     const [selection, to] = [given({ source, type }), new SqsDestination(consumer.queue, { name: id })]
@@ -247,14 +252,14 @@ export class TransactionalOutbox extends OutboxBase {
 
   /** The consumers in this app that a route sends to. */
   private consumers(): readonly OutboxConsumer[] {
-    const all = this.node.root.node.findAll().filter((one) => one instanceof OutboxConsumer)
-    return all.filter((consumer) => routesTo(consumer, this, this.routes).length > 0)
+    return consumersInApp(this).filter((consumer) => routesTo(consumer, this, this.routes).length > 0)
   }
 
   private brokenRules(): string[] {
     const { routes } = this
     const consumers = this.consumers()
     for (const consumer of consumers) warnOfUnrouted(consumer, routesTo(consumer, this, routes))
+    reportRouteGaps(this.table, routes, consumersInApp(this), (consumer) => routesTo(consumer, this, routes))
     return [...brokenRules({ routes }, ROUTES_RULES), ...findSameNames(consumers), ...this.routesVariable.validate()]
   }
 }

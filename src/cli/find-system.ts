@@ -58,8 +58,8 @@ export type FoundSystem = {
 }
 
 /** The types that the deployment declares for each handler. */
-export function declaredTypesOf({ consumers }: DeployedOutbox): DeclaredTypes {
-  return Object.fromEntries(consumers.flatMap(({ takes = {} }) => Object.entries(takes)))
+export function declaredTypesOf({ consumers }: DeployedOutbox, kind: 'takes' | 'emits' = 'takes'): DeclaredTypes {
+  return Object.fromEntries(consumers.flatMap((one) => Object.entries(one[kind] ?? {})))
 }
 
 type DeployedConsumer = DeployedOutbox['consumers'][number]

@@ -39,6 +39,8 @@ export type ConsoleOptions = {
   readonly profile?: string | undefined
   /** The types that the deployment declares, for the map. */
   readonly declared?: DeclaredTypes
+  /** The same for `emits`. */
+  readonly emits?: DeclaredTypes
   /** Without it, the page changes nothing. */
   readonly dev?: DevTools
   /** Aborts when the server stops, and ends a run of `verify`. */
@@ -103,7 +105,7 @@ function isSame(given: string, expected: string): boolean {
 
 function addReads(
   app: Hono,
-  { system, about, deployment, profile, declared, dev }: ConsoleOptions,
+  { system, about, deployment, profile, declared, emits, dev }: ConsoleOptions,
   runs: VerifyRuns,
 ): void {
   const answer = <Name extends keyof Answers>(name: Name, read: (c: Context) => Promise<Answers[Name] | undefined>) =>
@@ -116,7 +118,9 @@ function addReads(
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
   answer('status', () => readHealth(checked, dev, runs.latest(), about.options))
-  answer('map', () => (dev === undefined ? readMap(checked, deployment, declared) : readDevMap(checked, dev.files())))
+  answer('map', () =>
+    dev === undefined ? readMap(checked, deployment, declared, emits) : readDevMap(checked, dev.files()),
+  )
   answer('retries', (c) => listRetries(system, { limit: RETRIES, ...after(c) }))
   answer('timers', () => listTimers(checked))
   answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))

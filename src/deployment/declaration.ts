@@ -49,7 +49,8 @@ export function checkDeclaration(path: string, declaration: ConsumerDeclaration)
     if (!isTextList(handler?.types) || handler.types.length === 0)
       throw invalidSetting(`${path}.handlers[${n}]`, 'must be made by on')
     checkShortName(`${path}.handlers[${n}].name`, handler.name)
-    if (!isTextList(handler.emits ?? [])) throw invalidSetting(`${path}.handlers[${n}].emits`, 'must be an array of types')
+    if (!isTextList(handler.emits ?? []))
+      throw invalidSetting(`${path}.handlers[${n}].emits`, 'must be an array of types')
   }
   if (!isTextList(ignore)) throw invalidSetting(`${path}.ignore`, 'must be an array of types')
 }

@@ -23,6 +23,7 @@ export type ConsumerParameter = ConsumerNames & {
   readonly ownFunction?: true
   readonly timeLimit?: DeclaredTimeLimit
   readonly takes?: DeclaredTypes
+  readonly emits?: DeclaredTypes
   readonly outboxTable?: string
 }
 
@@ -52,6 +53,7 @@ export type DeployedOutbox = {
     /** The longest `timeoutSeconds` of its handlers. */
     readonly timeLimit?: DeclaredTimeLimit
     readonly takes?: DeclaredTypes
+    readonly emits?: DeclaredTypes
     /** Set if it may belong to another outbox of the account instead: its `<stack>/<path of the construct>`. */
     readonly untied?: string
   })[]
@@ -115,12 +117,13 @@ export function queuesOf(parameters: readonly Parameter[], outbox: DeployedOutbo
 }
 
 function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number] {
-  const { handler, ownFunction, timeLimit, takes } = content
+  const { handler, ownFunction, timeLimit, takes, emits } = content
   return {
     ...operatedNames(content),
     ...(ownFunction === true ? { ownFunction } : { handler }),
     ...(isTimeLimit(timeLimit) && { timeLimit }),
     ...(isDeclaredTypes(takes) && { takes }),
+    ...(isDeclaredTypes(emits) && { emits }),
   }
 }
 

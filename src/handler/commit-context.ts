@@ -122,6 +122,8 @@ export function createCommitContext(
       state = { status: 'refused', error }
       throw withStackOf(caller, error)
     }
+    const { events = [], cancels = [] } = skipsEvents ? {} : options
+    report?.({ handler: claim.name, sent: { items, events, cancels } })
     if ('ifApplied' in outcome) unanswered.push({ result: outcome.ifApplied, cursor })
     const written = writtenBy(outcome, claim, cursor)
     if (written !== undefined) {

@@ -11,6 +11,9 @@ import type { Attempt, AttemptDependencies } from './task.ts'
 
 export type CommitOptions = NonNullable<Parameters<Commit>[1]>
 
+const NEEDS_OUTBOX =
+  'commit needs an outbox for events and cancels. Give the handler `emits`, and pass `consumer` to addConsumer. With your own `ledger`, a worker or processOnce, set `outbox: createOutbox()`.'
+
 /** Builds the transaction of one `ctx.commit`: the items, the follow-up events, and the change of the ledger row. */
 export function planRequest(
   { ledger, outbox }: AttemptDependencies,
@@ -20,8 +23,7 @@ export function planRequest(
   cursor: string | undefined,
 ): CommitRequest {
   if (outbox === undefined && events.length + cancels.length > 0) {
-    const message = 'commit needs an outbox for events and cancels. Give the consumer one: `outbox: createOutbox()`.'
-    throw new OutboxError('INVALID_USE', message)
+    throw new OutboxError('INVALID_USE', NEEDS_OUTBOX)
   }
   const guards = (written?: Written): readonly InternalWrite[] => {
     if (cursor === undefined) return [ledger.completion(claim, written?.events, written?.lastDeliverAt)]

@@ -27,7 +27,11 @@ export function describeRunning(declaration: ConsumerDeclaration): Running {
 function sorted(outline: ConsumerOutline): ConsumerOutline {
   const handlers = [...Map.groupBy(outline.handlers, ({ name }) => name)]
     .sort(([one], [other]) => (one < other ? -1 : 1))
-    .map(([name, same]) => ({ name, types: same.flatMap(({ types }) => types).sort(), ...given({ emits: emittedTypes(same) }) }))
+    .map(([name, same]) => ({
+      name,
+      types: same.flatMap(({ types }) => types).sort(),
+      ...given({ emits: emittedTypes(same) }),
+    }))
   return { ...outline, handlers, ignore: outline.ignore.toSorted() }
 }
 

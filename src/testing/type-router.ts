@@ -9,6 +9,7 @@ import {
   type Route,
   type Routing,
 } from '../relay/destinations.ts'
+import type { GapWatch } from './gap-watch.ts'
 
 /** What a consumer takes. `everything`: it has a batch loop of its own, so its types are unknown. */
 export type Takes = ConsumerOutline | 'everything'
@@ -29,7 +30,10 @@ export type TypeRouter = {
  * Sends each event by the routes that a deployment would derive. Keeps an event if no consumer takes it, and for each
  * consumer whose types are not known yet. So it still arrives after the code was fixed.
  */
-export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRouter {
+export function createTypeRouter(
+  onUnhandled: (notice: string) => void,
+  gaps: Pick<GapWatch, 'addUnhandled'>,
+): TypeRouter {
   const queues: Publisher[] = []
   const known = new Map<Publisher, { readonly takes: Takes; readonly routing: Routing }>()
   /** By deduplication id, with the queues that may still get it. */
@@ -68,6 +72,7 @@ export function createTypeRouter(onUnhandled: (notice: string) => void): TypeRou
           Array.from(known.values(), ({ takes }) => takes),
         ),
       )
+      gaps.addUnhandled(message.type ?? '')
     }
   }
 

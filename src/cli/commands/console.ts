@@ -30,6 +30,7 @@ export function consoleCommand(io: Io): Command {
         deployment: () => readDeployment(system, entry),
         profile,
         declared: declaredTypesOf(entry),
+        emits: declaredTypesOf(entry, 'emits'),
       } as const
       const path = pathOf(args, options)
       const running = await serveConsole(shown, portOf(options)).catch(refusePort)

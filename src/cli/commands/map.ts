@@ -87,7 +87,8 @@ function withOwnLoop(file: string): MappedConsumer {
 async function readSystem(options: Options, io: Io): Promise<MapFacts> {
   const { system, entry } = await withDevNames(await findSystem(options, io, 'read'), io)
   const deployment = entry.relay === undefined ? undefined : () => readDeployment(system, entry)
-  const facts = await readMapFacts(checkSystem('map', system), deployment, declaredTypesOf(entry))
+  const [takes, emits] = [declaredTypesOf(entry), declaredTypesOf(entry, 'emits')]
+  const facts = await readMapFacts(checkSystem('map', system), deployment, takes, emits)
   if (!io.env[DEV_VARIABLE]) return facts
   // The relay of `dev` has one destination, which passes each event on by its type.
   const note = 'It has had no event yet, so its handlers are not known. To see them, give `map` its file.'

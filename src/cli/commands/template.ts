@@ -5,7 +5,8 @@ import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { zipSync } from 'fflate'
 import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
-import { describeShortTimeout } from '../../deployment/declaration.ts'
+import { deriveRoutes, describeShortTimeout } from '../../deployment/declaration.ts'
+import { findGaps } from '../../deployment/gaps.ts'
 import { describePattern, patternsInHandlers } from '../../deployment/patterns.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { type Io, usageError } from '../io.ts'
@@ -130,6 +131,9 @@ async function render(
 
 function describe(consumers: readonly TemplateConsumer[], template: string): readonly string[] {
   const warnings = consumers.flatMap(({ outline }) => patternsInHandlers(outline).map(describePattern))
+  const routes = consumers.flatMap(({ outline }) => deriveRoutes(outline, outline.name))
+  const known = consumers.map((one) => ({ ...one, name: one.outline.name, ledger: one.id }))
+  warnings.push(...findGaps({ tool: 'template', consumers: known, routes }).map(({ text }) => text))
   const { Resources, Outputs } = JSON.parse(template) as Template
   for (const { id, timeLimit } of consumers) {
     const [, own] = Object.entries(Resources).find(([key]) => key.slice(0, -8) === `${id}Function`) ?? []

@@ -12,7 +12,15 @@ export function describeMap(map: EventMap): Block {
     ...(map.otherTypes.length === 0 ? [] : rowsOf(map, '(any other)', { receivers: map.otherTypes, routes: [] })),
   ]
   const isEmpty = rows.length + map.unmatched.length === 0
-  return [rows.length > 0 && table(COLUMNS, rows), isEmpty && 'No route or handler is known.', describeGaps(map)]
+  const writers = map.types.flatMap(({ type, writtenBy }) =>
+    writtenBy.length === 0 ? [] : `${shellWord(type)} is written by ${writtenBy.map(shellWord).join(', ')}.`,
+  )
+  return [
+    rows.length > 0 && table(COLUMNS, rows),
+    isEmpty && 'No route or handler is known.',
+    writers,
+    describeGaps(map),
+  ]
 }
 
 /** Where events get lost, and what is not known. */

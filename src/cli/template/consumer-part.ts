@@ -1,8 +1,12 @@
 import type { ConsumerOutline, DeclaredTimeLimit } from '../../deployment/declaration.ts'
+import type { OwnParts } from '../../deployment/gaps.ts'
 import { usageError } from '../io.ts'
 
 /** What a file says about a consumer. */
-export type DeclaredConsumer = { readonly outline: ConsumerOutline; readonly timeLimit: DeclaredTimeLimit | undefined }
+export type DeclaredConsumer = OwnParts & {
+  readonly outline: ConsumerOutline
+  readonly timeLimit: DeclaredTimeLimit | undefined
+}
 
 /** One consumer of a template. `id` stands in its logical ids where the built template has `Consumer`. */
 export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonly archive: string }

@@ -9,6 +9,7 @@ import {
   longestTimeLimit,
   outlineOf,
 } from '../../deployment/declaration.ts'
+import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/local-report.ts'
 import { loaderOf, scriptArguments } from '../../testing/lambda/loader.ts'
@@ -38,9 +39,9 @@ import(file).then(async (module) => {
     if (!said?.outline) return answer({ hasOwnLoop: true, functions })
     options.push(said.outline)
   }
-  answer({ functions, declarations: options.map(({ name, handlers, ignore, decodeFirst }) => ({
-    name, ignore, decodeFirst,
-    handlers: handlers.map((one) => ({ name: one?.name, types: one?.types, timeoutSeconds: one?.timeoutSeconds })),
+  answer({ functions, declarations: options.map(({ name, handlers, ignore, decodeFirst, ledger, outbox }) => ({
+    name, ignore, decodeFirst, ledger: ledger && {}, outbox: outbox && {},
+    handlers: handlers.map(Object).map(({ name, types, timeoutSeconds, emits, rateLimit }) => ({ name, types, timeoutSeconds, emits, rateLimit })),
   })) })
 }).catch((error) => answer({ error: String(error?.message ?? error) }))
 `
@@ -56,7 +57,7 @@ type Answer = {
 /** The consumers whose options a file exports. Throws a usage error if it has none, or cannot be loaded. */
 export async function readConsumers(file: string, signal: AbortSignal): Promise<readonly DeclaredConsumer[]> {
   const { declarations = [] } = await read(file, signal, 'options')
-  return declarations.map((one) => ({ outline: outlineOf(one), timeLimit: longestTimeLimit(one) }))
+  return declarations.map((one) => ({ outline: outlineOf(one), timeLimit: longestTimeLimit(one), ...ownPartsOf(one) }))
 }
 
 /**

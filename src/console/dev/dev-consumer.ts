@@ -1,10 +1,12 @@
 import { resolve } from 'node:path'
 import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
-import { consumerEnvironment, DEV_VARIABLE } from '../../deployment/settings.ts'
+import type { ConsumerOutline } from '../../deployment/declaration.ts'
+import { consumerEnvironment, DEV_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { makeDue } from '../../ledger/change-handling.ts'
 import { readEvent } from '../../ledger/handlings.ts'
 import type { ConsumerResources } from '../../ops/system.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
+import type { GapWatch } from '../../testing/gap-watch.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
 import { runnerOf } from '../../testing/lambda/connect-sources.ts'
@@ -25,6 +27,8 @@ export type DevConsumer = Pick<Journal, 'runs'> & {
   readonly resources: ConsumerResources
   readonly env: Readonly<Record<string, string>>
   readonly describe: () => DevFile
+  /** Of the code that was loaded last. */
+  readonly outline: () => ConsumerOutline | undefined
   /** Loads the current code, and routes its types to it. Never rejects. */
   readonly load: () => Promise<void>
   /** Makes the failed handlers of an event due now, then makes its message visible. */
@@ -42,13 +46,14 @@ type Entry = {
   readonly isTaken: (name: string) => boolean
   /** Gets the path of each file that its code loads. */
   readonly onLoad: (file: string) => void
+  readonly gaps: GapWatch
 }
 
 /** Gives one module a queue, and runs its handler in child processes. */
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
-  { file, name, ledgerTable, variables, isTaken, onLoad }: Entry,
+  { file, name, ledgerTable, variables, isTaken, onLoad, gaps }: Entry,
   terminal: Terminal,
 ): Promise<DevConsumer> {
   const { print } = terminal
@@ -56,7 +61,7 @@ export async function startDevConsumer(
   const resources = { name, ledgerTable, queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
   const env = { ...variables, ...environmentOf(aws, resources) }
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
-  const journal = createJournal(ledger, terminal)
+  const journal = createJournal(ledger, terminal, gaps.reporter(onlyInDev(env)))
   const nodeArgs = loaderOf(file)
   const options = { module: resolve(file), env, nodeArgs, onOutput: journal.addOutput }
   const code = createProcessFunction(options, { perProcess: PER_PROCESS, onLoad })
@@ -80,6 +85,7 @@ export async function startDevConsumer(
   }
 
   let described: DevFile = { name, file }
+  let loaded: ConsumerOutline | undefined
   let loads = 0
   const load = async (): Promise<void> => {
     const own = ++loads
@@ -89,6 +95,7 @@ export async function startDevConsumer(
       const takes = await askConsumer(runner, aws.clock)
       if (own !== loads) return
       const outline = takes === 'everything' ? undefined : takes
+      loaded = outline
       const isDouble = outline !== undefined && isTaken(outline.name)
       if (isDouble) print(`${file}: another file also has a consumer named ${outline.name}. Give each its own name.\n`)
       resources.name = outline === undefined || isDouble ? name : outline.name
@@ -105,7 +112,13 @@ export async function startDevConsumer(
       )
     }
   }
-  return { resources, env, runs: journal.runs, describe: () => described, load, retry }
+  return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }
+}
+
+/** The variables with the names of the app's tables. */
+function onlyInDev(env: Readonly<Record<string, string>>): Record<string, string> {
+  const deployed: readonly string[] = Object.values(VARIABLES)
+  return Object.fromEntries(Object.entries(env).filter(([name]) => name.endsWith('_TABLE') && !deployed.includes(name)))
 }
 
 /** The variables that the constructs set for a consumer. If your shell has set the name of a table, that name is kept. */

@@ -1,5 +1,5 @@
 import { given } from '../../base/options.ts'
-import type { Committed, Report } from '../../handler/local-report.ts'
+import type { Committed, Report, Reporter } from '../../handler/local-report.ts'
 import { readEvent } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
@@ -47,7 +47,7 @@ export type Journal = {
  * Records what the handlers of one consumer did with each event. Each invocation has only one event, so all its output
  * belongs to that event.
  */
-export function createJournal(ledger: LedgerTable, terminal: Terminal): Journal {
+export function createJournal(ledger: LedgerTable, terminal: Terminal, onReport?: Reporter): Journal {
   const requests = new Map<string, Request>()
   const versions = new Set<string>()
 
@@ -98,6 +98,7 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal): Journal 
     const commits = new Map<string, Committed>()
     const times = new Map<string, number>()
     const report = (said: Report): void => {
+      onReport?.(said)
       // A handler that holds its group also runs parked events in this invocation.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
       if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)

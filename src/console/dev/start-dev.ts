@@ -5,6 +5,7 @@ import { readDeadLetter } from '../../ops/letters/read-copy.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import type { AppTables } from '../../testing/dynamodb/app-tables.ts'
+import { createGapWatch } from '../../testing/gap-watch.ts'
 import { type LocalAws, startLocalAws } from '../../testing/kit/local-aws.ts'
 import { createTypeRouter, type TypeRouter } from '../../testing/type-router.ts'
 import type { ConsoleOptions } from '../app.ts'
@@ -61,8 +62,13 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   try {
     const names = files.map((file) => nameOf(file, files))
     const variables = await createAppQueues(aws, queues, names)
-    const router = createTypeRouter((notice) => print(`${notice}\n`))
-    const load = (): Promise<unknown> => Promise.all(consumers.map((consumer) => consumer.load()))
+    const say = (line: string): void => print(`${line}\n`)
+    const gaps = createGapWatch('dev', say)
+    const router = createTypeRouter(say, gaps)
+    const load = async (): Promise<void> => {
+      await Promise.all(consumers.map((consumer) => consumer.load()))
+      gaps.setConsumers(consumers.flatMap(({ outline }) => outline() ?? []))
+    }
     const watcher = watchSources(process.cwd(), aws.clock, () => {
       void load()
       print('dev: the code has changed. New attempts run the new code.\n')
@@ -80,7 +86,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
         await startDevConsumer(
           aws,
           router,
-          { file, name: nameOf(file, files), ledgerTable, variables, isTaken, onLoad: watcher.add },
+          { file, name: nameOf(file, files), ledgerTable, variables, isTaken, onLoad: watcher.add, gaps },
           terminal,
         ),
       )

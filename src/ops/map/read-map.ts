@@ -1,6 +1,6 @@
 import { errorName } from '../../base/errors.ts'
 import { given } from '../../base/options.ts'
-import { type ConsumerOutline, handlerNames } from '../../deployment/declaration.ts'
+import { type ConsumerOutline, emittedTypes, handlerNames } from '../../deployment/declaration.ts'
 import type { DeclaredTypes } from '../../deployment/declared-types.ts'
 import { readRelaySettings } from '../../deployment/settings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
@@ -57,6 +57,7 @@ export async function readMapFacts(
   system: CheckedSystem,
   deployment: ReadDeployment,
   declared: DeclaredTypes = {},
+  emits: DeclaredTypes = {},
 ): Promise<MapFacts & { readonly rows: readonly LedgerRow[] }> {
   const unchecked: Unchecked = new Set()
   const [stored, { rows, sampled }] = await Promise.all([
@@ -71,7 +72,7 @@ export async function readMapFacts(
     const { name, current } = consumer
     const ways = routes.filter(({ to }) => to.some((one) => isQueueOf(consumer, one)))
     const { types: lacking = [] } = unrouted.find((one) => one.consumer === name) ?? {}
-    const handlers = handlersOf(consumer, declared, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
+    const handlers = handlersOf(consumer, declared, emits, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
       const types = handler.takes.filter((type) => lacking.includes(type))
       return types.length === 0 ? handler : { ...handler, unrouted: types }
     })
@@ -95,8 +96,16 @@ export async function readMap(
   system: CheckedSystem,
   deployment: ReadDeployment,
   declared: DeclaredTypes = {},
+  emits: DeclaredTypes = {},
 ): Promise<SystemMap> {
-  const { routes = [], consumers, foreign, rows, sampled, unchecked } = await readMapFacts(system, deployment, declared)
+  const {
+    routes = [],
+    consumers,
+    foreign,
+    rows,
+    sampled,
+    unchecked,
+  } = await readMapFacts(system, deployment, declared, emits)
   const names = new Set(consumers.flatMap(({ handlers }) => handlers.map(({ name }) => name)))
   const taken = linksOf(rows.filter(({ name }) => names.has(name)))
   const routed = sourcesOf(routes)
@@ -175,7 +184,7 @@ function isQueueOf(consumer: WiredConsumer, { queueUrl }: Destination): boolean 
 export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
   return handlerNames(outline).map((name) => {
     const own = outline.handlers.filter((handler) => `${outline.name}/${handler.name}` === name)
-    return { name, takes: distinct(own.flatMap(({ types }) => types)).sort(), writes: [] }
+    return { name, takes: distinct(own.flatMap(({ types }) => types)).sort(), writes: emittedTypes(own) ?? [] }
   })
 }
 
@@ -187,12 +196,19 @@ export function outlined(outline: ConsumerOutline): MappedConsumer {
 }
 
 /** The deployment decides which handlers there are, or else the manifest, or else the rows. */
-function handlersOf(consumer: WiredConsumer, types: DeclaredTypes, seen: readonly MapHandler[]): readonly MapHandler[] {
+function handlersOf(
+  consumer: WiredConsumer,
+  takes: DeclaredTypes,
+  emits: DeclaredTypes,
+  seen: readonly MapHandler[],
+): readonly MapHandler[] {
   const { current, manifests = [], handlers: declared } = consumer
   if (declared === undefined) return current === undefined ? seen : handlersIn(current)
-  const deployed = Object.entries(types).map(([name, takes]) => ({ name, takes, writes: [] }))
-  const known = [...deployed, ...[current ?? [], manifests].flat().flatMap(handlersIn), ...seen]
-  return distinct(declared).map((name) => known.find((one) => one.name === name) ?? { name, takes: [], writes: [] })
+  const known = [...[current ?? [], manifests].flat().flatMap(handlersIn), ...seen]
+  return distinct(declared).map((name) => {
+    const stored = known.find((one) => one.name === name)
+    return { name, takes: takes[name] ?? stored?.takes ?? [], writes: emits[name] ?? stored?.writes ?? [] }
+  })
 }
 
 function noteOn(

@@ -4,7 +4,7 @@ export type MapHandler = {
   readonly name: string
   /** Empty if its types are not known. */
   readonly takes: readonly string[]
-  /** The types that it has written, as far as the ledger rows that were read show. */
+  /** The types in its `emits`, and those that it has written, as far as the ledger rows that were read show. */
   readonly writes: readonly string[]
   /** Those of `takes` that no route sends to it. Absent if there are none, or if the routes are not known. */
   readonly unrouted?: readonly string[]

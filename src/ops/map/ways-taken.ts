@@ -9,7 +9,7 @@ export function distinct<Value>(values: readonly Value[]): Value[] {
 
 export function withWrites(rows: readonly LedgerRow[], handler: MapHandler): MapHandler {
   const wrote = rows.flatMap((row) => (row.name === handler.name && row.wrote) || [])
-  return { ...handler, writes: distinct(wrote.map(({ type }) => type)).sort() }
+  return { ...handler, writes: distinct([...handler.writes, ...wrote.map(({ type }) => type)]).sort() }
 }
 
 /** The handlers of these rows, with the types that they have got. */

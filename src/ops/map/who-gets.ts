@@ -42,7 +42,7 @@ export type EventMap = MaybeUnchecked & {
     readonly receivers: readonly Receiver[]
     /** The routes that take it, as positions in `routes`. That includes routes without a destination. */
     readonly routes: readonly number[]
-    /** The handlers that have written it, in a sample of the ledgers. */
+    /** The handlers that have it in `emits`, or have written it in a sample of the ledgers. */
     readonly writtenBy: readonly string[]
   }[]
   /** Who gets a type that nothing names. Empty if you have asked for exact types. */

@@ -12,6 +12,7 @@ import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from '
 import { type AppTables, createAppTables, tableVariables } from '../dynamodb/app-tables.ts'
 import { checkPartiQl } from '../dynamodb/check-partiql.ts'
 import { type Engine, startDynamoEngine } from '../dynamodb/dynamo-engine.ts'
+import { createGapWatch } from '../gap-watch.ts'
 import { type Connections, createConnections } from '../lambda/connect-sources.ts'
 import {
   connectionEnvironment,
@@ -155,6 +156,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     sources.push(source)
     return source
   }
+  const gaps = createGapWatch('kit', (line) => console.warn(line))
   const connections = createConnections({
     connection,
     findQueue: queue,
@@ -162,6 +164,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
       activity += 1
     },
     onError: options.onFunctionError ?? reportFailure,
+    reporter: gaps.reporter,
     keep,
   })
   let advice: readonly string[] = []
@@ -214,6 +217,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
       ...connections,
       keep,
       lack,
+      gaps,
       hasSkipped: clock.hasSkipped,
       onRelay: (options) => {
         relay = options

@@ -11,7 +11,7 @@ import type { Event, NewEvent } from '../../event/event.ts'
 import { jsonText } from '../../event/json.ts'
 import { validateEvent } from '../../event/validate.ts'
 import type { Around, Handler } from '../../handler/handler.ts'
-import { type Committed, REPORT, type Report } from '../../handler/local-report.ts'
+import { type Committed, REPORT, type Report, type Reporter } from '../../handler/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { Ledger } from '../../ledger/ledger.ts'
@@ -53,7 +53,7 @@ export const isOfRunHandler = (name: string): boolean => /^test-[0-9a-f-]{36}\//
 
 /** Runs one attempt of each page of a handler in a real consumer, on the local tables. Rejects unless the event is then done. */
 export async function runOneHandler(
-  aws: LocalAwsConnection,
+  aws: LocalAwsConnection & { readonly report: Reporter },
   handler: Handler,
   event: TestEvent,
   options: RunHandlerOptions = {},
@@ -107,7 +107,8 @@ export async function runOneHandler(
   const pages: Committed[] = []
   const context = {
     getRemainingTimeInMillis: () => TIMEOUT_MS + limitMs,
-    [Symbol.for(REPORT)]: (report: Report) => void ('committed' in report && pages.push(report.committed)),
+    [Symbol.for(REPORT)]: (report: Report) =>
+      void ('committed' in report ? pages.push(report.committed) : aws.report(report)),
     [Symbol.for(EXIT)]: () => {},
   }
   let row: LedgerRow | undefined

@@ -4,9 +4,12 @@ import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions, createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
+import { type ConsumerOutline, outlineOf } from '../../deployment/declaration.ts'
 import { RELAY, SWEEPER } from '../../deployment/deployed-settings.ts'
+import { ownPartsOf } from '../../deployment/gaps.ts'
 import { decodeBody } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
+import { currentParts } from '../../handler/former-options.ts'
 import type { Handler } from '../../handler/handler.ts'
 import type { Committed } from '../../handler/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
@@ -20,6 +23,7 @@ import { RELAY_OPTIONS, type RelayOptions } from '../../relay/run.ts'
 import { createSweeper } from '../../relay/sweep/sweeper.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { streamFilters } from '../../table/stream-filters.ts'
+import type { GapWatch } from '../gap-watch.ts'
 import { askConsumer } from '../lambda/ask-consumer.ts'
 import { type Connections, type FunctionCode, runnerOf } from '../lambda/connect-sources.ts'
 import { DEAD_LETTER_QUEUE, type LocalAwsConnection } from '../lambda/connection.ts'
@@ -114,6 +118,7 @@ type StarterDependencies = Connections & {
   readonly keep: (source: Source) => void
   /** Why no handler can run on this DynamoDB, if that is so. */
   readonly lack: string | undefined
+  readonly gaps: GapWatch
   /** Whether the clock has jumped forward. */
   readonly hasSkipped: () => boolean
   /** Gets the options of the relay when it starts. */
@@ -125,7 +130,7 @@ type StarterDependencies = Connections & {
 /** The functions that start relay, sweeper and consumer with the same settings as in AWS. */
 export function createStarters(
   connection: LocalAwsConnection,
-  { keep, lack, hasSkipped, onRelay, onFunction, ...aws }: StarterDependencies,
+  { keep, lack, gaps, hasSkipped, onRelay, onFunction, ...aws }: StarterDependencies,
 ): Starters {
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = connection
 
@@ -143,14 +148,19 @@ export function createStarters(
   ) => {
     const { deadLetterUrl } = queue
     if (deadLetterUrl === undefined) throw invalidSetting('queue', 'must be created with deadLetter: true')
-    return createConsumer({
+    const own = ownPartsOf(options)
+    // A ledger and an outbox need the same kind of client.
+    const client = own.ownLedger && options.outbox?.kind === 'client' ? { client: dynamo } : { documentClient }
+    const consumer = createConsumer({
       logErrorMessages: true,
       outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
       ...options,
       clock,
-      ledger: createLedger({ documentClient, tableName: ledgerTable, clock }),
+      ledger: createLedger({ ...client, tableName: ledgerTable, clock }),
       queue: createSqsQueue({ client: sqs, deadLetterQueueUrl: deadLetterUrl }),
     })
+    gaps.replaceParts(outlineOf(currentParts(options)), own)
+    return consumer
   }
 
   let watched = false
@@ -202,7 +212,8 @@ export function createStarters(
     deliverTo: async (...consumers) => {
       if (consumers.length === 0 || !consumers.every(isConsumer))
         throw invalidSetting('consumers', 'must be handlers that createConsumer has made, or its options, at least one')
-      router = createTypeRouter(console.warn)
+      router = createTypeRouter(console.warn, gaps)
+      const outlines: ConsumerOutline[] = []
       for (const [n, given] of consumers.entries()) {
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
         const { url: deadLetterUrl } = await createQueue(sqs, DEAD_LETTER_QUEUE)
@@ -211,10 +222,13 @@ export function createStarters(
         const setTakes = router.add(createSqsPublisher({ client: sqs, queueUrl: queue.url }))
         const runner = runnerOf(consumer, connection)
         // A function that fails without messages gets every event, and shows its error then.
-        await setTakes(await askConsumer(runner, clock).catch(() => 'everything' as const))
+        const takes = await askConsumer(runner, clock).catch(() => 'everything' as const)
+        if (takes !== 'everything') outlines.push(takes)
+        await setTakes(takes)
         await runner.stop()
         starters.startConsumer({ queue, consumer })
       }
+      gaps.setConsumers(outlines)
       const routes = router.routes()
       await starters.startRelay({ routes })
       keep(sendDueRows({ client: dynamo, tableName: outboxTable, routes, clock }))
@@ -223,7 +237,7 @@ export function createStarters(
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
     runHandler: async (handler, event, options) => {
       if (lack !== undefined) throw new OutboxError('ENGINE_MISSING', lack)
-      return runOneHandler(connection, handler, event, options)
+      return runOneHandler({ ...connection, report: gaps.reporterOf(handler) }, handler, event, options)
     },
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
       checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })

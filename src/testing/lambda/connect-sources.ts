@@ -1,4 +1,5 @@
 import { checkOptions, invalidSetting } from '../../base/options.ts'
+import type { Reporter } from '../../handler/local-report.ts'
 import { type LambdaHandler, LOCAL_REGION, type SqsEvent, type StreamEvent } from '../lambda-events.ts'
 import type { LocalQueue, LocalQueueInfo } from '../sqs/local-queue.ts'
 import type { Source } from '../wait.ts'
@@ -70,6 +71,8 @@ type ConnectDependencies = {
   readonly findQueue: (urlOrName: string) => LocalQueue
   readonly onActivity: () => void
   readonly onError: (functionName: string, error: unknown) => void
+  /** Returns what takes the reports of one function. */
+  readonly reporter: () => Reporter
   /** Registers a source, so that `idle` waits for it and `stop` stops it. */
   readonly keep: <Kind extends Source>(source: Kind) => Kind
 }
@@ -79,13 +82,14 @@ export function createConnections({
   findQueue,
   onActivity,
   onError,
+  reporter,
   keep,
 }: ConnectDependencies): Connections {
   const { dynamo, clock, address } = connection
   const { scale } = address
 
   const build = <Event>(settings: FunctionOptions & { readonly handler: FunctionCode<Event> }): LocalFunction<Event> =>
-    createFunction(settings, { clock, runner: runnerOf(settings.handler, connection), onError })
+    createFunction(settings, { clock, runner: runnerOf(settings.handler, connection), onError, report: reporter() })
 
   return {
     connectStream: async (settings) => {

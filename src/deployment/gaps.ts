@@ -1,0 +1,243 @@
+import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, type Selection } from './declaration.ts'
+
+/*
+ * A gap is something that works on the user's machine, and fails or differs when it is deployed. The constructs, `template`,
+ * `dev` and the test kit each pass what they know to `findGaps`. A fact that is left out gives no gap.
+ */
+
+export type KnownConsumer = OwnParts & {
+  readonly name: string
+  readonly outline?: ConsumerOutline | undefined
+  /** The same for consumers that share a ledger. */
+  readonly ledger?: string
+  /** The option that keeps its function from writing to an outbox. */
+  readonly deniedBy?: 'emitsEvents' | 'outbox' | undefined
+  /** It was given an outbox, so its handlers may write events without declaring them. */
+  readonly isGranted?: boolean
+  readonly lacksTimeout?: boolean
+  /** The routes that send to its queue. */
+  readonly routes?: readonly Selection[]
+}
+
+/** Whether the options of `createConsumer` have a `ledger`, and an `outbox`. */
+export type OwnParts = { readonly ownLedger?: boolean; readonly ownOutbox?: boolean }
+
+export function ownPartsOf({ ledger, outbox }: Pick<ConsumerDeclaration, 'ledger' | 'outbox'>): OwnParts {
+  return { ownLedger: ledger !== undefined, ownOutbox: outbox !== undefined }
+}
+
+/** What a handler has passed to `ctx.commit` so far. */
+export type KnownCommits = {
+  /** As the ledger has it, `shipping/ship`. Only `ship` if its consumer is not known. */
+  readonly handler: string
+  /** The `emits` of this handler. */
+  readonly declared: readonly string[] | undefined
+  /** Whether any handler of its consumer has `emits`. */
+  readonly isGranted: boolean
+  readonly types: readonly string[]
+  readonly cancels: boolean
+}
+
+/** A table that the commits of one consumer use. */
+export type KnownTable = {
+  readonly name: string
+  /** The first handler that has used it. */
+  readonly handler: string
+  /** Such as `Put` and `ConditionCheck`. */
+  readonly actions: readonly string[]
+  /** The variable with its name, if only `dev` sets that. */
+  readonly variable: string | undefined
+}
+
+export type Facts = {
+  readonly tool: 'cdk' | 'template' | 'dev' | 'kit'
+  readonly consumers?: readonly KnownConsumer[]
+  /** All routes of the outbox to which the consumers write. */
+  readonly routes?: readonly Selection[]
+  readonly commits?: readonly KnownCommits[]
+  readonly tables?: readonly KnownTable[]
+  /** Types that were written, and that no consumer handles or ignores. */
+  readonly unhandled?: readonly string[]
+}
+
+export type Gap = {
+  readonly id: string
+  /** `info` if the program may be sound, and may be older than this check. */
+  readonly level: 'warning' | 'info'
+  /** The consumer that should show it. */
+  readonly consumer?: KnownConsumer
+  /** One line: the cause, then "Deployed, …" with the effect, then the cure. */
+  readonly text: string
+}
+
+export function findGaps(facts: Facts): Gap[] {
+  const { tool, consumers = [], routes, commits = [], tables = [], unhandled = [] } = facts
+  return [
+    ...consumers.flatMap((consumer) =>
+      [
+        ...deniedOutbox(consumer),
+        ...ownLedger(consumer, tool),
+        ...(routes === undefined ? [] : unroutedTypes(consumer, routes, tool)),
+        ...missingTimeout(consumer),
+        ...everyType(consumer, consumers),
+      ].map((gap) => ({ ...gap, consumer })),
+    ),
+    ...splitLimits(consumers, tool),
+    ...commits.flatMap(undeclared),
+    ...tables.map(usedTable),
+    ...unhandled.map(unhandledType),
+  ]
+}
+
+const FAILS = 'Deployed, each attempt fails at the commit, and the event becomes a dead letter'
+const WAITS = 'Deployed, such an event stops its group for an hour, and then becomes a dead letter'
+
+function deniedOutbox(consumer: KnownConsumer): Gap[] {
+  const { name, deniedBy, ownOutbox } = consumer
+  const writers = writersOf(consumer)
+  if (deniedBy === undefined || writers === '') return []
+  const [cause, cure] =
+    deniedBy === 'emitsEvents'
+      ? ['addConsumer has `emitsEvents: false`', 'Remove `emitsEvents`']
+      : [`the OutboxConsumer of ${name} has no \`outbox\``, 'Give it the prop `outbox`']
+  const text = `\`emits\` is set for ${writers}, but ${cause}. ${FAILS}, unless you grant the outbox yourself. ${cure}.`
+  return [{ id: 'denied-outbox', level: ownOutbox ? 'info' : 'warning', text }]
+}
+
+/** A consumer creates no outbox beside a given ledger, because that may have another client. */
+function ownLedger(consumer: KnownConsumer, tool: Facts['tool']): Gap[] {
+  const { name, ownLedger, ownOutbox, isGranted } = consumer
+  const writers = writersOf(consumer)
+  if (!ownLedger || ownOutbox || !(tool === 'kit' || isGranted || writers !== '')) return []
+  const cause =
+    tool === 'kit'
+      ? `The test kit has replaced the \`ledger\` of ${name} and its client, and has added an outbox`
+      : `The options of ${name} have a \`ledger\`, but no \`outbox\``
+  const effect = `Deployed, it has no outbox, so each commit with events or cancels fails${writers && ` in ${writers}`}`
+  const cure = `${writers ? 'Add' : 'If it has such commits, add'} \`outbox: createOutbox()\` to its options, with the same client as the ledger`
+  const keep = tool === 'kit' ? ' To test with your own ledger, pass the result of createConsumer.' : ''
+  return [{ id: 'own-ledger', level: writers ? 'warning' : 'info', text: `${cause}. ${effect}. ${cure}.${keep}` }]
+}
+
+function unroutedTypes(consumer: KnownConsumer, routes: readonly Selection[], tool: Facts['tool']): Gap[] {
+  const { outline, ownOutbox, isGranted = true } = consumer
+  const isTaken = (one: string): boolean => routes.some(({ type = one }) => [type].flat().includes(one))
+  const unrouted = (isGranted && outline && emittedTypes(outline.handlers)) || []
+  return unrouted
+    .filter((type) => !isTaken(type))
+    .map((type) => {
+      const unless = ownOutbox ? ', unless its own `outbox` writes for workers or to another table' : ''
+      const add = tool === 'cdk' ? 'Add a handler or a route for it' : 'Name the file of a consumer that handles it'
+      const text = `No route takes the type ${quote(type)}, which is in \`emits\` of ${writersOf(consumer, type)}. ${WAITS}${unless}. ${add}, or add ${ignoring(type)}.`
+      return { id: 'unrouted-emit', level: ownOutbox ? 'info' : 'warning', text }
+    })
+}
+
+function missingTimeout({ name, outline, lacksTimeout }: KnownConsumer): Gap[] {
+  if (!lacksTimeout) return []
+  const who =
+    outline === undefined
+      ? `a handler of ${name}`
+      : listed(
+          namesOf(outline, () => true),
+          'or',
+        )
+  const text = `The function of ${name} has no \`timeout\`. Deployed, Lambda ends ${who} after 3 seconds, where \`dev\` and the test kit allow 60. Give the function \`timeout: Duration.seconds(60)\`.`
+  return [{ id: 'missing-timeout', level: 'info', text }]
+}
+
+function everyType(consumer: KnownConsumer, consumers: readonly KnownConsumer[]): Gap[] {
+  const { name, outline, routes = [] } = consumer
+  const meets = ({ source: one }: Selection, { source: other }: Selection): boolean =>
+    one === undefined || other === undefined || [one].flat().some((source) => [other].flat().includes(source))
+  const open = routes.filter(({ type }) => type === undefined)
+  const others = consumers.filter(
+    (other) => other !== consumer && other.routes?.some((route) => open.some((own) => meets(own, route))),
+  )
+  if (others.length === 0) return []
+  const cure = outline === undefined ? 'Pass its options to addConsumer as `consumer`, or give' : 'Give'
+  const text = `The queue of ${name} gets every type, also those of ${listed(others.map((other) => other.name))}. Deployed, an event that ${name} neither handles nor ignores becomes a dead letter. ${cure} its route a \`type\`.`
+  return [{ id: 'every-type', level: 'info', text }]
+}
+
+/** A rate limit is stored in the ledger, so each ledger counts for itself. */
+function splitLimits(consumers: readonly KnownConsumer[], tool: Facts['tool']): Gap[] {
+  const names = consumers.flatMap(
+    ({ outline }) => outline?.handlers.flatMap(({ rateLimit }) => rateLimit?.name ?? []) ?? [],
+  )
+  return [...new Set(names)].flatMap((limit) => {
+    const handlersOf = ({ outline }: KnownConsumer): string[] =>
+      outline === undefined ? [] : namesOf(outline, ({ rateLimit }) => rateLimit?.name === limit)
+    const users = consumers.filter((one) => one.ledger !== undefined && handlersOf(one).length > 0)
+    const { size } = new Set(users.map(({ ledger }) => ledger))
+    const [first] = users
+    if (first === undefined || size < 2) return []
+    const share =
+      tool === 'template'
+        ? `A template cannot share a ledger. Put these handlers into one consumer, or give each consumer ${size === 2 ? 'half' : `1/${size} of`} the limit under a name of its own`
+        : `To share a ledger, pass the \`ledgerTable\` that addConsumer returns for ${first.name} to the addConsumer of ${listed(users.filter(({ ledger }) => ledger !== first.ledger).map(({ name }) => name))}`
+    const unless = tool === 'dev' || tool === 'kit' ? ', unless their consumers share a ledger' : ''
+    const text = `${listed(users.flatMap(handlersOf).sort())} have the rate limit ${quote(limit)}, but each ledger counts for itself. Deployed, they start ${size === 2 ? 'twice' : `${size} times`} as often as it allows${unless}. ${share}.`
+    return [{ id: 'split-limit', level: 'info', consumer: first, text }]
+  })
+}
+
+function undeclared({ handler, declared, isGranted, types, cancels }: KnownCommits): Gap[] {
+  const missing = types.filter((type) => !declared?.includes(type))
+  if (missing.length === 0 && (declared !== undefined || !cancels)) return []
+  const what = missing.length === 0 ? 'a cancel' : listed(missing.map(quote))
+  const effect = !isGranted
+    ? `${FAILS}, unless its function may already write events, as with \`emitsEvents\`, its own outbox or \`template\``
+    : missing.length === 0
+      ? 'Deployed, that works only while another handler of its consumer has `emits`'
+      : `${WAITS}, unless a route takes it. \`cdk synth\` checks that only for declared types`
+  const emits = `\`emits: [${[...(declared ?? []), ...missing].map(quote).join(', ')}]\``
+  const cure = `Give the handler the option ${emits}${isGranted ? '' : ', and pass `consumer` to addConsumer'}`
+  return [
+    {
+      id: 'undeclared',
+      level: 'warning',
+      text: `${handler} commits ${what} without declaring it. ${effect}. ${cure}.`,
+    },
+  ]
+}
+
+function usedTable({ name, handler, actions, variable }: KnownTable): Gap {
+  const needed = actions.map((action) => `'dynamodb:${action}Item'`).join(', ')
+  const lacking = actions.includes('ConditionCheck') ? ' `grantWriteData` does not allow a ConditionCheck.' : ''
+  const unset =
+    variable === undefined
+      ? ''
+      : ` Only \`dev\` sets ${variable}: if your code reads it, add it to the function's \`environment\`, or the event becomes a dead letter.`
+  const text = `${handler} commits to the table ${quote(name)}. Deployed, it runs again and again unless its function has \`table.grant(fn, ${needed})\`.${lacking}${unset}`
+  return { id: 'used-table', level: 'info', text }
+}
+
+function unhandledType(type: string): Gap {
+  const text = `${WAITS}, unless a route takes it. Add a handler for ${quote(type)}, or add ${ignoring(type)}.`
+  return { id: 'unhandled', level: 'warning', text }
+}
+
+type Outlined = ConsumerOutline['handlers'][number]
+
+function namesOf({ name, handlers }: ConsumerOutline, fits: (handler: Outlined) => boolean): string[] {
+  return [...new Set(handlers.filter(fits).map((handler) => `${name}/${handler.name}`))]
+}
+
+/** The handlers that have `emits`, or this type in it. Empty if there is none. */
+function writersOf({ outline }: KnownConsumer, type?: string): string {
+  const fits = ({ emits }: Outlined): boolean => emits !== undefined && (type === undefined || emits.includes(type))
+  return outline === undefined ? '' : listed(namesOf(outline, fits))
+}
+
+const ignoring = (type: string): string => `\`ignore: [${quote(type)}]\` to the options of a consumer`
+
+function listed(names: readonly string[], last = 'and'): string {
+  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} ${last} ${names.at(-1)}`
+}
+
+/** As a string of TypeScript, so that it can be pasted, and cannot control a terminal. */
+function quote(name: string): string {
+  const escaped = (character: string): string => `\\u{${character.codePointAt(0)?.toString(16)}}`
+  return `'${name.replace(/['\\]/g, '\\$&').replace(/[\p{C}\p{Zl}\p{Zp}]/gu, escaped)}'`
+}

@@ -1,0 +1,76 @@
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Table } from 'aws-cdk-lib/aws-dynamodb'
+import { expect, inject, it, onTestFinished, vi } from 'vitest'
+import { startDev } from '../../../src/console/dev/start-dev.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { permissionsOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { gapsIn } from '../../support/gaps.ts'
+
+const source = (path: string) => `'${new URL(`../../../src/${path}`, import.meta.url)}'`
+const consumer = (name: string, handle: string) => `import { createConsumer, on } from ${source('consumer/index.ts')}
+  const rateLimit = { name: 'provider', runs: 100, perSeconds: 1 }
+  export const handler = createConsumer({ name: '${name}', handlers: [on('asked', 'run', ${handle}, { rateLimit })] })`
+
+const FILES = {
+  'loans.mjs': consumer(
+    'loans',
+    `({ id }, { commit }) => commit([
+      { Put: { TableName: process.env.LOANS_TABLE, Item: { id } } },
+      { ConditionCheck: { TableName: 'members', Key: { id }, ConditionExpression: 'attribute_not_exists(id)' } },
+    ], { events: [{ source: 'loans', type: 'lent', data: 1 }] })`,
+  ),
+  'mail.mjs': consumer('mail', '() => {}'),
+  'app.mjs': `import { createOutbox } from ${source('index.ts')}
+    await createOutbox().transact({ events: [1, 2].map((data) => ({ source: 'desk', type: 'asked', data })) })`,
+}
+
+it('dev says once what would fail when deployed, and its grants allow the commit', { timeout: 60_000 }, async () => {
+  const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
+  for (const [name, code] of Object.entries(FILES)) writeFileSync(join(folder, name), code)
+  vi.stubEnv('MEMBERS_TABLE', 'members')
+  const warn = vi.spyOn(console, 'warn')
+  onTestFinished(() => void vi.unstubAllEnvs().restoreAllMocks())
+  let printed = ''
+  const dev = await startDev({
+    files: [join(folder, 'loans.mjs'), join(folder, 'mail.mjs')],
+    tables: { loans: ['id'], members: ['id'] },
+    port: 0,
+    command: [process.execPath, join(folder, 'app.mjs')],
+    print: (text) => {
+      printed += text
+    },
+    page: new URL('file:///'),
+    explain: String,
+  })
+  onTestFinished(dev.stop)
+  const isOver = (): boolean =>
+    printed.match(/: done/g)?.length === 4 && printed.match(/No handler takes/g)?.length === 2
+  await waitFor(isOver, { timeoutMs: 40_000, describe: () => printed })
+
+  const lines = gapsIn([printed]).sort()
+  expect(lines).toEqual([
+    expect.stringMatching(/^Deployed, such an event stops its group for an hour.* `ignore: \['lent'\]`/),
+    expect.stringMatching(/^loans\/run and mail\/run have the rate limit 'provider'/),
+    expect.stringMatching(/^loans\/run commits 'lent' .* `emits: \['lent'\]`/),
+    expect.stringMatching(/^loans\/run commits to the table 'loans'.* Only `dev` sets LOANS_TABLE: .* `environment`/),
+    expect.stringMatching(
+      /^loans\/run commits to the table 'members'.* `grantWriteData` does not allow a ConditionCheck\.$/,
+    ),
+  ])
+  expect(warn).not.toHaveBeenCalled()
+
+  const template = synthesise((stack) => {
+    const [before, after] = [someFunction(stack, 'Before'), someFunction(stack, 'After')]
+    for (const [, name = '', action = ''] of printed.matchAll(/table '(\w+)'.*`table\.grant\(fn, '(.*)'\)`/g)) {
+      const table = Table.fromTableArn(stack, name, `arn:aws:dynamodb:us-east-1:111111111111:table/${name}`)
+      table.grantWriteData(before)
+      table.grant(after, action)
+    }
+  })
+  expect(permissionsOf(template, 'BeforeServiceRoleDefaultPolicy').join()).not.toContain('ConditionCheckItem')
+  expect(permissionsOf(template, 'AfterServiceRoleDefaultPolicy')).toEqual([
+    expect.stringMatching(/^Allow dynamodb:ConditionCheckItem on .*table\/members/),
+    expect.stringMatching(/^Allow dynamodb:PutItem on .*table\/loans/),
+  ])
+})

@@ -1,0 +1,95 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { createConsumer, createLedger, type HandlerOptions, on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { gapsIn } from '../../support/gaps.ts'
+
+async function start() {
+  const aws = await startLocalAws({ tables: { loans: ['id'] } })
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  onTestFinished(async () => {
+    await aws.stop()
+    warn.mockRestore()
+    vi.unstubAllEnvs()
+  })
+  const said = (): string[] => gapsIn(warn.mock.calls.splice(0).flat())
+  const write = (type: string) =>
+    createOutbox()
+      .transact({ events: [event(type)] })
+      .then(() => aws.idle())
+  return { aws, said, write }
+}
+
+const event = (type: string) => ({ source: 'shop', type, data: {} })
+
+it('runHandler names the timers, cancels and pages that a handler has not declared, once', async () => {
+  const { aws, said } = await start()
+  const timer = { ...event('due'), timer: 't', deliverAt: Date.now() + 60_000 }
+  const handlers = (options: (...emits: string[]) => HandlerOptions) => [
+    on('a', 'remind', (_, ctx) => ctx.commit([], { events: [timer] }), options('due')),
+    on('a', 'cancel', (_, ctx) => ctx.commit([], { cancels: [{ source: 'shop', timer: 't' }] }), options()),
+    on(
+      'a',
+      'page',
+      (_, { commit, cursor = 0 }) =>
+        commit([], { events: [event(cursor < 2 ? 'mail' : "it's over")], next: cursor < 2 && cursor + 1 }),
+      options("it's over", 'mail'),
+    ),
+    on('a', 'save', (_, ctx) => ctx.commit([{ Put: { TableName: 'loans', Item: { id: '1' } } }], { events: [] })),
+  ]
+  for (const handler of [...handlers(() => ({})), ...handlers(() => ({}))]) await aws.runHandler(handler, { data: {} })
+  expect(said()).toEqual([
+    expect.stringMatching(/^remind commits 'due' .* unless .* `emits: \['due'\]`/),
+    expect.stringMatching(/^cancel commits a cancel .* `emits: \[\]`/),
+    expect.stringMatching(/^page commits 'mail' /),
+    expect.stringContaining("`emits: ['it\\'s over', 'mail']`"),
+  ])
+  for (const handler of handlers((...emits) => ({ emits }))) await aws.runHandler(handler, { data: {} })
+  expect(said()).toEqual([])
+})
+
+it('a type that is missing in `emits` is written, and named once for a function and its handler, not in the log', async () => {
+  const { aws, said, write } = await start()
+  const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+  const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['a'] })
+  await aws.deliverTo(createConsumer({ name: 'shipping', handlers: [ship], ignore: ['b'], logger }))
+  await write('placed')
+  await aws.runHandler(ship, { data: {} })
+  expect(said()).toEqual([
+    expect.stringMatching(/^shipping\/ship commits 'b' .* unless a route takes it.* `emits: \['a', 'b'\]`\.$/),
+  ])
+  expect([(await aws.events()).length, logger.warn.mock.calls]).toEqual([3, []])
+})
+
+it('names the event of a commit whose condition has failed, because a deployment refuses that commit too', async () => {
+  const { aws, said } = await start()
+  const ConditionCheck = { TableName: 'loans', Key: { id: '1' }, ConditionExpression: 'attribute_exists(id)' }
+  const lend = on('a', 'lend', (_, ctx) =>
+    ctx.commit([{ ConditionCheck }], { events: [event('lent')] }).catch(() => {}),
+  )
+  expect((await aws.runHandler(lend, { data: {} })).events).toEqual([])
+  expect(said()).toEqual([expect.stringMatching(/^lend commits 'lent' /)])
+})
+
+it('names all consumers of a rate limit in one line, and not the handlers of one consumer', async () => {
+  const { aws, said } = await start()
+  const send = (name: string, limit: string) =>
+    on('a', name, () => {}, { rateLimit: { name: limit, runs: 1, perSeconds: 1 } })
+  await aws.deliverTo(
+    createConsumer({ name: 'c', handlers: [send('send', 'mail')] }),
+    { name: 'b', handlers: [send('send', 'mail')] },
+    { name: 'a', handlers: [send('send', 'mail'), send('one', 'sms'), send('two', 'sms')] },
+  )
+  expect(said()).toEqual([expect.stringMatching(/^a\/send, b\/send and c\/send have the rate limit 'mail'.* 3 times/)])
+})
+
+it('runs options whose ledger and outbox have a plain client, as its line advises', async () => {
+  const { aws, said, write } = await start()
+  const client = aws.dynamo
+  const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['b'] })
+  const options = { name: 'shipping', handlers: [ship], ignore: ['b'], ledger: createLedger({ client }) }
+  await aws.deliverTo({ ...options, outbox: createOutbox({ client }) })
+  await write('placed')
+  expect([said(), (await aws.events()).length]).toEqual([[], 2])
+})
