@@ -27,4 +27,4 @@ campaigns.grant(send, 'dynamodb:Query')
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(startCampaign)
-outbox.addConsumer('Mail', { handler: send, consumer: mail, emitsEvents: true })
+outbox.addConsumer('Mail', { handler: send, consumer: mail })

@@ -10,27 +10,32 @@ const putMail = (campaignId: string, to: string, state: 'queued' | 'sent') => ({
   Put: { TableName, Item: { pk: `mails/${campaignId}`, sk: to, state } },
 })
 
-export const fanOut = on(CampaignStarted, 'fan-out', async ({ data }, ctx) => {
-  const { Items = [], LastEvaluatedKey } = await db.query({
-    TableName,
-    KeyConditionExpression: 'pk = :pk',
-    ExpressionAttributeValues: { ':pk': `recipients/${data.campaignId}` },
-    ExclusiveStartKey: ctx.cursor,
-    ConsistentRead: true,
-    // A transaction has at most 100 actions, and each recipient takes two.
-    Limit: 40,
-  })
-  await ctx.commit(
-    Items.map(({ email }) => putMail(data.campaignId, email, 'queued')),
-    {
-      // The key finds one recipient's mail. Commands print it, so it has an id and no address.
-      events: Items.map(({ sk, email }) =>
-        MailRequested.create({ source: 'mail', key: `${data.campaignId}/${sk}`, data: { ...data, to: email } }),
-      ),
-      next: LastEvaluatedKey,
-    },
-  )
-})
+export const fanOut = on(
+  CampaignStarted,
+  'fan-out',
+  async ({ data }, ctx) => {
+    const { Items = [], LastEvaluatedKey } = await db.query({
+      TableName,
+      KeyConditionExpression: 'pk = :pk',
+      ExpressionAttributeValues: { ':pk': `recipients/${data.campaignId}` },
+      ExclusiveStartKey: ctx.cursor,
+      ConsistentRead: true,
+      // A transaction has at most 100 actions, and each recipient takes two.
+      Limit: 40,
+    })
+    await ctx.commit(
+      Items.map(({ email }) => putMail(data.campaignId, email, 'queued')),
+      {
+        // The key finds one recipient's mail. Commands print it, so it has an id and no address.
+        events: Items.map(({ sk, email }) =>
+          MailRequested.create({ source: 'mail', key: `${data.campaignId}/${sk}`, data: { ...data, to: email } }),
+        ),
+        next: LastEvaluatedKey,
+      },
+    )
+  },
+  { emits: [MailRequested] },
+)
 
 export const send = on(
   MailRequested,

@@ -19,7 +19,7 @@ const settings = {
 const placeOrder = new NodejsFunction(stack, 'PlaceOrder', { ...settings, entry: 'place-order.ts' })
 const shipOrder = new NodejsFunction(stack, 'ShipOrder', { ...settings, entry: 'ship-order.ts' })
 const createInvoice = new NodejsFunction(stack, 'CreateInvoice', { ...settings, entry: 'create-invoice.ts' })
-for (const writer of [placeOrder, shipOrder, createInvoice]) shop.grantWriteData(writer)
+for (const writer of [placeOrder, shipOrder, createInvoice]) shop.grantReadWriteData(writer)
 
 const eventBus = new EventBus(stack, 'Bus')
 const outbox = new TransactionalOutbox(stack, 'Outbox')

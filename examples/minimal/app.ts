@@ -15,8 +15,8 @@ const settings = {
 }
 const placeOrder = new NodejsFunction(stack, 'PlaceOrder', { ...settings, entry: 'place-order.ts' })
 const shipOrder = new NodejsFunction(stack, 'ShipOrder', { ...settings, entry: 'ship-order.ts' })
-shop.grantWriteData(placeOrder)
-shop.grantWriteData(shipOrder)
+shop.grantReadWriteData(placeOrder)
+shop.grantReadWriteData(shipOrder)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)

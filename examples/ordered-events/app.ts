@@ -15,8 +15,8 @@ const settings = {
 }
 const changePrice = new NodejsFunction(stack, 'ChangePrice', { ...settings, entry: 'change-price.ts' })
 const updateCatalog = new NodejsFunction(stack, 'UpdateCatalog', { ...settings, entry: 'update-catalog.ts' })
-shop.grantWriteData(changePrice)
-shop.grantWriteData(updateCatalog)
+shop.grantReadWriteData(changePrice)
+shop.grantReadWriteData(updateCatalog)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(changePrice)

@@ -64,7 +64,6 @@ export class ShopStack extends Stack {
       handler: shop,
       consumer: shopOptions({ shopTable: SHOP_TABLE }),
       source: 'shop',
-      emitsEvents: true,
     })
 
     outbox.addRoute({

@@ -19,10 +19,10 @@ const placeOrder = new NodejsFunction(stack, 'PlaceOrder', { ...settings, entry:
 const charge = new NodejsFunction(stack, 'Payment', { ...settings, entry: 'payment.ts' })
 const ship = new NodejsFunction(stack, 'Shipping', { ...settings, entry: 'shipping.ts' })
 const notify = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' })
-for (const writer of [placeOrder, charge, ship, notify]) shop.grantWriteData(writer)
+for (const writer of [placeOrder, charge, ship, notify]) shop.grantReadWriteData(writer)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)
-outbox.addConsumer('Payment', { handler: charge, consumer: payment, emitsEvents: true })
-outbox.addConsumer('Shipping', { handler: ship, consumer: shipping, emitsEvents: true })
+outbox.addConsumer('Payment', { handler: charge, consumer: payment })
+outbox.addConsumer('Shipping', { handler: ship, consumer: shipping })
 outbox.addConsumer('Mail', { handler: notify, consumer: mail })

@@ -17,7 +17,7 @@ const placeOrder = new NodejsFunction(stack, 'PlaceOrder', { ...settings, entry:
 const payOrder = new NodejsFunction(stack, 'PayOrder', { ...settings, entry: 'pay-order.ts' })
 const extendDeadline = new NodejsFunction(stack, 'ExtendDeadline', { ...settings, entry: 'extend-deadline.ts' })
 const cancelOrder = new NodejsFunction(stack, 'CancelOrder', { ...settings, entry: 'cancel-order.ts' })
-for (const writer of [placeOrder, payOrder, extendDeadline, cancelOrder]) shop.grantWriteData(writer)
+for (const writer of [placeOrder, payOrder, extendDeadline, cancelOrder]) shop.grantReadWriteData(writer)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox')
 outbox.addProducer(placeOrder)

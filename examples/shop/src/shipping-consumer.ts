@@ -1,6 +1,6 @@
 import type { Event } from 'dynamodb-outbox'
 import { type ConsumerOptions, type HandlerContext, on } from 'dynamodb-outbox/consumer'
-import { StockReserved } from './events.ts'
+import { StockRejected, StockReserved } from './events.ts'
 
 /**
  * The consumer of another team. A rule of the event bus sends it the reserved stock through a standard queue.
@@ -24,5 +24,9 @@ export function shippingOptions({ shopTable }: { readonly shopTable: string }): 
     }
     await ctx.commit([prepared])
   }
-  return { name: 'shipping', handlers: [on(StockReserved, 'prepare-parcel', prepareParcel)] }
+  return {
+    name: 'shipping',
+    handlers: [on(StockReserved, 'prepare-parcel', prepareParcel)],
+    ignore: [StockRejected.type],
+  }
 }

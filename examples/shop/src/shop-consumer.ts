@@ -1,5 +1,5 @@
 import { type ConsumerOptions, on } from 'dynamodb-outbox/consumer'
-import { ConfirmationRequested, OrderPlaced, OrderUnpaid } from './events.ts'
+import { ConfirmationRequested, OrderPlaced, OrderUnpaid, StockRejected, StockReserved } from './events.ts'
 import { createCancelUnpaid } from './payment.ts'
 import { createReserveStock } from './reserve-stock.ts'
 import { createSendConfirmation, type Mailer } from './send-confirmation.ts'
@@ -21,7 +21,9 @@ export function shopOptions({
   return {
     name: 'shop',
     handlers: [
-      on(OrderPlaced, 'reserve-stock', createReserveStock({ shopTable, now })),
+      on(OrderPlaced, 'reserve-stock', createReserveStock({ shopTable, now }), {
+        emits: [StockReserved, StockRejected],
+      }),
       on(ConfirmationRequested, 'send-confirmation', createSendConfirmation({ mailer })),
       on(OrderUnpaid, 'cancel-unpaid', createCancelUnpaid({ shopTable, now })),
     ],

@@ -27,7 +27,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     await examine(page, 'overview')
 
     await page.getByRole('link', { name: 'Follow it' }).click()
-    await shows(page, /shipping\.ts:5:\d+/)
+    await shows(page, /shipping\.ts:8:\d+/)
     await shows(page, '1 event retrying')
     await examine(page, 'chain')
     await page.getByText('Committed 1 item and 1 event').click()

@@ -1,9 +1,11 @@
+import assert from 'node:assert/strict'
 import { cp, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { eachAtOnce } from '../../../src/base/pool.ts'
 import { freePort } from '../../support/free-port.ts'
+import { gapsIn } from '../../support/gaps.ts'
 import { readCommands } from '../../support/pages.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { packTarball } from '../../support/tarball.ts'
@@ -40,7 +42,8 @@ try {
   examples.sort((a, b) => Number(b.name === 'three-services') - Number(a.name === 'three-services'))
   await installOnce(examples.map(({ name }) => join(folder, name)))
   await eachAtOnce(examples, 2, async ({ name }) => {
-    for (const line of await readCommands(`examples/${name}/README.md`)) await type(line, join(folder, name))
+    for (const line of await readCommands(`examples/${name}/README.md`))
+      assert.deepEqual(gapsIn([await type(line, join(folder, name))]), [], `${name}: ${line}`)
     await type('npm run check', join(folder, name))
     console.log(`${name}: installed, tested, deployed, compiled`)
     if (name === 'campaign') await tryCampaign(join(folder, name))

@@ -24,7 +24,7 @@ const app = new App({ outdir: 'commonjs.out', builtinCloudFormationValidation: f
 const outbox = new TransactionalOutbox(new Stack(app, 'First'), 'Outbox', { alarms: false })
 const settings = { runtime: lambda.Runtime.NODEJS_24_X, handler: 'index.handler', code: lambda.Code.fromInline(' ') }
 const handler = new lambda.Function(new Stack(app, 'Second'), 'Ship', settings)
-outbox.addConsumer('Shipping', { handler, consumer: require('./shipping.ts').shipping, emitsEvents: true })
+outbox.addConsumer('Shipping', { handler, consumer: require('./shipping.ts').shipping })
 app.synth()`
 
 /** Goes on with the example after its `cdk deploy`. Its stack names no type, so all routes come from the handlers. */

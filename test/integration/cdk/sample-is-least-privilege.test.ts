@@ -9,6 +9,7 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { ShopStack } from '../../../examples/shop/shop-stack.ts'
 import { createApp, permissionsOf } from '../../support/cdk.ts'
+import { gapsOf } from '../../support/gaps.ts'
 
 let app: App
 let template: Template
@@ -16,6 +17,10 @@ beforeAll(() => {
   // The deployment test bundles the functions of the sample. CloudFormation's own rules check the template.
   app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: true })
   template = Template.fromStack(new ShopStack(app, 'Sample'))
+})
+
+it('synthesis finds nothing in the sample that would fail when deployed', () => {
+  expect(gapsOf(app)).toEqual([])
 })
 
 describe('the AwsSolutions checks of cdk-nag', () => {

@@ -6,6 +6,7 @@ import { unzipSync } from 'fflate'
 import { afterEach, beforeAll, expect, inject, it, vi } from 'vitest'
 import { ensureTemplates, statementsIn, textOf } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { gapsIn } from '../../support/gaps.ts'
 import {
   deployedRoutes,
   deployedText,
@@ -76,7 +77,9 @@ it('writes the whole part of a consumer for each file, with the routes of its ha
     name: 'shipping',
     handlers: ['shipping/ship'],
     takes: { 'shipping/ship': [expect.any(String)] },
+    emits: { 'shipping/ship': ['order.shipped'] },
   })
+  expect(gapsIn([err])).toEqual([])
   expect(JSON.stringify([resources, outputs])).not.toContain('Consumer')
   const { widgets } = JSON.parse(deployedText(resourceNamed(resources, 'OutboxDashboard').Properties['DashboardBody']))
   expect(new Set(widgets.map(({ x, y }: Record<string, number>) => `${x} ${y}`)).size).toBe(widgets.length)
@@ -132,6 +135,21 @@ it('a second consumer can join a deployed template, whose consumer keeps its que
   expect(deployedRoutes(kept.resources)).toContainEqual({ type: ['order.paid'], to: ['Consumer'] })
   expect((await write(files, target)).err).toMatch(/lacks .*OutboxConsumerLedger.* --keep/)
   expect((await write(files.slice(1), target)).err).toMatch(/lacks .*OutboxPaymentQueue.* leave out a file/)
+})
+
+it('says what would fail when deployed, and nothing once its lines are followed', async () => {
+  const linesOf = async (file: string, limits: readonly string[], more: object) => {
+    const [mail, news] = limits.map((name) => ({ name: 'send', types: ['a'], rateLimit: { name } }))
+    const code = `export const mail = ${options('mail', [], { handlers: [{ ...mail, emits: ['sent'] }], ledger: {}, ...more })}
+      export const news = ${options('news', [], { handlers: [news] })}`
+    return gapsIn([(await write([await source(file, code)])).err])
+  }
+  expect(await linesOf('gaps.mjs', ['provider', 'provider'], {})).toEqual([
+    expect.stringMatching(/^warning: The options of mail have a `ledger`.* `outbox: createOutbox\(\)`/),
+    expect.stringMatching(/^warning: No route takes the type 'sent'.* mail\/send.* `ignore: \['sent'\]`/),
+    expect.stringMatching(/^warning: mail\/send and news\/send .* twice as often .* half the limit/),
+  ])
+  expect(await linesOf('sound.mjs', ['mail', 'news'], { outbox: {}, ignore: ['sent'] })).toEqual([])
 })
 
 it('reads CommonJS, ignored types and decodeFirst, warns of patterns, and gives a file no credentials', async () => {

@@ -158,6 +158,16 @@ it('map reads files with options or with only a handler, without AWS', async () 
     expect(await runCommand(['map', ...wrong])).toMatchObject({ code: 2, out: '' })
 })
 
+it('map says who writes each declared type, before any event', async () => {
+  const { code, out } = await runCommand([
+    'map',
+    ...['payment', 'mail'].map((name) => `examples/three-services/${name}.ts`),
+  ])
+  expect(code).toBe(0)
+  expect(rowsIn(out)).toContain('order.paid | no route | none')
+  expect(out.match(/.* is written by .*/g)).toEqual(['order.paid is written by payment/charge.'])
+})
+
 it('map does not call the handler of a file that creates no consumer', async () => {
   const trace = join(folder, 'called')
   const job = file(

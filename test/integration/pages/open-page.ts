@@ -2,8 +2,9 @@ import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
-import { afterAll, beforeAll, describe, inject, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, inject, onTestFinished, vi } from 'vitest'
 import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
+import { gapsIn } from '../../support/gaps.ts'
 import { ENTRIES, readBlocks } from '../../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
@@ -24,16 +25,19 @@ export async function writePage(page: string): Promise<string> {
 
 /**
  * Starts a local AWS for the code of a page. `open` imports a file of the page. After the test, this undoes all that the
- * test has changed with `vi`.
+ * test has changed with `vi`, and fails if the kit has said that the code would not work when deployed.
  */
 export async function openPage(page: string, tables: NonNullable<LocalAwsOptions['tables']> = {}) {
   const aws = await startLocalAws({ tables })
+  const warn = vi.spyOn(console, 'warn')
   onTestFinished(async () => {
+    const gaps = gapsIn(warn.mock.calls.flat())
     vi.useRealTimers()
     vi.restoreAllMocks()
     vi.unstubAllGlobals()
     vi.unstubAllEnvs()
     await aws.stop()
+    expect(gaps).toEqual([])
   })
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const folder = await writePage(page)
@@ -60,6 +64,12 @@ export async function describeTestsOf(page: string, files: readonly string[]): P
     process.env = env
     beforeAll(() => {
       process.env = ownEnv
+      const warn = vi.spyOn(console, 'warn')
+      return () => {
+        const gaps = gapsIn(warn.mock.calls.flat())
+        warn.mockRestore()
+        expect(gaps).toEqual([])
+      }
     })
     afterAll(() => {
       process.env = env

@@ -1,9 +1,10 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, onTestFinished, vi } from 'vitest'
 import { checkCycles, ensureBundles } from '../../support/cdk.ts'
+import { gapsIn } from '../../support/gaps.ts'
 import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
 import { writePage } from './open-page.ts'
 
@@ -33,6 +34,9 @@ export async function synthesizeApp(page: string, app: string, more: Readonly<Re
   // An app writes its templates when its process ends.
   process.emit('beforeExit', 0)
   checkCycles(join(folder, 'cdk.out'))
+  // Warnings and info are in the manifest, or in a file of their stack.
+  const notes = readdirSync('cdk.out').filter((name) => /(manifest|metadata)\.json$/.test(name))
+  expect(gapsIn(notes.map((name) => readFileSync(join('cdk.out', name), 'utf8')))).toEqual([])
   return (stack: string) =>
     Template.fromJSON(JSON.parse(readFileSync(join(folder, `cdk.out/${stack}.template.json`), 'utf8')))
 }

@@ -1,3 +1,4 @@
+import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { Duration, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import type { FunctionProps } from 'aws-cdk-lib/aws-lambda'
@@ -33,7 +34,7 @@ const event = (type: string) => ({ source: 'shop', type, group: 'order-1', data:
 const holds = (...parts: string[]) => expect.toSatisfy((line: string) => parts.every((part) => line.includes(part)))
 
 async function start(speed = 1) {
-  const aws = await startLocalAws({ speed })
+  const aws = await startLocalAws({ speed, tables: { loans: ['id'] } })
   onTestFinished(aws.stop)
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
@@ -76,10 +77,11 @@ async function deploy(build: (add: Add) => void, speed = 1) {
   const logger = { info: note, warn: note, error: note }
   const publishers = new Map<string, ReturnType<typeof createSqsPublisher>>()
   for (const [name, program] of programs) {
-    const { LEDGER_TABLE: ledgerTable = '', OUTBOX_TABLE } = variablesOf(Resources, name)
+    const { LEDGER_TABLE: ledgerTable = '', OUTBOX_TABLE, LOANS_TABLE } = variablesOf(Resources, name)
     await createTables({ client: aws.dynamo, outboxTable: aws.outboxTable, ledgerTable })
     const queue = await aws.createQueue(name, { deadLetter: true })
     vi.stubEnv('LEDGER_TABLE', ledgerTable).stubEnv('OUTBOX_TABLE', OUTBOX_TABLE && aws.outboxTable)
+    vi.stubEnv('LOANS_TABLE', LOANS_TABLE)
     const consumer = createConsumer({ ...program(), clock: aws.clock, logger, logErrorMessages: true })
     const timeoutMs = 1000 * Number(resourceNamed(Resources, name).Properties['Timeout'] ?? 3)
     aws.startConsumer({ queue, consumer, mapping: { timeoutMs } })
@@ -169,6 +171,38 @@ it('a type without a handler stops its group, unless a consumer ignores it', asy
   await after.write('placed', 'paid', 'packed')
   await after.aws.idle()
   expect(ran).toEqual(['placed', 'packed'])
+})
+
+it('a type without a handler goes on once it has one', async () => {
+  const ran: string[] = []
+  const orders: Program = () => ({
+    name: 'orders',
+    handlers: [on(['placed', 'paid', 'packed'], 'note', ({ type }) => ran.push(type))],
+  })
+  const after = await deploy((add) => add(orders))
+  await after.write('placed', 'paid', 'packed')
+  await after.aws.idle()
+  expect([after.lines, ran]).toEqual([[], ['placed', 'paid', 'packed']])
+})
+
+it('the variable of a table must be in the `environment` of the function', async () => {
+  const lend = on(
+    'placed',
+    'lend',
+    ({ id }, ctx) => ctx.commit([{ Put: { TableName: process.env['LOANS_TABLE'], Item: { id } } }]),
+    { maxAttempts: 1 },
+  )
+  const loans: Program = () => ({ name: 'loans', handlers: [lend] })
+  const run = async (environment: Record<string, string>) => {
+    const settings = { timeout: Duration.seconds(60), environment }
+    const { aws, write, log } = await deploy((add) => add(loans, { consumer: loans() }, settings))
+    await write('placed')
+    await aws.idle()
+    const { Count } = await aws.dynamo.send(new ScanCommand({ TableName: 'loans' }))
+    return { saved: Count, dead: log.filter((line) => /dead letter/i.test(line)).length }
+  }
+  expect(await run({})).toEqual({ saved: 0, dead: 1 })
+  expect(await run({ LOANS_TABLE: 'loans' })).toEqual({ saved: 1, dead: 0 })
 })
 
 it('a handler of 4 seconds needs a function with a timeout', async () => {
