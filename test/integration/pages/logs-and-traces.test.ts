@@ -51,7 +51,7 @@ it.each([true, false])('one trace spans three services (their outboxes have trac
   const { around, traceparent } = await open('tracing.ts')
   const service = (name: string, type: string, ...next: string[]) => {
     const events = next.map((type) => ({ source: name, type, data: {} }))
-    const handlers = [on(type, 'run', (_, { commit }) => commit([], { events }))]
+    const handlers = [on(type, 'run', (_, { commit }) => commit([], { events }), { emits: next })]
     return createConsumer({ name, handlers, around, ...(isTraced && { outbox: createOutbox({ traceparent }) }) })
   }
   await aws.deliverTo(service('billing', 'placed', 'paid'), service('depot', 'paid', 'sent'), service('mail', 'sent'))
