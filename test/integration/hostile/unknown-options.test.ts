@@ -67,6 +67,7 @@ const ARGUMENTS: Record<string, unknown[][]> = {
     [system, { select: odd, by: 'a' }],
   ],
   discard: [[system, { select, by: 'a', reason: 'b', ...odd }]],
+  discardRelated: [[system, id, { reason: 'b', ...odd }]],
   replay: [[system, odd]],
   pause: [[system, odd]],
   resume: [[system, odd]],
