@@ -17,7 +17,7 @@ import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
 import type { About, Answers, DevTools } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
-import { readEventDetails } from './views/event-details.ts'
+import { readEffectTotals, readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
@@ -62,7 +62,7 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 } as const
 
-/** Dead letters on a page. Their causes are counted among these. */
+/** Dead letters on a page. Their kinds of failure are counted among these. */
 const DEAD_LETTERS = 1000
 const RETRIES = 500
 const MAX_BODY_BYTES = 2_000_000
@@ -132,6 +132,7 @@ function addReads(
   })
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
   answer('event', (c) => readEventDetails(checked, c.req.query(), dev))
+  answer('totals', (c) => readEffectTotals(checked, c.req.query('id') ?? '', c.req.raw.signal))
   answer('group', (c) => readGroup(checked, c.req.query(), dev))
   answer('groups', (c) => findGroups(checked, c.req.query('find') ?? ''))
   if (dev !== undefined) answer('last-event', (c) => readLastEvent(checked, c.req.query('type') ?? ''))

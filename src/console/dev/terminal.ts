@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
-import { type HandlerResult, stackOf } from '../views/describe-state.ts'
+import { type HandlerResult, stackOf, withoutPages } from '../views/describe-state.ts'
 import { createRepeats } from './repeats.ts'
 
 /** What `dev` prints. After `stop`, it prints nothing: `dev` then ends handlers that are running, and that is expected. */
@@ -46,8 +46,7 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
       const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
       const isPlanned = stateName === 'waiting' && failure === undefined
       if (stack.length > 0 && isNew(`${name}${cause}${stack.map(withoutMessage)}`)) print(line + stack.join(''))
-      else if (folds || isPlanned)
-        repeats.print(`${name}: ${end.replace(/,? [\d,]+ pages? written/, '')}${cause}`, line)
+      else if (folds || isPlanned) repeats.print(`${name}: ${withoutPages(end)}${cause}`, line)
       else print(line)
     },
     stop: () => {

@@ -10,7 +10,7 @@ import { RetriesScreen } from './screens/retries.tsx'
 import { TimersScreen } from './screens/timers.tsx'
 import { VerifyScreen } from './screens/verify.tsx'
 import { keepToken, useAnswer } from './server.ts'
-import { StatusContext, totalsOf } from './status.ts'
+import { retriesIn, StatusContext, totalsOf } from './status.ts'
 
 function Page() {
   const { data, error } = useAnswer('about')
@@ -38,7 +38,7 @@ function Screens() {
   }, [title])
   const screens = [
     { address: '/', name: 'Overview' },
-    { address: '/retries', name: 'Retries', count: totals && totals.retrying + totals.waiting, state: 'retrying' },
+    { address: '/retries', name: 'Retries', count: status && retriesIn(status), state: 'retrying' },
     { address: '/dead-letters', name: 'Dead letters', count: totals?.dead, state: 'dead' },
     { address: '/timers', name: 'Scheduled', count: status?.waiting.count, state: '' },
     { address: '/verify', name: 'Verify', count: status?.verified?.unaccounted, state: 'bad' },
@@ -46,7 +46,7 @@ function Screens() {
   return (
     <StatusContext.Provider value={{ status, error: error.value }}>
       <header>
-        <strong>{title}</strong>
+        <strong title={title}>{title}</strong>
         <nav aria-label="Screens">
           {screens.map(({ address, name, count = 0, state }) => (
             <a key={address} href={address} aria-current={path === address ? 'page' : undefined}>

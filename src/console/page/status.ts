@@ -10,6 +10,15 @@ export const StatusContext = createContext<{
   readonly error?: string | undefined
 }>({})
 
+/** The number beside *Retries*. Events that only wait for a turn or a page have not been tried in vain. */
+export function retriesIn(status: Status): number {
+  const { retrying, waiting } = totalsOf({ ...status, planned: [] })
+  return (status.planned ?? []).reduce(
+    (sum, { failed, putOff = 0 }) => sum + (failed?.count ?? 0) + putOff,
+    retrying + waiting,
+  )
+}
+
 export function totalsOf({
   handlers,
   dead,

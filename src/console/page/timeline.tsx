@@ -62,7 +62,10 @@ function Handling({ id, handler }: { readonly id: string; readonly handler: Hand
           Its next run gets this <code>ctx.cursor</code>: <code>{cursor}</code>
         </p>
       )}
-      {runs !== undefined && <p class="note">It has run {count(runs, 'time')}. Not all runs are listed.</p>}
+      {/* Each page is a run, so a job with pages would have a second count. */}
+      {runs !== undefined && !steps.some(({ hasPages }) => hasPages) && (
+        <p class="note">It has run {count(runs, 'time')}. Not all runs are listed.</p>
+      )}
       <Steps steps={steps} />
       {state === 'dead' && <Resolve select={{ ids: [id], handler: name }} />}
     </div>
@@ -143,7 +146,11 @@ function OneStep({ step, isLast = false }: { readonly step: Step & Partial<Folde
       )}
       {committed && (
         <Folded
-          summary={`${step.hasPages ? 'The last page of this run committed' : 'Committed'} ${count(committed.items.length, 'item')} and ${count(committed.events.length, 'event')}`}
+          summary={
+            step.hasPages
+              ? 'What the last page of this run committed'
+              : `Committed ${count(committed.items.length, 'item')} and ${count(committed.events.length, 'event')}`
+          }
         >
           <Lines lines={JSON.stringify(committed, undefined, 2).split('\n')} />
         </Folded>
@@ -153,7 +160,7 @@ function OneStep({ step, isLast = false }: { readonly step: Step & Partial<Folde
           summary={
             <>
               <b>
-                {count(earlier.length, 'earlier run')} {how}
+                {step.hasPages && failure === undefined ? 'Earlier runs' : count(earlier.length, 'earlier run')} {how}
               </b>
               , from <Time at={earlier[0]?.at} />
             </>

@@ -124,7 +124,7 @@ export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly at: number
   readonly state: string
   readonly text: string
-  /** One invocation can write several pages. Then `committed` is the last of them. */
+  /** The handler writes pages. One invocation can write several. Then `committed` is the last of them. */
   readonly hasPages?: true
   /** An operator did it. */
   readonly isAct?: true
@@ -161,6 +161,8 @@ export type EventDetails = EventView & {
   /** Its chain without what `summary` counts, or one page of `chain`, or the event alone. */
   readonly timeline: readonly EventStory[]
   readonly summary?: ChainSummary
+  /** It has many effects, or writes them in pages. The answer `totals` counts them. */
+  readonly isFanOut: boolean
   /** The pauses that it may wait for, as sentences. */
   readonly notes: readonly string[]
 }
@@ -175,6 +177,7 @@ export type Answers = {
   readonly map: SystemMap
   readonly events: EventList
   readonly event: EventDetails
+  readonly totals: Pick<EventView, 'totals' | 'unchecked'>
   readonly group: GroupView
   readonly groups: MaybeUnchecked & { readonly groups: readonly GroupRef[] }
   readonly retries: RetryList

@@ -179,7 +179,7 @@ function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
         ...held.slice(0, NAMED_HOLDS).map(holdText),
       ],
       next: { screen: isDead ? '/dead-letters' : '/retries' },
-      ...earliest([...some, ...held]),
+      ...earliest([...some, ...running.flatMap(({ only, ofDead }) => (only ? [] : (ofDead ?? []))), ...held]),
     }
   })
 }

@@ -96,6 +96,11 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
   }
 }
 
+/** The `text` of a result, without its number of pages. */
+export function withoutPages(text: string): string {
+  return text.replace(/,? [\d,]+ pages? written/, '')
+}
+
 const WORST_STATES = ['dead', 'crashed', 'failed', 'parked', 'waits', 'running', 'closed', 'done'] as const
 
 const WORST_NAMES: readonly NameInHandler[] = [

@@ -3,12 +3,12 @@ import { type EventRef, readKnown } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
 import { namesOf } from '../../ops/letters/dead-item.ts'
-import { showEvent } from '../../ops/show/show-event.ts'
+import { NO_TOTALS, showEvent } from '../../ops/show/show-event.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { MaybeUnchecked } from '../../ops/unchecked.ts'
 import { BEHIND_OTHERS } from '../../ops/wiring/owed.ts'
-import type { DevTools, EventDetails } from './api.ts'
+import type { Answers, DevTools, EventDetails } from './api.ts'
 import { ownSteps, storyOf } from './event-story.ts'
 import { readWholeChain } from './whole-chain.ts'
 
@@ -44,14 +44,32 @@ export async function readEventDetails(
   const timeline = ((whole ?? chain)?.events ?? [alone]).map((one) =>
     one.id === id ? storyOf({ ...one, handlers }, ownSteps(view), dev) : storyOf(one, [], dev),
   )
+  const isLong = whole === undefined ? chain?.more === true : whole.summary.kinds.length > 0
   return {
     ...facts,
     ...(whole === undefined ? given({ chain }) : { summary: whole.summary }),
     runs: dev?.runs(id) ?? [],
     timeline,
+    isFanOut: handlers.some((one) => one.paged !== undefined || (isLong && (one.wrote?.length ?? 0) > 0)),
     notes: pauses.map(pauseText),
     ...(dev && { unchecked: uncheckedIn(view, dev) }),
   }
+}
+
+/** Counts all effects of an event. That is apart from its details, because it costs far more. */
+export async function readEffectTotals(
+  system: CheckedSystem,
+  id: string,
+  signal?: AbortSignal,
+): Promise<Answers['totals'] | undefined> {
+  const view = await showEvent(
+    system,
+    { id },
+    { totals: true, pageSize: 1, onEstimate: isSmallTable, ...given({ signal }) },
+  )
+  return (
+    view && given({ totals: view.totals, unchecked: view.unchecked?.includes(NO_TOTALS) ? [NO_TOTALS] : undefined })
+  )
 }
 
 /** In `dev`, the only destination that is not a queue is the router, and all its consumers are known. */

@@ -7,7 +7,7 @@ import type { EventView } from '../../ops/show/show-event.ts'
 import { nameInOutbox } from '../../ops/state-names.ts'
 import { progressText, withoutRow } from '../../ops/wiring/owed.ts'
 import type { DevFile, DevTools, EventStory, HandlerRun, HandlerStory, Step } from './api.ts'
-import { describeState, stackOf, statesOf, worstState } from './describe-state.ts'
+import { describeState, stackOf, statesOf, withoutPages, worstState } from './describe-state.ts'
 
 /** In `dev`: no consumer has got the event. */
 export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
@@ -90,13 +90,7 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
   const { name, state, stateName, text } =
     (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
   const attempts =
-    seen.length > 0
-      ? seen.map(({ thrown, ...step }) => ({
-          ...step,
-          stack: stackOf(thrown),
-          ...(row.paged && { hasPages: true as const }),
-        }))
-      : storedSteps(row)
+    seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
   const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
   // `dev` keeps only its latest invocations, and the ledger only the latest errors.
   const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < row.runs
@@ -112,8 +106,13 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
       planned: plannedWait(row),
       runs: isCut ? row.runs : undefined,
     }),
-    steps: inOrder([...attempts, ...row.history.map(actStep)]),
+    steps: inOrder([...(row.paged ? attempts.map(asPageStep) : attempts), ...row.history.map(actStep)]),
   }
+}
+
+/** Only the handler's own line counts the pages. An older number beside it would look like another count. */
+function asPageStep(step: Step): Step {
+  return { ...step, text: withoutPages(step.text), hasPages: true }
 }
 
 /** The ledger keeps the last failed attempts, and the last change. */

@@ -68,8 +68,13 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
   }).sort((a, b) => byAttention(a.stateName, b.stateName) || b.count - a.count)
 }
 
-/** Events with the same handler, state and cause. The next one to run is the `first`. */
+/** Events with the same handler, state and kind of failure. The next one to run is the `first`. */
 export type FoldedRetries = { readonly key: string; readonly first: Retry; readonly all: readonly Retry[] }
+
+/** Whether it works through its pages without a failure. That is no retry, even if a page waits for its turn. */
+export function isPaging({ planned, pages, attempts }: Retry): boolean {
+  return planned !== undefined && pages !== undefined && attempts === 0
+}
 
 /** Failures come before waits, and then the largest first. */
 export function foldRetries(retries: readonly Retry[]): readonly FoldedRetries[] {

@@ -5,6 +5,7 @@ import { deliveries } from '../../ops/verify/words.ts'
 import { count } from '../../ops/words.ts'
 import type { Answers, DevTools } from './api.ts'
 import { type Cause, findCauses } from './causes.ts'
+import { sinceFirstFailure } from './failing-since.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 /**
@@ -22,9 +23,10 @@ export async function readHealth(
   const text = `the last check on this page has found ${deliveries(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
+  const handlers = await sinceFirstFailure(system, read.handlers)
   // The page names the system in each command that it shows, but a note is only text to it.
   const named = status.notes.filter(({ isGuess }) => !isGuess).map((note) => noticeText(note, systemFlags))
-  if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses(status) }
+  if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses({ ...status, handlers }) }
   const broken = dev
     .files()
     .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
@@ -41,7 +43,7 @@ export async function readHealth(
     ...broken.map(
       (text): Cause => ({ mood: 'bad', text, details: [], next: { advice: 'Fix the file, and save it.' } }),
     ),
-    ...findCauses({ ...status, concerns }).map((cause) =>
+    ...findCauses({ ...status, handlers, concerns }).map((cause) =>
       'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
     ),
   ]

@@ -2,7 +2,7 @@ import { checkOptions, given, invalidSetting, isText } from '../../base/options.
 import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/list-open.ts'
-import { isActive, openState, turnOf } from '../../ledger/state.ts'
+import { isActive, isDone, openState, turnOf } from '../../ledger/state.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import { failureBeforeTurn, type Headway, headwayOf, nextRunOf, plannedWait, reasonOf } from '../planned-waits.ts'
@@ -81,7 +81,11 @@ async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promis
   for (const [ledger, some] of Map.groupBy(wanted, (one) => one.ledger)) {
     const entries = some.map(({ entry }) => entry)
     const rows = (await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)) ?? []
-    for (const [n, entry] of entries.entries()) if (isActive(rows[n])) retries.set(entry, retryOf(entry, rows[n]))
+    for (const [n, entry] of entries.entries()) {
+      if (isActive(rows[n])) retries.set(entry, retryOf(entry, rows[n]))
+      // The index is a moment old. Without its row, the wait of a finished event would look like a failure.
+      else if (isDone(rows[n])) retries.delete(entry)
+    }
   }
   return [...retries.values()]
 }

@@ -45,7 +45,8 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof ShowOptions, true>
 
-const NO_TOTALS = 'the totals of its effects: that needs dynamodb:BatchGetItem on the outbox table and the ledgers'
+export const NO_TOTALS =
+  'the totals of its effects: that needs dynamodb:BatchGetItem on the outbox table and the ledgers'
 
 const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
 const PAGE_SIZE = { min: 1, max: 1000, default: 50, unit: 'events' }

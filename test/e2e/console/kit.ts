@@ -13,6 +13,11 @@ const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 const PHONE = { width: 360, height: 740 }
 export const DESK = { width: 1180, height: 720 }
 
+/** The title and the labels that take more than one line. */
+const WRAPPED_LABELS = `[...document.querySelectorAll('header strong, dt')]
+  .filter((one) => one.offsetHeight > 1.5 * parseFloat(getComputedStyle(one).lineHeight))
+  .map((one) => one.textContent)`
+
 export type Command = {
   readonly child: ChildProcess
   readonly url: string
@@ -79,6 +84,7 @@ export async function examine(page: Page, name: string): Promise<void> {
     await page.setViewportSize(PHONE)
     const width = await page.evaluate('document.documentElement.scrollWidth')
     assert.ok(Number(width) <= PHONE.width, `${name} is ${width} pixels wide on a phone`)
+    assert.deepEqual(await page.evaluate(WRAPPED_LABELS), [], `${name} on a phone`)
     // The page's own policy lets no foreign script in; this one comes through the debugger.
     await page.evaluate(await readFile(AXE, 'utf8'))
     const { violations } = (await page.evaluate('axe.run()')) as {

@@ -37,6 +37,9 @@ export async function foldRepeats(page: Page): Promise<void> {
         on('campaign.started', 'note', (_, ctx) =>
           ctx.commit([], { events: mails.map((mail) => ({ ...mail, type: 'contact.changed' })) }),
         ),
+        on('export.started', 'export', (_, ctx) => ctx.commit([], { next: { page: (ctx.cursor?.page ?? 0) + 1 } }), {
+          rateLimit: { runs: 1, perSeconds: 600 },
+        }),
         ...quiet,
         on('mail.requested', 'send', send, { maxAttempts: 6, backoff: { firstSeconds: 1, capSeconds: 1 } }),
         on('contact.changed', 'synchronizeWithTheCrm', () => {}, { rateLimit: { runs: 1, perSeconds: 3600 } }),
@@ -44,6 +47,7 @@ export async function foldRepeats(page: Page): Promise<void> {
     },
   })
   const id = await world.write({ type: 'campaign.started' })
+  await world.write({ type: 'export.started' })
   await world.run(MINUTE)
   const about = { mode: 'console', title: 'Shop/Outbox', options: '' } as const
   const built = pathToFileURL(join(ROOT, 'dist/console/'))
@@ -60,14 +64,26 @@ export async function foldRepeats(page: Page): Promise<void> {
   try {
     await page.clock.setFixedTime(world.clock.now())
     await page.goto(running.url(`/event?id=${id}`))
-    await isShort('effects', '120 more events', '1 × mail.requested dead', '59 × contact.changed waiting')
+    await isShort(
+      'effects',
+      '120 effects in all',
+      '120 more events',
+      '1 × mail.requested dead',
+      '59 × contact.changed waiting',
+    )
+    const bars = (await page.textContent('.fan-out')) ?? ''
+    assert.match(bars, /120 effects in all, 60 not finished.*discard \S+ --related --reason/s)
+    assert.match(bars, /newsletter\/send\s*59 handled\s*1 dead/)
     await page.getByRole('link', { name: 'answered 503' }).click()
     await shows(page, 'with the same error')
     assert.equal(await page.locator('.timeline .failure').count(), 1)
     await open(page, 'Retries')
     await isShort('turns', '59 × newsletter/synchronizeWithTheCrm', 'allows 1 run in 1 h', '3 of 59 shown')
+    assert.equal(await page.getByText('newsletter/export').count(), 0, 'a job that pages stands under Retries')
+    assert.equal(await page.getByRole('link', { name: 'Retries', exact: true }).count(), 1, 'Retries has a number')
     await open(page, 'Overview')
-    await isShort('handlers', '59 waiting for the rate limit', '8 more handlers')
+    await isShort('handlers', 'rate limit: 1 run in 1 h', '8 more handlers')
+    await shows(page, /backlog (at most )?\d\d, ends in .*2 d/)
     await page.getByRole('button', { name: '8 more handlers' }).press('Enter')
     await shows(page, 'newsletter/quiet-9')
     say('what repeats is counted, and the one failure stays in sight')

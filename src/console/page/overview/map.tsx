@@ -1,9 +1,11 @@
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
+import { backlogText, endText, rateText } from '../../../ops/limit-words.ts'
+import type { LimitStatus } from '../../../ops/status/limits.ts'
 import { count } from '../../../ops/words.ts'
 import type { Answers, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'
-import { Name, NameList, State, Unchecked, useAbout } from '../parts.tsx'
+import { eventAddress, Name, NameList, State, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 import { Lanes, placeLines } from './lanes.tsx'
@@ -117,7 +119,11 @@ function isPaused(name: string, status: Status): boolean {
 }
 
 function isQuiet({ name, unrouted }: MapHandler, status: Status): boolean {
-  const open = [...(status?.handlers ?? []), ...(status?.planned ?? [])]
+  const open = [
+    ...(status?.handlers ?? []),
+    ...(status?.planned ?? []),
+    ...(status?.limits ?? []).filter(({ backlog }) => backlog > 0),
+  ]
   return unrouted === undefined && !isPaused(name, status) && !open.some((one) => one.name === name)
 }
 
@@ -180,13 +186,13 @@ function HandlerRow({
             open[state] > 0 && <State key={state} name={state} text={`${open[state].toLocaleString('en')} ${state}`} />,
         )}
         {status?.planned
-          ?.filter((waits) => waits.name === name)
-          .map(({ limit, count: events, capped }) => (
-            <State
-              key={limit?.name ?? ''}
-              name="waiting"
-              text={`${events.toLocaleString('en')}${capped ? '+' : ''} ${limit ? 'waiting for the rate limit' : 'waiting between pages'}`}
-            />
+          ?.filter((waits) => waits.name === name && waits.limit === undefined)
+          .map(({ count: events, capped, example, pages = 0 }) => (
+            <a key={example} class="state" href={eventAddress(example)}>
+              {events === 1
+                ? `at work, ${count(pages, 'page')} written`
+                : `writing the pages of ${capped ? 'at least ' : ''}${count(events, 'event')}`}
+            </a>
           ))}
         {unrouted && <State name="warning" text={`no route sends ${unrouted.join(', ')}`} />}
       </div>
@@ -211,6 +217,29 @@ function HandlerRow({
           </>
         )}
       </small>
+      {status?.limits
+        ?.filter((one) => one.name === name)
+        .map((line) => (
+          <Limit key={JSON.stringify(line.limit)} line={line} now={status.at} />
+        ))}
     </>
+  )
+}
+
+function Limit({ line, now }: { readonly line: LimitStatus; readonly now: number }) {
+  const { name, limit, backlog, stopped, tooLate } = line
+  return (
+    <div class="limit">
+      <small>
+        rate limit{limit.name !== name && ` ${limit.name}`}: {rateText(limit)}
+      </small>{' '}
+      {backlog > 0 && (
+        <State
+          name={stopped === 'late' ? 'bad' : 'waiting'}
+          text={`backlog ${backlogText(line)}, ends ${endText(line, now)}`}
+        />
+      )}
+      {tooLate !== undefined && <State name="bad" text={`at least ${tooLate.toLocaleString('en')} will be given up`} />}
+    </div>
   )
 }

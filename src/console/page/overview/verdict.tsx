@@ -38,7 +38,7 @@ export function Verdict() {
           checked <Time at={at} />
         </small>
       </div>
-      <Bounded items={causes} noun="causes" most={MOST_CAUSES} isUrgent={({ mood }) => mood === 'bad'}>
+      <Bounded items={causes} noun="problems" most={MOST_CAUSES} isUrgent={({ mood }) => mood === 'bad'}>
         {(shown) => <Causes causes={shown} />}
       </Bounded>
       <Remarks notes={notes} summary={count(notes.length, 'note')} />

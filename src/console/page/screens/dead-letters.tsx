@@ -41,10 +41,10 @@ function DeadLetters() {
       </div>
       <Failure text={error.value} />
       {(after ?? next) !== undefined && <p class="note">There are several pages. The numbers count this one.</p>}
-      <Bounded items={groups ?? []} noun="causes" most={6} isUrgent={() => true}>
+      <Bounded items={groups ?? []} noun="kinds of failure" most={6} isUrgent={() => true}>
         {(shown) =>
           shown.map((group) => (
-            <Cause
+            <KindOfFailure
               key={`${group.handler} ${group.failure}`}
               group={group}
               reason={items?.find(({ id, handler }) => id === group.example && handler === group.handler)?.reason}
@@ -89,7 +89,7 @@ function DeadLetters() {
 }
 
 /** `reason`: the error of its first event. The group's own `failure` has no ids and numbers. */
-function Cause({ group, reason }: { readonly group: DeadGroup; readonly reason: string | undefined }) {
+function KindOfFailure({ group, reason }: { readonly group: DeadGroup; readonly reason: string | undefined }) {
   const { handler, failure, firstSince, lastSince, example } = group
   return (
     <section>

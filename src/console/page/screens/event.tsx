@@ -6,6 +6,7 @@ import { LOST_TEXT } from '../../../ops/verify/words.ts'
 import { count } from '../../../ops/words.ts'
 import type { EventDetails } from '../../views/api.ts'
 import { byAttention, NOT_READ } from '../../views/fold.ts'
+import { FanOut } from '../fan-out.tsx'
 import { Lines } from '../folds.tsx'
 import { Kinds } from '../kinds.tsx'
 import {
@@ -47,6 +48,11 @@ function EventOf() {
   const showData = (): void => {
     isShown.value = true
   }
+  const refreshes = useSignal(0)
+  const refresh = (): Promise<void> => {
+    refreshes.value += 1
+    return again()
+  }
   const event = data.value
   const earlier = (event?.summary ?? event?.chain)?.earlier
   return (
@@ -55,10 +61,11 @@ function EventOf() {
         <h1>
           <Name text={event?.event?.type ?? event?.row?.type ?? 'Event'} /> {event && <ChainState event={event} />}
         </h1>
-        {!isDev && <Act run={again}>Refresh</Act>}
+        {!isDev && <Act run={refresh}>Refresh</Act>}
       </div>
       <Failure text={error.value} />
       {event === undefined && error.value === undefined && <p class="empty">Loading …</p>}
+      {event?.isFanOut && <FanOut id={event.id} refreshes={refreshes.value} />}
       {event !== undefined && (
         <div class="columns">
           <section>

@@ -3,7 +3,7 @@ import { useLocation } from 'preact-iso/router'
 import { failedBeforeTurn } from '../../../ops/limit-words.ts'
 import type { Retry } from '../../../ops/show/list-retries.ts'
 import { count } from '../../../ops/words.ts'
-import { foldRetries } from '../../views/fold.ts'
+import { foldRetries, isPaging } from '../../views/fold.ts'
 import { limitText } from '../../views/limit-text.ts'
 import { Bounded } from '../folds.tsx'
 import {
@@ -29,7 +29,8 @@ export function RetriesScreen() {
   const { isDev } = useAbout()
   const { query } = useLocation()
   const { data, error } = useAnswer('retries', { every: isDev ? 1500 : 30_000, query })
-  const { items, next, unchecked } = data.value ?? {}
+  const { next, unchecked } = data.value ?? {}
+  const items = data.value?.items.filter((retry) => !isPaging(retry))
   const pauses = useContext(StatusContext).status?.concerns.filter(({ kind }) => kind === 'paused') ?? []
   return (
     <>
@@ -50,16 +51,18 @@ export function RetriesScreen() {
       {(query['after'] ?? next) !== undefined && <Totals />}
       {items?.length === 0 && (
         <section>
-          <p class="empty">No event is retrying or waiting.</p>
+          <p class="empty">
+            No event {(query['after'] ?? next) !== undefined && 'on this page '}is retrying or waiting for a turn.
+          </p>
         </section>
       )}
       <Bounded
         items={foldRetries(items ?? [])}
-        noun="causes"
+        noun="reasons"
         most={6}
         isUrgent={({ first }) => first.state === 'retrying' || failedBeforeTurn(first)}
       >
-        {(shown) => shown.map(({ key, first, all }) => <Cause key={key} first={first} all={all} />)}
+        {(shown) => shown.map(({ key, first, all }) => <Alike key={key} first={first} all={all} />)}
       </Bounded>
       <Unchecked parts={unchecked} />
       <NextPage path="/retries" after={next} />
@@ -76,13 +79,17 @@ function Totals() {
         events[state] === 0 ? [] : [{ name, example, state, events: events[state].toLocaleString('en'), why: failure }],
       ),
     ),
-    ...planned.map(({ name, example, limit, count: events, capped }) => ({
-      name,
-      example,
-      state: 'waiting',
-      events: `${capped ? 'at least ' : ''}${events.toLocaleString('en')}`,
-      why: limit === undefined ? 'more pages follow' : limitText(limit),
-    })),
+    ...planned.flatMap(({ name, example, limit, count: events, capped }) =>
+      limit === undefined
+        ? []
+        : {
+            name,
+            example,
+            state: 'waiting',
+            events: `${capped ? 'at least ' : ''}${events.toLocaleString('en')}`,
+            why: limitText(limit),
+          },
+    ),
   ]
   return (
     <section>
@@ -94,7 +101,7 @@ function Totals() {
         columns={{
           Handler: ({ name }) => <Name text={name} />,
           Events: ({ state, events }) => <State name={state} text={`${events} ${state}`} />,
-          'Main cause': ({ example, why }) => <a href={eventAddress(example)}>{why || 'unknown'}</a>,
+          'Main reason': ({ example, why }) => <a href={eventAddress(example)}>{why || 'unknown'}</a>,
         }}
       />
       <p class="note">The numbers below count only this page.</p>
@@ -103,7 +110,7 @@ function Totals() {
 }
 
 /** The events that wait in one handler for the same reason. */
-function Cause({ first, all }: { readonly first: Retry; readonly all: readonly Retry[] }) {
+function Alike({ first, all }: { readonly first: Retry; readonly all: readonly Retry[] }) {
   const { isDev } = useAbout()
   const { handler, state, reason, turn } = first
   const isPlanned = first.planned !== undefined

@@ -1,0 +1,97 @@
+import { useRef } from 'preact/hooks'
+import { commandLine } from '../../ops/command-line.ts'
+import type { EffectTotals } from '../../ops/show/totals.ts'
+import { count, countsText } from '../../ops/words.ts'
+import { byAttention, needsAttention } from '../views/fold.ts'
+import { Bounded } from './folds.tsx'
+import { Command, Failure, Name, State, Unchecked, useAbout } from './parts.tsx'
+import { useAnswer } from './server.ts'
+
+/** More effects are counted less often. */
+const MANY = 1000
+
+/**
+ * Shows how far all effects of an event are. Counting takes about three requests for a hundred, so only `dev` repeats it by
+ * itself. Otherwise it counts again when `refreshes` changes.
+ */
+export function FanOut({ id, refreshes }: { readonly id: string; readonly refreshes: number }) {
+  const { isDev } = useAbout()
+  const effects = useRef(0)
+  const { data, error } = useAnswer('totals', {
+    query: { id, refreshes: String(refreshes) },
+    every: isDev ? (effects.current > MANY ? 15_000 : 3000) : undefined,
+  })
+  const { totals, unchecked } = data.value ?? {}
+  effects.current = totals?.effects ?? 0
+  if (data.value !== undefined && (totals ?? unchecked ?? error.value) === undefined) return null
+  return (
+    <section class="fan-out">
+      <h2>{totals === undefined ? 'Effects' : headline(totals)}</h2>
+      <Failure text={error.value} />
+      {(data.value ?? error.value) === undefined && <p class="note">Counting …</p>}
+      {totals && <Totals id={id} totals={totals} />}
+      <Unchecked parts={unchecked} />
+    </section>
+  )
+}
+
+function headline({ effects, unfinished, writing, more }: EffectTotals): string {
+  const amount = count(effects, 'effect')
+  const open = unfinished > 0 ? `, ${unfinished.toLocaleString('en')} not finished` : ''
+  return (more ? `The first ${amount}` : `${amount} ${writing ? 'so far' : 'in all'}`) + open
+}
+
+function Totals({ id, totals }: { readonly id: string; readonly totals: EffectTotals }) {
+  const { isDev } = useAbout()
+  const { handlers, outbox, unfinished, dead, writing, more } = totals
+  const { relayed: _, ...unsent } = outbox
+  return (
+    <>
+      <Bounded
+        items={Object.entries(handlers)}
+        noun="handlers"
+        most={4}
+        isUrgent={([, states]) => Object.keys(states).some(needsAttention)}
+      >
+        {(shown) => shown.map(([name, states]) => <Bar key={name} name={name} states={states} />)}
+      </Bounded>
+      {Object.keys(unsent).length > 0 && <p>In the outbox table: {countsText(unsent)}.</p>}
+      {more && <p>Counting stopped here. There are more, and their states are not known.</p>}
+      {(unfinished > dead || writing || more) && (
+        <>
+          <p class="note">
+            This command stops what is not finished. It is a dry run until you add <code class="flag">--yes</code>.
+            {isDev && (
+              <>
+                {' '}
+                Run it in the shell of <code class="flag">dev … -- bash</code>.
+              </>
+            )}
+          </p>
+          <Command args={commandLine('discard', [id], { related: true, reason: 'sent by mistake' })} />
+        </>
+      )}
+    </>
+  )
+}
+
+function Bar({ name, states }: { readonly name: string; readonly states: Readonly<Record<string, number>> }) {
+  const parts = Object.entries(states).sort(([a], [b]) => byAttention(b, a) || b.localeCompare(a))
+  return (
+    <div>
+      <div class="line">
+        <Name text={name} />
+        <span>
+          {parts.map(([state, events]) => (
+            <State key={state} name={state} text={countsText({ [state]: events })} />
+          ))}
+        </span>
+      </div>
+      <div class="bar" aria-hidden="true">
+        {parts.map(([state, events]) => (
+          <span key={state} class={state} style={{ flexGrow: events }} />
+        ))}
+      </div>
+    </div>
+  )
+}

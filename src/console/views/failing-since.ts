@@ -1,0 +1,34 @@
+import { readRows } from '../../ledger/dynamo-reads.ts'
+import { failingSince } from '../../ops/planned-waits.ts'
+import type { HandlerStatus } from '../../ops/status/failures.ts'
+import { type CheckedSystem, ledgers } from '../../ops/system.ts'
+import { ifAllowed } from '../../ops/unchecked.ts'
+
+/**
+ * Moves each `since` to the first failure of its example. In `status`, it is when a dead letter was given up, or when a
+ * retry first had to wait, even for a turn or a page. It reads two rows for each failing handler at most, in each ledger.
+ */
+export async function sinceFirstFailure(
+  system: CheckedSystem,
+  handlers: readonly HandlerStatus[],
+): Promise<readonly HandlerStatus[]> {
+  const keys = handlers.flatMap(({ name, example, ofDead }) =>
+    [...new Set([example, ofDead?.example])].flatMap((id) => (id ? { id, name } : [])),
+  )
+  if (keys.length === 0) return handlers
+  const found = await Promise.all(ledgers(system).map((ledger) => ifAllowed(readRows(ledger, keys), '', new Set())))
+  const rows = found.flat().filter((row) => row !== undefined)
+  return handlers.map((handler) => {
+    const { name, ofDead, retrying, waiting } = handler
+    const began = ({ example, since }: Pick<HandlerStatus, 'example' | 'since'>, isOpen = false): number => {
+      const row = rows.find((one) => one.id === example && one.name === name)
+      if (row === undefined) return since
+      return isOpen && (row.turn ?? row.paged) ? failingSince(row) : Math.min(since, failingSince(row))
+    }
+    return {
+      ...handler,
+      since: began(handler, retrying + waiting > 0),
+      ...(ofDead && { ofDead: { ...ofDead, since: began(ofDead) } }),
+    }
+  })
+}

@@ -1,0 +1,91 @@
+import { expect, test } from 'vitest'
+import { retriesIn } from '../../../src/console/page/status.ts'
+import { readEffectTotals, readEventDetails } from '../../../src/console/views/event-details.ts'
+import { isPaging } from '../../../src/console/views/fold.ts'
+import { readHealth } from '../../../src/console/views/health.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { listRetries } from '../../../src/ops/index.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
+import { openFanOut } from '../../support/fan-out.ts'
+import { upTo } from '../../support/up-to.ts'
+import { MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+
+const systemOf = (shop: WiredShop) => checkSystem('console', shop.system)
+const healthOf = (shop: WiredShop) => readHealth(systemOf(shop), undefined)
+const RETRIES = { maxAttempts: 4, backoff: { firstSeconds: 180, capSeconds: 180 } }
+const PER_MINUTE = { runs: 1, perSeconds: 60 }
+
+test.each([
+  ['a plain handler', 0, {}],
+  ['a job that has written pages for minutes', 5, { rateLimit: PER_MINUTE }],
+])('the trouble of %s begins with its first failure, also after the event has died', async (_, pages, options) => {
+  const failedAt: number[] = []
+  const job = on(
+    'order.placed',
+    'job',
+    async (_event, ctx) => {
+      const page: number = ctx.cursor?.page ?? 0
+      if (page < pages) return void (await ctx.commit([], { next: { page: page + 1 } }))
+      failedAt.push(shop.system.clock?.now() ?? 0)
+      throw new Error('refused')
+    },
+    { ...RETRIES, ...options },
+  )
+  const shop: WiredShop = openWiredShop({ handlers: [job] })
+  await shop.order(upTo(1))
+  const seen = new Set<string>()
+  for (const _minute of upTo(25)) {
+    await shop.run(MINUTE)
+    const line = (await healthOf(shop)).causes.find(({ failure }) => failure !== undefined)
+    if (line === undefined) continue
+    seen.add(line.text)
+    expect(Math.abs((line.since ?? 0) - (failedAt[0] ?? 0))).toBeLessThan(1000)
+  }
+  expect([...seen]).toEqual(expect.arrayContaining(['c/job: 1 retrying', 'c/job: 1 dead']))
+})
+
+test('a job between its pages is no retry, and only its own line counts the pages', async () => {
+  const world = openFanOut()
+  const id = await world.shop.write({ key: 'a' })
+  const looks: unknown[] = []
+  world.beforePage = async (page) => {
+    if (page !== 2) return
+    const { items } = await listRetries(world.shop.system)
+    const details = await readEventDetails(systemOf(world.shop), { id, fold: 'yes' }, undefined)
+    const [job] = details?.timeline[0]?.handlers ?? []
+    looks.push(items.map(isPaging), retriesIn(await healthOf(world.shop)), job?.text, job?.steps)
+  }
+  await world.shop.relayPending()
+  while (await world.shop.deliver());
+  expect(looks).toEqual([
+    [true],
+    0,
+    'running, 2 pages written',
+    [{ at: expect.any(Number), state: 'running', text: 'running', hasPages: true }],
+  ])
+})
+
+test('of a backlog, only the events that have failed count as retries', async () => {
+  const shop = openWiredShop({ handler: { rateLimit: PER_MINUTE, maxAttempts: 10 } })
+  await shop.order(upTo(30))
+  await shop.run(2.5 * MINUTE)
+  expect(retriesIn(await healthOf(shop))).toBe(3)
+})
+
+test('the totals of a fan-out are an answer of their own, and its mails are no fan-outs', async () => {
+  const world = openFanOut()
+  const id = await world.start()
+  const system = systemOf(world.shop)
+  const details = await readEventDetails(system, { id, fold: 'yes' }, undefined)
+  expect(details?.isFanOut).toBe(true)
+  expect(details?.totals).toBeUndefined()
+  expect(await readEventDetails(system, { source: 'mail', key: 'a/1', fold: 'yes' }, undefined)).toMatchObject({
+    isFanOut: false,
+  })
+  expect((await readEffectTotals(system, id))?.totals).toMatchObject({ effects: 20, unfinished: 20 })
+  await world.stop(id)
+  expect((await readEffectTotals(system, id))?.totals).toMatchObject({
+    unfinished: 0,
+    handlers: { 'c/send': { discarded: 20 } },
+  })
+})
