@@ -7,6 +7,7 @@ import { on } from '../../../src/consumer/index.ts'
 import { listRetries } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { openFanOut } from '../../support/fan-out.ts'
+import { commandName } from '../../support/fast-client.ts'
 import { upTo } from '../../support/up-to.ts'
 import { MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 
@@ -63,6 +64,20 @@ test('a job between its pages is no retry, and only its own line counts the page
     'running, 2 pages written',
     [{ at: expect.any(Number), state: 'running', text: 'running', hasPages: true }],
   ])
+})
+
+test('an event that is handled between the reads of the index and of its row is not listed as a failure', async () => {
+  const { shop, start } = openFanOut({ pages: 1, perPage: 3, send: { rateLimit: PER_MINUTE } })
+  await start()
+  await shop.run(1000)
+  expect((await listRetries(shop.system)).items).toHaveLength(2)
+  const { dynamo } = shop.system
+  const send = async (command: never): Promise<unknown> => {
+    if (commandName(command).startsWith('BatchGetItem')) await shop.run(5 * MINUTE)
+    return dynamo.send(command)
+  }
+  const slow = Object.assign(Object.create(dynamo), { send })
+  expect((await listRetries({ ...shop.system, dynamo: slow })).items).toEqual([])
 })
 
 test('of a backlog, only the events that have failed count as retries', async () => {
