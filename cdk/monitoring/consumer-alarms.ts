@@ -10,7 +10,7 @@ import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 import { sumOf, uncopiedLettersOf } from './metrics.ts'
 
-const IGNORED_LIMIT = 'Or a handler ignores its timeoutSeconds, which ends the process and uses up an attempt.'
+const IGNORED_LIMIT = 'But a handler that ignores its timeoutSeconds ends the process, and uses up an attempt.'
 
 /** Settings for the alarms on dead letters and on messages that wait too long. */
 export type ConsumerAlarmOptions = AlarmOptions & {
@@ -96,7 +96,7 @@ function consumerCauses({ handler, mapping, ledgerTable }: WatchedConsumer): rea
   const effect = 'Messages stay queued, and no attempt is used up.'
   const watched = { id: 'Handler', name: 'consumer', effect }
   return [
-    errorsAlarm(handler, { ...watched, effect: `${IGNORED_LIMIT} ${watched.effect}` }),
+    errorsAlarm(handler, { ...watched, effect: `${effect} ${IGNORED_LIMIT}` }),
     mappingAlarm(mapping, watched),
     throttledAlarm(ledgerTable.tableName, LEDGER_TABLE.index?.name, { id: 'Ledger', name: 'ledger table', effect }),
   ]
