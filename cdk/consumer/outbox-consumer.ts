@@ -166,7 +166,7 @@ export class OutboxConsumer extends Construct {
   /** The handlers of `consumer`, as plain data. @hidden */
   readonly outline: ConsumerOutline | undefined
   /** Whether `consumer` has a ledger or an outbox of its own. @hidden */
-  readonly ownParts: OwnParts
+  readonly ownParts?: OwnParts
 
   constructor(scope: Construct, id: string, props: OutboxConsumerProps) {
     super(scope, id)

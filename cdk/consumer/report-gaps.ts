@@ -14,7 +14,7 @@ type Consumer = Construct & {
   readonly ledgerTable: ITable
   readonly consumerName: string | undefined
   readonly outline: ConsumerOutline | undefined
-  readonly ownParts: OwnParts
+  readonly ownParts?: OwnParts
 }
 
 const DENIED = 'dynamodb-outbox:emits-no-events'
@@ -54,7 +54,7 @@ export function reportRouteGaps<Routed extends Consumer>(
   const consumers = all.map(
     (consumer): KnownConsumer => ({
       ...known(consumer),
-      ownOutbox: consumer.ownParts.ownOutbox === true,
+      ownOutbox: consumer.ownParts?.ownOutbox === true,
       isGranted: outboxTableOf(consumer.handler) === tableName,
       routes: routesTo(consumer),
     }),
