@@ -193,15 +193,18 @@ describe('discardRelated', () => {
     expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
   })
 
-  it('keeps in the row of a waiting mail when its message comes back', async () => {
+  it('notes in the row of a running mail that its message can come back', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
-    world.onSend = later
     const id = await world.start()
-    await shop.run()
-    await world.stop(id)
+    world.onSend = () => shop.crash()
+    await shop.relayPending()
+    await shop.deliver()
+    expect(await world.stop(id)).toMatchObject({ running: 1 })
     const { remains } = await forget(shop.system, { source: 'mail', key: 'a/0' }, WHY)
-    expect(remains).toContainEqual(expect.objectContaining({ where: 'queue' }))
+    expect(remains).toContainEqual(
+      expect.objectContaining({ where: 'queue', text: expect.stringContaining('without a run') }),
+    )
   })
 
   it('stops a forgotten mail that is still queued', async () => {
