@@ -3,9 +3,15 @@ import { invalidSetting, isFifo } from '../../base/options.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { DEAD_LETTER_QUEUE } from '../../testing/lambda/connection.ts'
 
+/** A host, the number of an account, and the name. */
+const QUEUE_URL = /^https?:\/\/[^/]+\/\d{12}\/([^/]+)\/?$/
+
 /**
  * Creates the app's own queues, and returns their variables: `JOBS_QUEUE_URL` for `jobs`. Throws `INVALID_SETTING` for a
  * name that a queue of these consumers has, because the app's messages would reach the handlers.
+ *
+ * The AWS SDK sends to the host of a queue's URL, whatever `AWS_ENDPOINT_URL_SQS` says. So a variable that has another URL
+ * of the queue gets the local one too.
  */
 export async function createAppQueues(
   { sqs }: LocalAws,
@@ -21,6 +27,8 @@ export async function createAppQueues(
     const { QueueUrl = '' } = await sqs.send(new CreateQueueCommand({ QueueName, Attributes }))
     const base = QueueName.replace(/\.fifo$/, '')
     variables[`${base.toUpperCase().replaceAll('-', '_')}_QUEUE_URL`] = QueueUrl
+    for (const [name, value = ''] of Object.entries(process.env))
+      if (QUEUE_URL.exec(value)?.[1] === QueueName) variables[name] = QueueUrl
   }
   return variables
 }

@@ -11,7 +11,7 @@ const source = (path: string): string => new URL(`../../../src/${path}`, import.
 const FILES = {
   '.env':
     'GREETING=hello\nSTAGE=file\nOF_SHELL=file\nAWS_PROFILE=production\nAWS_ACCESS_KEY_ID=file\nOUTBOX_TABLE=file\n',
-  '.env.local': 'STAGE="later file"\n',
+  '.env.local': 'STAGE="later file"\nTO=http://sqs.invalid/123456789012/jobs\nPAGE=http://shop.invalid/1/jobs\n',
   'part.mjs': `console.log(process.argv[2] + ' has run')`,
   'transport.mjs': `import { writeSync } from 'node:fs'
     import { Writable } from 'node:stream'
@@ -37,6 +37,7 @@ const FILES = {
     export const handler = createConsumer({ name: 'shipping', handlers: [ship, lost] })`,
   'app.mjs': `import { createOutbox } from '${source('index.ts')}'
     console.log('app:', process.env.GREETING, process.env.JOBS_QUEUE_URL.split('/').at(-1))
+    console.log('local:', ['TO', 'PAGE'].filter((name) => process.env[name] === process.env.JOBS_QUEUE_URL).join())
     await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: 1 }] })`,
 }
 
@@ -54,6 +55,7 @@ it('dev runs an app with threads, child processes, queues and settings of its ow
 
   const expected = [
     /^app: hello jobs$/m,
+    /^local: TO$/m,
     /^pino: hello,later file,shell,local$/m,
     ...['a thread', 'a fork', 'a child'].map((part) => new RegExp(`^${part} has run$`, 'm')),
     /shipping\/ship \(\d+ ms\): done/,
