@@ -6,6 +6,7 @@ import { describeState } from '../../../src/console/views/describe-state.ts'
 import { createConsumer, createLedger, on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent, type Event } from '../../../src/index.ts'
 import * as ops from '../../../src/ops/index.ts'
+import { openFanOut } from '../../support/fan-out.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 
 function open(when: (event: Event) => unknown, more = {}): WiredShop {
@@ -77,6 +78,43 @@ describe('an event that `when` declines', () => {
     expect([await shop.listed(), shop.runs]).toEqual([[], ['pay 1']])
   })
 
+  it('has not overtaken a dead letter of its group', async () => {
+    const shop = open(({ key }) => key !== '2')
+    shop.failOnly('pay 1')
+    const seen: unknown[] = []
+    for (const keys of [[1, 2], [3]]) {
+      await shop.order(keys, 'g')
+      const onOutcome = ({ overtaken }: { overtaken?: unknown }) => seen.push(overtaken)
+      await ops.redrive(shop.system, { select: { all: true }, ...ANN, dryRun: true, onOutcome })
+    }
+    expect(seen).toEqual([undefined, 'yes'])
+  })
+
+  it('stays discarded if that came between its claim and the answer', async () => {
+    const world = openFanOut({ pages: 1, perPage: 1 })
+    const id = await world.start()
+    const when = async (): Promise<boolean> => !(await world.stop(id))
+    world.shop.deploy({ handlers: [{ ...on('mail.due', 'send', () => {}), when }] })
+    await world.shop.run(HOUR)
+    expect(world.shop.rows.items().filter(({ sk }) => sk?.S === 'c/send')).toMatchObject([
+      expect.not.objectContaining({ declinedBy: expect.anything() }),
+    ])
+    expect((await world.totals(id))?.handlers).toEqual({ 'c/send': { discarded: 1 } })
+  })
+
+  it('counts as handled in the totals of its cause, and `discardRelated` leaves it', async () => {
+    const send = { when: ({ key }: Event) => key !== 'a/0', rateLimit: { runs: 1, perSeconds: 600 } }
+    const world = openFanOut({ pages: 1, send })
+    const id = await world.start()
+    await world.shop.run()
+    expect(await world.stop(id)).toMatchObject({ stopped: true, rows: 3 })
+    await world.shop.run(HOUR)
+    expect([world.started.length, await world.totals(id)]).toMatchObject([
+      1,
+      { unfinished: 0, handlers: { 'c/send': { handled: 2, discarded: 3 } } },
+    ])
+  })
+
   it('waits in a hold like any other', async () => {
     const asked: unknown[] = []
     const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
@@ -120,6 +158,12 @@ describe('`when`', () => {
     const [id] = await shop.order([1])
     await shop.run(HOUR)
     expect(await stateOf(shop, id)).toMatchObject({ status: 'dead', attempts })
+  })
+
+  it('must also answer if the handler is not made by `on`', async () => {
+    const shop = openWiredShop({ handlers: [{ ...on('order.placed', 'pay', () => {}), when: (() => {}) as never }] })
+    const [id] = await shop.order([1])
+    expect((await stateOf(shop, id))?.failure).toContain('has returned undefined')
   })
 
   it('gets a copy of the event', async () => {

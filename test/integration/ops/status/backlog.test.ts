@@ -124,6 +124,15 @@ describe('calls that fail behind a backlog', () => {
 describe('a backlog that outlasts its events', () => {
   const TOO_LATE = [{ kind: 'queue', text: expect.stringMatching(/at least 2 events become dead letters/) }]
 
+  test('is no concern if `when` may decline those that are queued', async () => {
+    const when = ({ key }: { key?: string | undefined }): boolean => Number(key) < 3
+    const handler = { rateLimit: { runs: 1, perSeconds: 3600 }, when }
+    const shop = openWiredShop({ handler, retentionSeconds: 14 * 3600 })
+    shop.fix()
+    await shop.order(upTo(15), 'g')
+    expect((await statusOf(shop)).concerns).toEqual([])
+  })
+
   test.each([
     ['without groups', undefined, true],
     ['in a standard queue', undefined, false],

@@ -45,6 +45,13 @@ it('a message that comes back before its invocation has ended gets a line for ea
   expect(lines).toEqual(['shop/pay (0 ms): waiting, no attempt used up: busy', 'shop/pay (0 ms): done'])
 })
 
+it('a message that comes back runs although the invocation before it crashes', async () => {
+  const { ledger, lines, claim, invoke } = open()
+  const crashed = invoke(() => Promise.reject(new Error('SIGKILL'))).catch(() => {})
+  await Promise.all([crashed, invoke(async () => ledger.complete(await claim()))])
+  expect(lines).toEqual(['shop/pay (0 ms): done'])
+})
+
 it('a row that still runs is a crash only if its invocation did not answer', async () => {
   const { lines, claim, invoke } = open()
   await invoke(claim)
