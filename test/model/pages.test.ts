@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { FOREVER } from '../../src/ledger/ledger-row.ts'
-import { stateOf } from '../../src/ledger/state.ts'
+import { hashCursor, stateOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { peakOf } from '../support/starts.ts'
 import type { Fault } from './stage/faults.ts'
@@ -403,9 +403,12 @@ describe('pages behind a queue', () => {
     const site = open()
     await site.settle()
     const item = site.ledger.items().find(({ sk }) => sk?.S === 'c/fan')
-    site.ledger.put({ ...item, cursor: { S: '{"page":4}' } } as never)
+    expect(item).not.toHaveProperty('firstCursor')
+    const firstCursor = { S: hashCursor(site.id, '{"page":2}') }
+    site.ledger.put({ ...item, cursor: { S: '{"page":4}' }, firstCursor } as never)
     await replay(site)
     await site.settle()
+    expect(site.logs.join()).not.toContain('go round')
     expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
   })
 

@@ -121,6 +121,10 @@ describe('`next`', () => {
     expect(named).toEqual(expected)
   })
 
+  it('refuses a wrapped number that has no digits', () => {
+    expect(() => text({ at: { toAttributeValue: () => ({}) } })).toThrow('must be JSON or a key of DynamoDB')
+  })
+
   const circular: { self?: unknown } = {}
   circular.self = circular
   it.each([Number.NaN, new Map([[1, 2]]), Promise.resolve(1), () => 1, { at: new Set() }, circular, 'é'.repeat(4096)])(

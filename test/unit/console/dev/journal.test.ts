@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../../src/base/backoff.ts'
 import { createJournal } from '../../../../src/console/dev/journal.ts'
 import { createTerminal } from '../../../../src/console/dev/terminal.ts'
@@ -38,8 +38,10 @@ it('a message that comes back before its invocation has ended gets a line for ea
   let next: Promise<unknown> | undefined
   await invoke(async () => {
     await ledger.release(await claim(), { due: clock.now(), reason: 'busy' })
-    next = invoke(async () => ledger.complete(await claim()))
+    const second = vi.fn(async () => ledger.complete(await claim()))
+    next = invoke(second)
     await clock.advance(0)
+    expect(second).not.toHaveBeenCalled()
   })
   await next
   expect(lines).toEqual(['shop/pay (0 ms): waiting, no attempt used up: busy', 'shop/pay (0 ms): done'])
