@@ -21,6 +21,10 @@ export const PARTS = {
     about: 'consumers in other stacks, and the role of an operator',
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],
   },
+  retries: {
+    about: 'a message that is delivered 20 times, and the throughput after exits. On the emulator only with --only',
+    creates: [stacks('OutboxRetries')],
+  },
   deployments: { about: 'docs/guides/without-cdk.md. Only on the emulator', creates: [] },
   tools: {
     about:

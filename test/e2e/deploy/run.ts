@@ -20,6 +20,7 @@ import { CHECK_TABLES, createdBy, PARTS, type Part } from './parts.ts'
 import { followFirstPages, installShop } from './readme.ts'
 import { rehearse } from './rehearsal.ts'
 import { renderReport } from './report.ts'
+import { deliverOften, deployRetries, measureExits } from './retries.ts'
 import { destroy, typeForSample, updateInPlace } from './sample.ts'
 import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
 import { createSteps } from './steps.ts'
@@ -72,7 +73,7 @@ const ALL = Object.keys(PARTS) as readonly Part[]
 const SAMPLE: readonly Part[] = ['alarms', 'doctor', 'sweeper', 'operators']
 /** They need an emulator that this run has started. The protected tables of `deployments` end only with it. */
 const LOCAL: readonly Part[] = ['deployments', 'tools', 'rehearsal']
-const USUAL = ALL.filter((part) => part !== 'tools')
+const USUAL = ALL.filter((part) => part !== 'tools' && (onAws || part !== 'retries'))
 const wanted = ALL.filter((part) => (only ?? USUAL).includes(part) && (target === 'emulator' || !LOCAL.includes(part)))
 if (wanted.length === 0) {
   print(`${LOCAL.join(', ')} run only without --target.`)
@@ -179,7 +180,7 @@ async function runSteps(): Promise<void> {
     mockPulumi(join(shop, 'pulumi')),
   )
   await step(
-    [...SAMPLE, 'stacks'],
+    [...SAMPLE, 'stacks', 'retries'],
     'cdk bootstrap, as in docs/guides/deploy.md',
     async () => void (await typeForSample('npx cdk bootstrap')),
   )
@@ -209,6 +210,9 @@ async function runSteps(): Promise<void> {
     repairPurgedQueue(shop),
   )
   await step(['operators'], 'the pages for operators, word by word', () => followPagesForOperators(shop))
+  await step(['retries'], 'a consumer that fails and hangs is deployed', () => deployRetries(folder))
+  await step(['retries'], 'a message that is delivered 20 times is not stopped as a loop', deliverOften, [])
+  await step(['retries'], 'events are handled once while processes end', () => measureExits(onAws ? 2000 : 60))
   const withRoles = ALL.filter((part) => part !== 'assumptions' && part !== 'rehearsal')
   if (emulator !== undefined)
     await step(withRoles, 'no role lacks a permission', () => checkPermissions(emulator.log), [])
