@@ -38,6 +38,7 @@ export type {
   InternalWrite,
   SendTransaction,
   TransactionInput,
+  Untyped,
 } from './outbox/item-forms.ts'
 export type { Collector } from './outbox/transact/collect.ts'
 export {

@@ -15,7 +15,7 @@ import { type StandardSchema, validateData } from '../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../event/event.ts'
 import { checkName } from '../event/validate.ts'
 import type { CommitResult } from '../outbox/commit.ts'
-import type { ClientWrite } from '../outbox/item-forms.ts'
+import type { ClientWrite, Untyped } from '../outbox/item-forms.ts'
 import { checkAnswer, checkResult } from './check-result.ts'
 import type { Envelope } from './envelope.ts'
 import type { HandlerLogger } from './handler-logger.ts'
@@ -230,8 +230,8 @@ export type HandlerContext = {
 }
 
 /** The type of `ctx.commit`. `items` are your own actions, as in `writes` of a transaction. */
-export type Commit = (
-  items: readonly ClientWrite[],
+export type Commit = <Given>(
+  items: readonly (ClientWrite | Untyped<Given>)[],
   options?: {
     readonly events?: readonly NewEvent[]
     readonly cancels?: readonly Cancel[]

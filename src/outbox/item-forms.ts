@@ -46,6 +46,16 @@ type Native<Action> = {
 /** One action of your own, in the form of your client: exactly one of `Put`, `Update`, `Delete`, `ConditionCheck`. */
 export type ClientWrite = AttributeWrite | DocumentWrite
 
+/**
+ * An action whose body is a `Record<string, any>`, as `.params()` of ElectroDB is in a variable or a spread.
+ *
+ * Only `any` fits `undefined` here. A mock of the function sees `never`, so it still gets typed actions.
+ * @opaque
+ */
+export type Untyped<Given> = Given &
+  // biome-ignore lint/suspicious/noExplicitAny: the compiler leaves only an `any` branch out of what a mock must accept
+  (Given extends { readonly [Name in keyof TransactWriteItem]?: Record<string, undefined> } ? any : never)
+
 /** What your own `send` gets: the whole request in the form of your client, with its `ClientRequestToken`. */
 export type TransactionInput = Omit<TransactWriteItemsInput, 'TransactItems'> & {
   TransactItems: ClientWrite[]

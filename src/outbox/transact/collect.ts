@@ -2,12 +2,13 @@ import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting } from '../../base/options.ts'
 import type { Cancel, NewEvent } from '../../event/event.ts'
 import { checkCancel } from '../../event/validate.ts'
+import type { Untyped } from '../item-forms.ts'
 import { snapshot, snapshotEvent } from '../snapshot.ts'
 
 /** Collects the actions and events of one transaction. Nothing is written before the outermost `collect` ends. */
 export type Collector<Write> = {
   /** Adds actions as they are now, in the form of the outbox's client. */
-  write(...writes: readonly Write[]): void
+  write<Given>(...writes: readonly (Write | Untyped<Given>)[]): void
   /** Adds events as they are now. They are checked when the transaction is sent. */
   enqueue(...events: readonly NewEvent[]): void
   /** Cancels events that wait for their `deliverAt`, by key or by timer. */

@@ -11,7 +11,14 @@ import type { DeliveryKind } from '../call.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting, Session } from '../commit.ts'
 import { chooseClient, createSession, defaultClient } from '../dynamo-session.ts'
 import { withAdvice } from '../failures/explain-refusal.ts'
-import type { AttributeWrite, ClientChoice, ClientWrite, DocumentWrite, SendTransaction } from '../item-forms.ts'
+import type {
+  AttributeWrite,
+  ClientChoice,
+  ClientWrite,
+  DocumentWrite,
+  SendTransaction,
+  Untyped,
+} from '../item-forms.ts'
 import { turnsOf } from '../turns.ts'
 import { type Collector, gather } from './collect.ts'
 import { commitTransaction } from './commit-transaction.ts'
@@ -90,7 +97,7 @@ export type Outbox<Write = ClientWrite> = Committer & {
    * `EVENT_CONFLICT`, `CONDITION_FAILED`, `TRANSACTION_BUSY` and `UNAVAILABLE`, nothing was written. After
    * `OUTCOME_UNKNOWN`, it may have been.
    */
-  transact(transaction: Transaction<Write> & TransactOptions): Promise<TransactResult>
+  transact<Given>(transaction: Transaction<Write | Untyped<Given>> & TransactOptions): Promise<TransactResult>
   /**
    * Runs your function, which adds actions and events to `tx`, and then writes them all as `transact` does. If your
    * function throws, nothing is written. Returns the same as `transact`, and what your function returned as `result`.

@@ -11,8 +11,10 @@ import { number } from 'dynamodb-toolbox/schema/number'
 import { string } from 'dynamodb-toolbox/schema/string'
 import { Table as ToolboxTable } from 'dynamodb-toolbox/table'
 import { Entity as ElectroEntity } from 'electrodb'
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import type { Commit } from '../../../src/handler/handler.ts'
+import type { ClientWrite, DocumentWrite } from '../../../src/outbox/item-forms.ts'
+import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 
@@ -85,6 +87,44 @@ it.each([{}, { convertClassInstanceToMap: true }])(
     expect(await scan(orders)).toMatchObject([{ tags: new Set(['a', 'b', 'c']), box: { sizes: new Set([1, 2]) } }])
   },
 )
+
+it('an instance that only has `values` is no set', async () => {
+  const documentClient = DynamoDBDocumentClient.from(dynamo.client, {
+    marshallOptions: { convertClassInstanceToMap: true },
+  })
+  const series = new (class Series {
+    readonly values = [1, 1]
+  })()
+  const writes = [{ Put: { TableName: orders, Item: { pk: 'a', sk: 'b', series } } }]
+  await createOutbox({ documentClient, tableName: outboxTable }).transact({ writes })
+  expect(await scan(orders)).toMatchObject([{ series: { values: [1, 1] } }])
+})
+
+it('actions of ElectroDB compile in a variable and a spread, and mocks still get typed actions', async () => {
+  const Order = electroOrder()
+  const ids = [{ orderId: 'o-1' }, { orderId: 'o-2' }]
+  const puts = ids.map((id) => ({ Put: Order.create({ ...id, total: 1 }).params() }))
+  const updates = ids.map((id) => ({ Update: Order.patch(id).add({ total: 1 }).params() }))
+  await native().transact({ writes: puts })
+  await native().transact({ writes: [...updates, { Delete: { TableName: orders, Key: { pk: 'x', sk: 'x' } } }] })
+  await native().collect((tx) => tx.write(...updates))
+  expect(await scan(orders)).toMatchObject([{ total: 3 }, { total: 3 }])
+
+  const seen: DocumentWrite[] = []
+  const note = (items: readonly ClientWrite[]) => seen.push(...items) as never
+  const commits: Commit[] = [note, vi.fn<Commit>(note), (items) => note(items)]
+  for (const commit of commits) {
+    await commit(ids.map((id) => ({ Update: Order.patch(id).set({ total: 1 }).params() })))
+    await commit(updates)
+    await commit([...puts, { Delete: Order.delete({ orderId: 'o-3' }).params() }])
+  }
+  const transact: Outbox<DocumentWrite>['transact'] = ({ writes = [] }) => note(writes)
+  // @ts-expect-error an action that has a type is still checked
+  await transact({ writes: [{ Put: { TableName: orders, Item: {}, Condition: 'x' } }] })
+  // @ts-expect-error the table is missing
+  await commits[0]?.([{ Put: { Item: {} } }])
+  expect(seen).toHaveLength(23)
+})
 
 describe('writes of other libraries are one transaction with the event', () => {
   it('ElectroDB', async () => {
