@@ -8,6 +8,7 @@ import { signature } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanConsent, type ScanEstimate } from '../store/scan.ts'
 import { readQueueDepth } from '../store/sqs-queues.ts'
+import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny } from '../unchecked.ts'
 import type { MaybeWarned } from '../wiring/handler-names.ts'
@@ -196,9 +197,10 @@ async function acceptAll(run: Run, who: Signed): Promise<VerifyResult> {
 /** Throws `INVALID_SETTING` for wrong options, before the first request. */
 export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions): void {
   checkOptions('verify', options, OPTIONS)
-  const { except = [], repair, accept, dryRun = false } = options
-  if (dryRun !== false && (dryRun !== true || repair === undefined))
-    throw invalidSetting('dryRun', 'must be true or false, and needs `repair`. Without `accept`, nothing is accepted')
+  const { except = [], repair, accept, dryRun } = options
+  checkSwitches(options, ['dryRun'])
+  if (dryRun && repair === undefined)
+    throw invalidSetting('dryRun', 'needs `repair`. Without `accept`, nothing is accepted')
   inRange('afterSeconds', options.afterSeconds, AFTER_SECONDS)
   inRange('perSecond', options.perSecond, PER_SECOND)
   const names = consumers.map(({ name }) => name)

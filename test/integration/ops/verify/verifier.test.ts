@@ -241,7 +241,10 @@ describe('a stored loss', () => {
     await pause(world.system, { name: 'shop/pay', by: 'ann', until: world.clock.now() + MINUTE })
     world.skip(2 * MINUTE)
     const repair = { ...options, repair: ANN }
-    expect(await world.check({ ...repair, dryRun: true })).toMatchObject({ unaccounted: 1, planned: { repaired: 1 } })
+    for (const dryRun of [true, '--dry-run', 1] as boolean[])
+      expect(await world.check({ ...repair, dryRun })).toMatchObject({ unaccounted: 1, planned: { repaired: 1 } })
+    await expect(world.check({ ...repair, dryRun: 'false' as never })).rejects.toThrow('dryRun must be true or false')
+    await expect(world.check({ accept: ANN, dryRun: 'yes' as never })).rejects.toThrow('dryRun needs `repair`')
     expect(world.queue.depth().visible).toBe(0)
     expect(await world.check(repair)).toMatchObject({ unaccounted: 1, repaired: 1 })
     await world.run(MINUTE)
