@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { App, Stack, type StackProps } from 'aws-cdk-lib'
@@ -8,6 +8,7 @@ import { Code, type FunctionProps, Function as LambdaFunction, Runtime } from 'a
 import type { Construct } from 'constructs'
 import { inject } from 'vitest'
 import { waitFor } from '../../src/testing/wait.ts'
+import { checkCycles } from './cycles.ts'
 
 /** The flags that `cdk init` sets in a new app. */
 const FLAGS: Record<string, unknown> = JSON.parse(
@@ -63,12 +64,6 @@ type AppOptions = {
    * each app.
    */
   readonly validate?: boolean
-}
-
-/** Throws if a template in this folder has a cycle, which CloudFormation would refuse. `cdk synth` does not check that. */
-export function checkCycles(folder: string): void {
-  for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
-    if (file.endsWith('.template.json')) Template.fromString(readFileSync(join(folder, file), 'utf8'))
 }
 
 class CheckedApp extends App {

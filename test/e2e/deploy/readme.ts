@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { checkCycles } from '../../support/cycles.ts'
 import { readBlocks } from '../../support/pages.ts'
 import { packTarball } from '../../support/tarball.ts'
 import { follow } from './pages.ts'
@@ -34,6 +35,7 @@ export async function followFirstPages(shop: string): Promise<void> {
     // Inside, so that it finds the CDK that the shop has installed.
     await follow('README.md', join(shop, 'readme'))
     await type('../node_modules/.bin/cdk synth --quiet --app "npx tsx app.ts"', join(shop, 'readme'))
+    for (const app of [shop, join(shop, 'readme')]) checkCycles(join(app, 'cdk.out'))
   } finally {
     if (existsSync(join(shop, 'cdk.json'))) await type('npx cdk destroy --force', shop)
   }

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createOutbox } from '../../../src/index.ts'
 import type { EventView, Finding, OutboxStatus } from '../../../src/ops/index.ts'
+import { checkCycles } from '../../support/cycles.ts'
 import { outboxAs } from './outbox-command.ts'
 import { dynamo } from './sample.ts'
 import { eventually, type } from './shell.ts'
@@ -26,6 +27,7 @@ export async function deployTwoStacksTwice(parent: string): Promise<void> {
   const outputs = join(parent, 'two-stacks.json')
   const out = `--output ${join(parent, 'two-stacks.out')}`
   await type(`npx cdk deploy ${APP} ${out} --all --require-approval never --outputs-file ${outputs}`)
+  checkCycles(join(parent, 'two-stacks.out'))
   const values = JSON.parse(await readFile(outputs, 'utf8')) as Record<
     string,
     { readonly OutboxTable?: string; readonly Operator?: string; readonly Verifier?: string }

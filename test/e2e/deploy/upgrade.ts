@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { ScanCommand } from '@aws-sdk/lib-dynamodb'
 import type { OutboxStatus, RedriveSummary } from '../../../src/ops/index.ts'
+import { checkCycles } from '../../support/cycles.ts'
 import { folderOf, load } from '../../support/released.ts'
 import { outbox } from './outbox-command.ts'
 import { dynamo, enableMapping, resourceId, resourceIds } from './sample.ts'
@@ -37,6 +38,7 @@ export async function upgradeStack(folder: string): Promise<string> {
     const before = await resourceIds(STACK)
 
     await cdk(deploy, 'main')
+    checkCycles(join(folder, 'main'))
     // CloudFormation may finish before the ledger's new index can be read.
     await untilTableRests(new DynamoDBClient(), await resourceId('OutboxShopLedger', STACK))
     assert.partialDeepStrictEqual(await resourceIds(STACK), before)

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { eachAtOnce } from '../../../src/base/pool.ts'
+import { checkCycles } from '../../support/cycles.ts'
 import { freePort } from '../../support/free-port.ts'
 import { gapsIn } from '../../support/gaps.ts'
 import { readCommands } from '../../support/pages.ts'
@@ -44,6 +45,7 @@ try {
   await eachAtOnce(examples, 2, async ({ name }) => {
     for (const line of await readCommands(`examples/${name}/README.md`))
       assert.deepEqual(gapsIn([await type(line, join(folder, name))]), [], `${name}: ${line}`)
+    checkCycles(join(folder, name, 'cdk.out'))
     await type('npm run check', join(folder, name))
     console.log(`${name}: installed, tested, deployed, compiled`)
     if (name === 'campaign') await tryCampaign(join(folder, name))
