@@ -115,7 +115,7 @@ export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: 
   return givenBack(claim, wait, { waits: true }, times)
 }
 
-/** No lease is longer. In ms. */
+/** How long a suspect that waits for its turn keeps its lease at most, in ms. No handler runs under it, so a timeout may be longer. */
 const LONGEST_LEASE_MS = 3_600_000
 
 /**

@@ -23,10 +23,13 @@ it.each([
   ['a mock that has every member', new Proxy({}, { get: () => vi.fn() })],
 ])('handlers run with a mocked SQS, and %s as the context', async (_, context) => {
   const { seen, consumerWith, sqs } = open()
-  const queue = createSqsQueue({ client: { send: vi.fn() } as never, deadLetterQueueUrl: sqs.deadLetterUrl })
+  const send = vi.fn()
+  const queue = createSqsQueue({ client: { send } as never, deadLetterQueueUrl: sqs.deadLetterUrl })
   const { batchItemFailures } = await consumerWith({ queue })({ Records }, context as never)
   expect(seen).toEqual([{ n: 1 }, { n: 2 }])
   expect(batchItemFailures).toEqual([{ itemIdentifier: Records[1]?.messageId }])
+  // The lease must outlast Lambda's longest timeout.
+  expect(send.mock.calls[0]?.[0].input.Entries[0].VisibilityTimeout).toBeGreaterThan(1800)
 })
 
 it('one line says why records that the queue has not delivered run no handler', async () => {
