@@ -5,7 +5,7 @@ import { tidy } from '../../../src/ledger/change-handling.ts'
 import { firstInHold } from '../../../src/ledger/dynamo-reads.ts'
 import { tombstone, transact } from '../../../src/ledger/dynamo-transactions.ts'
 import { FOREVER } from '../../../src/ledger/ledger-row.ts'
-import { runs, SWEEP_STEP } from '../../model/runs.ts'
+import { runs, TRIES_ALL } from '../../model/runs.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { HELD_MS } from '../../support/consumer-kit.ts'
 import { createFailureKit, DAY } from '../../support/failure-kit.ts'
@@ -223,7 +223,7 @@ describe('a held group', () => {
   })
 
   it.each(['before', 'after'])('keeps its order if the process stops %s any one request', async (when) => {
-    for (let at = 1, isReached = true; isReached; at += SWEEP_STEP) {
+    for (let at = 1, isReached = true; isReached; at += TRIES_ALL ? 1 : 11) {
       const { kit, prices, broken, states } = setup()
       const crash = Promise.withResolvers<'crash'>()
       isReached = false

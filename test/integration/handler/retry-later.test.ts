@@ -23,7 +23,7 @@ function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFai
 }
 
 describe('1,000 events in 100 groups are charged once and in order', { timeout: 300_000 }, () => {
-  const rideOut = async (ms: number, wait: RetryLaterOptions, groups = TRIES_ALL ? 100 : 50) => {
+  const rideOut = async (ms: number, wait: RetryLaterOptions, groups = TRIES_ALL ? 100 : 25) => {
     const charged = new Map<unknown, unknown[]>()
     const later = retryLater(wait)
     let refused = 0

@@ -1,13 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { beginRun } from '../../../../src/relay/run.ts'
 import { sweep } from '../../../../src/relay/sweep/sweeper.ts'
-import { runs } from '../../../model/runs.ts'
+import { runs, TRIES_ALL } from '../../../model/runs.ts'
 import { proves } from '../../../support/cases.ts'
 import { arrivals } from '../../../support/fake-queue.ts'
 import { orderedRow, REGION, relayedRow, stateOf, unorderedRow } from '../../../support/outbox-rows.ts'
 import { createRelayWorld, driven, type RelayWorld } from '../../../support/relay-world.ts'
 
 const MINUTE = 60_000
+const LONG = TRIES_ALL ? 20_000 : 4000
 const dayAgo = 1_700_000_000_000 - 24 * 60 * MINUTE
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 const pending = (world: RelayWorld) => world.store.all().filter((row) => stateOf(row) === 'pending')
@@ -28,24 +29,25 @@ describe('a sweep of very many rows', () => {
   )
 
   it(
-    'sends 20,000 pending rows of one group in order, and never reads all of them at once',
+    'sends up to 20,000 pending rows of one group in order, and never reads all of them at once',
     proves('long-group'),
     async () => {
       const world = createRelayWorld()
-      for (const n of range(1, 20_000)) world.store.put(orderedRow('g', n, { created: dayAgo + n }))
+      for (const n of range(1, LONG)) world.store.put(orderedRow('g', n, { created: dayAgo + n }))
       let sweeps = 0
       for (; pending(world).length > 0 && sweeps < 20; sweeps += 1) {
-        // A queue that answers in 5 ms: some 11,000 entries of one group a minute.
-        world.queue.before = () => world.clock.sleep(5)
-        expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), 5)).toMatchObject({
+        // The queue takes a bit more than half of the group in a minute.
+        const ms = 100_000 / LONG
+        world.queue.before = () => world.clock.sleep(ms)
+        expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), ms)).toMatchObject({
           paused: [],
         })
       }
-      expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 20_000))
-      expect(world.queue.accepted).toHaveLength(20_000)
+      expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, LONG))
+      expect(world.queue.accepted).toHaveLength(LONG)
       expect(sweeps).toBeLessThanOrEqual(4)
       expect(world.store.largestRead()).toBeLessThanOrEqual(500)
-      expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(20_000 + sweeps * 100)
+      expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(LONG + sweeps * 100)
     },
   )
 
