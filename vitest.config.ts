@@ -12,10 +12,11 @@ import { SETTINGS } from './test/support/tooling/settings.ts'
 export default defineConfig({
   test: {
     ...SETTINGS,
-    // Integration tests mostly wait for engines.
-    maxWorkers: 2 * availableParallelism(),
+    // Integration tests often wait for engines. But each worker loads and compiles all code again.
+    maxWorkers: Math.ceil(1.5 * availableParallelism()),
     sequence: { sequencer: ModelsFirst },
     silent: 'passed-only',
+    setupFiles: './test/support/tooling/shortcuts.ts',
     reporters: ['default', './test/support/tooling/cases-reporter.ts'],
     projects: [
       {
