@@ -50,6 +50,9 @@ export const HOLDING: HandlerName = 'main/apply'
 /** For a quarter of their events, these handlers write a page before their effect. */
 export const PAGING: ReadonlySet<string> = new Set<HandlerName>(['side/mirror', 'desk/copy'])
 export const hasPage = (handler: string, id: string): boolean => PAGING.has(handler) && /^[0-3]/.test(id)
+/** The option `when` of these handlers declines an eighth of their events. */
+export const DECLINING: ReadonlySet<string> = new Set<HandlerName>(['main/notify', 'plain/ring', 'desk/file'])
+export const isDeclined = (handler: string, id: string): boolean => DECLINING.has(handler) && /^[45]/.test(id)
 /** Clocks differ by minutes here, so the audit cannot count starts. It finds what the rate limit loses or reorders. */
 export const LIMITS: Readonly<Partial<Record<string, HandlerOptions>>> = {
   'plain/ring': { rateLimit: { runs: 30_000, perSeconds: 600 } },

@@ -264,3 +264,8 @@ it('finds a page that was written twice, and one that was skipped', () => {
     about({ effects: [paged], pages: [paged] }),
   ]).toEqual([['doubled'], ['lost'], []])
 })
+
+it('finds a run for an event that `when` declines', () => {
+  const effects = [{ ...effectOf(note, 'desk/file'), id: '4' }]
+  expect(audit({ ...whole, effects }).filter(({ what }) => what.includes('`when`'))).toMatchObject([{ id: '4' }])
+})

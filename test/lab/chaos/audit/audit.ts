@@ -1,4 +1,4 @@
-import { COMMITTING, FAR_MS, HOLDING, hasPage, MAX_ATTEMPTS, TYPES, WORKER_SOURCE } from '../plan.ts'
+import { COMMITTING, FAR_MS, HOLDING, hasPage, isDeclined, MAX_ATTEMPTS, TYPES, WORKER_SOURCE } from '../plan.ts'
 import type { Books, StoredEntry, StoredRow } from './books.ts'
 
 /** Something that went wrong. */
@@ -141,7 +141,7 @@ function auditEffects({ rows, rowOf, effects, effectOf, outsideOf, givenUp }: In
     // An event that was not sent counts as stuck, so it does not also count as lost.
     if (state !== 'relayed' || givenUp.has(id)) continue
     for (const handler of TYPES[type]?.handlers ?? [])
-      if (!(COMMITTING.has(handler) ? effectOf : outsideOf).has(nameOf({ handler, id })))
+      if (!isDeclined(handler, id) && !(COMMITTING.has(handler) ? effectOf : outsideOf).has(nameOf({ handler, id })))
         report('lost', `${handler} has not handled it`, { id })
   }
   for (const { id, handler, times } of effects) {
@@ -151,6 +151,8 @@ function auditEffects({ rows, rowOf, effects, effectOf, outsideOf, givenUp }: In
       report('doubled', `${handler} has handled a ${row.type}`, { id })
     else if (times !== 1) report('doubled', `${handler} has handled it ${times} times`, { id })
   }
+  for (const { id, handler } of [...effects, ...outsideOf.values()])
+    if (isDeclined(handler, id)) report('doubled', `${handler} has run, although \`when\` is false`, { id })
   for (const { id, handler } of outsideOf.values())
     if (!rowOf.has(id)) report('doubled', `${handler} has handled it, and it is not stored`, { id })
 }

@@ -13,11 +13,13 @@ import type { LambdaContext } from '../../../../src/testing/index.ts'
 import { runWorker } from '../../../../src/worker/index.ts'
 import {
   COMMITTING,
+  DECLINING,
   EFFECTS_TABLE,
   type EventData,
   FUNCTION_MS,
   HOLDING,
   hasPage,
+  isDeclined,
   LIMITS,
   MAX_ATTEMPTS,
   QUEUES,
@@ -102,7 +104,11 @@ function handlersOf(station: Station, name: string) {
         const handle = (event: Event, ctx: HandlerContext) =>
           run(station, { handler, event: event as Event<EventData>, ctx })
         const onDeadLetter = handler === HOLDING ? 'hold' : 'continue'
-        return on(type, handler.slice(name.length + 1), handle, { ...options, ...LIMITS[handler], onDeadLetter })
+        const own = {
+          ...LIMITS[handler],
+          ...(DECLINING.has(handler) && { when: ({ id }: Event) => !isDeclined(handler, id) }),
+        }
+        return on(type, handler.slice(name.length + 1), handle, { ...options, ...own, onDeadLetter })
       }),
   )
 }
