@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest'
 import { retriesIn } from '../../../src/console/page/status.ts'
 import { readEffectTotals, readEventDetails } from '../../../src/console/views/event-details.ts'
+import { sinceFirstFailure } from '../../../src/console/views/failing-since.ts'
 import { isPaging } from '../../../src/console/views/fold.ts'
 import { readHealth } from '../../../src/console/views/health.ts'
 import { on } from '../../../src/consumer/index.ts'
-import { listRetries } from '../../../src/ops/index.ts'
+import { listRetries, type Retry } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { openFanOut } from '../../support/fan-out.ts'
 import { commandName } from '../../support/fast-client.ts'
@@ -103,4 +104,27 @@ test('the totals of a fan-out are an answer of their own, and its mails are no f
     unfinished: 0,
     handlers: { 'c/send': { discarded: 20 } },
   })
+})
+
+test('a wait for a turn is no job with pages, and neither is a job whose page has failed', () => {
+  const paging = { planned: true, pages: 2, attempts: 0 } as unknown as Retry
+  const { pages: _, ...waiting } = paging
+  expect([paging, waiting, { ...paging, attempts: 1 }].map(isPaging)).toEqual([true, false, false])
+})
+
+test('a role that may not read ledger rows still sees each retry, and the age of its problem', async () => {
+  const fails = on('order.placed', 'job', () => Promise.reject(new Error('refused')), { rateLimit: PER_MINUTE })
+  const shop = openWiredShop({ handlers: [fails] })
+  await shop.order(upTo(3))
+  await shop.run(1000)
+  const { dynamo } = shop.system
+  const send = async (command: never): Promise<unknown> => {
+    if (!commandName(command).startsWith('BatchGetItem')) return dynamo.send(command)
+    throw Object.assign(new Error('denied'), { name: 'AccessDeniedException' })
+  }
+  const system = { ...shop.system, dynamo: Object.assign(Object.create(dynamo), { send }) }
+  expect((await listRetries(system)).items).toHaveLength(3)
+  const { handlers } = await healthOf(shop)
+  expect(handlers).toHaveLength(1)
+  expect(await sinceFirstFailure(checkSystem('console', system), handlers)).toEqual(handlers)
 })
