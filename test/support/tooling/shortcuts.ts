@@ -15,6 +15,4 @@ if (!TRIES_ALL && !(DONE in globalThis)) {
           ? { url: new URL(specifier, context.parentURL).href, shortCircuit: true }
           : next(specifier, context),
     })
-  const { shareReadsOfEmptyShards } = await import('./empty-shards.ts')
-  shareReadsOfEmptyShards()
 }
