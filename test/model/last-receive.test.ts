@@ -27,7 +27,7 @@ const fail = (error: Error): never => {
   throw error
 }
 
-describe('a message whose receives run out', { timeout: 60_000 }, () => {
+describe('a message whose receives run out', () => {
   it.for([
     ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3 } }, 0],
     ['a slow handler', {}, 16_000],
@@ -103,6 +103,24 @@ describe('a message whose receives run out', { timeout: 60_000 }, () => {
     await site.operate((system) => ops.resume(system, { name: 'c/h' }))
     await site.pass(DAY)
     expect(site.effects).toEqual(['h g1'])
+  })
+
+  it('runs after a short pause', async () => {
+    const site = open(() => {})
+    const until = site.scheduler.now() + 10 * MINUTE
+    await site.operate((system) => ops.pause(system, { name: 'c/h', by, until }))
+    site.write('g')
+    await site.useUpReceives(949)
+    await site.pass(DAY)
+    expect([site.effects, site.dead()]).toEqual([['h g1'], []])
+  })
+
+  it('is not given up while its handler ignores the time limit, because that frees its group', async () => {
+    const site = open((name) => name === 'g1' && new Promise(() => {}), { timeoutSeconds: 3 })
+    for (const _ of upTo(2)) site.write('g')
+    await site.useUpReceives(949)
+    await site.pass(8000)
+    expect([site.rows().map(({ attempts }) => attempts), site.dead()]).toEqual([[1], []])
   })
 
   it('still waits for 13 days for a parked event', async () => {

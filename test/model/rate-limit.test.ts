@@ -402,7 +402,7 @@ describe('the rate limit', () => {
   })
 })
 
-it('a backlog goes on if the ledger answers 50 invocations one at a time', { timeout: 60_000 }, async () => {
+it('a backlog goes on if the ledger answers 50 invocations one at a time', async () => {
   const { calls } = await simulateLimited({ limit: { runs: 50, perSeconds: 1 }, slowLedgerMs: 25 }, ({ send }) => {
     for (let n = 0; n < 500; n += 1) send()
   })

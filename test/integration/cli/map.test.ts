@@ -207,7 +207,7 @@ it('names stay text in Mermaid and in the terminal', () => {
   expect(rowsIn(print(map))).toContain("$'two\\x0Alines' | from any source | end/run")
 })
 
-it('map says on standard error that Mermaid would refuse a chart', { timeout: 60_000 }, async () => {
+it('map says on standard error that Mermaid would refuse a chart', async () => {
   const declared = (length: number, prefix = 't') => {
     const types = Array.from({ length }, (_, n) => `${prefix}${n}`)
     return { name: 'all', handlers: [{ name: 'run', types }], ignore: [] }

@@ -25,7 +25,7 @@ const FILES = {
     await createOutbox().transact({ events: [1, 2].map((data) => ({ source: 'desk', type: 'asked', data })) })`,
 }
 
-it('dev says once what would fail when deployed, and its grants allow the commit', { timeout: 60_000 }, async () => {
+it('dev says once what would fail when deployed, and its grants allow the commit', async () => {
   const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
   for (const [name, code] of Object.entries(FILES)) writeFileSync(join(folder, name), code)
   vi.stubEnv('MEMBERS_TABLE', 'members')

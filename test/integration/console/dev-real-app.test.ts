@@ -41,7 +41,7 @@ const FILES = {
     await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: 1 }] })`,
 }
 
-it('dev runs an app with threads, child processes, queues and settings of its own', { timeout: 120_000 }, async () => {
+it('dev runs an app with threads, child processes, queues and settings of its own', async () => {
   const cwd = await mkdtemp(join(inject('testFiles'), 'dev-'))
   for (const [name, text] of Object.entries(FILES)) await writeFile(join(cwd, name), text)
   const flags = '--port 0 --queue jobs slow-jobs.fifo --env-file .env --env-file .env.local'.split(' ')
