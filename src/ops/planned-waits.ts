@@ -19,7 +19,7 @@ import { type NameInHandler, nameInHandler } from './state-names.ts'
 import { count, time } from './words.ts'
 
 /*
- * To wait for a turn under a rate limit, or for the next page, is no failure. This file says how operators
+ * To wait for a turn under a rate limit, or for the next page, is not a failure. This file says how operators
  * see such a row. It may have failed before its turn, and that failure comes first. It needs the whole row: the index `open` has neither turns nor pages.
  */
 

@@ -10,7 +10,7 @@ const QUEUE_URL = /^https?:\/\/[^/]+\/\d{12}\/([^/]+)\/?$/
  * Creates the app's own queues, and returns their variables: `JOBS_QUEUE_URL` for `jobs`. Throws `INVALID_SETTING` for a
  * name that a queue of these consumers has, because the app's messages would reach the handlers.
  *
- * The AWS SDK sends to the host of a queue's URL, whatever `AWS_ENDPOINT_URL_SQS` says. So a variable that has another URL
+ * The AWS SDK sends to the host of a queue's URL, and ignores `AWS_ENDPOINT_URL_SQS`. So a variable that has another URL
  * of the queue gets the local one too.
  */
 export async function createAppQueues(

@@ -71,7 +71,7 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
 /** Events with the same handler, state and kind of failure. The next one to run is the `first`. */
 export type FoldedRetries = { readonly key: string; readonly first: Retry; readonly all: readonly Retry[] }
 
-/** Whether it works through its pages without a failure. That is no retry, even if a page waits for its turn. */
+/** Whether it works through its pages without a failure. That is not a retry, even if a page waits for its turn. */
 export function isPaging({ planned, pages, attempts }: Retry): boolean {
   return planned !== undefined && pages !== undefined && attempts === 0
 }

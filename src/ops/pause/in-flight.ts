@@ -14,7 +14,7 @@ export function* aboutFillingQueues({ consumers }: Queues): Generator<Concern> {
       yield { kind: 'filling', text: `${name} has ${count(queue.inFlight, 'message')} in flight. ${LIMIT}` }
 }
 
-/** A second limit, with the same number. A long queue that flows is sound, so this is no concern. */
+/** A second limit, with the same number. A long queue that flows is sound, so this is only a note. */
 export function* aboutLongQueues({ consumers }: Queues): Generator<Notice> {
   for (const { name, queue } of consumers) {
     const messages = queue.visible + queue.inFlight

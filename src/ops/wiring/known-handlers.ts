@@ -10,7 +10,7 @@ type Version = { readonly manifest: Manifest; readonly ledger: LedgerTable; read
 
 const known = new WeakMap<Recipients, Map<string, readonly KnownHandler[]>>()
 
-/** Each handler that takes this type in any version that has run, whatever the routes say. */
+/** Each handler that takes this type in any version that has run, even without a route. */
 export function handlersOfType(recipients: Recipients, type: string): readonly KnownHandler[] {
   const types = known.get(recipients) ?? new Map<string, readonly KnownHandler[]>()
   const handlers = types.get(type) ?? findHandlers(versionsOf(recipients), type)
