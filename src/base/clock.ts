@@ -47,10 +47,10 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 const REAL = { setImmediate }
 
 /**
- * Resolves in the next turn of the event loop, also under fake timers. A simulation in virtual time replaces
+ * Resolves in the next iteration of the event loop, also under fake timers. A simulation in virtual time replaces
  * `setImmediate` too, but calls back before its time moves on. So a replacement is asked as well, and the first answer counts.
  */
-export function nextTurn(): Promise<void> {
+export function nextImmediate(): Promise<void> {
   return new Promise((resolve) => {
     REAL.setImmediate(resolve)
     if (globalThis.setImmediate !== REAL.setImmediate) globalThis.setImmediate(resolve)

@@ -1,4 +1,4 @@
-import { type Clock, nextTurn } from '../base/clock.ts'
+import { type Clock, nextImmediate } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
@@ -47,7 +47,7 @@ export type MarkerOptions = {
   readonly sentTo?: (row: PendingRow) => readonly string[]
   /** Called after each try that was throttled. */
   readonly onThrottled?: () => void
-  /** For a run that never ends: the marks of one turn of the event loop are sent without a `flush`. */
+  /** For a run that never ends: the marks of one iteration of the event loop are sent without a `flush`. */
   readonly flushesItself?: boolean
 }
 
@@ -139,7 +139,7 @@ export function createMarker(options: MarkerOptions): Marker {
   }
   return {
     mark: (row) => {
-      if (options.flushesItself) void nextTurn().then(flush)
+      if (options.flushesItself) void nextImmediate().then(flush)
       gathered.set(keyText(row), { ...expectedOf(row), to: sentTo(row) })
       if (gathered.size >= ROWS_PER_WRITE) void flush()
     },

@@ -66,7 +66,7 @@ export async function relayRows(
       upTo(open, ({ destinations }) => destinations === undefined),
       notAfter,
     )
-    const done = await settleInTurn(run, lane, open)
+    const done = await settleInOrder(run, lane, open)
     if (done === undefined) return false
     open = open.slice(done)
   }
@@ -105,7 +105,7 @@ async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfte
 }
 
 async function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<void> {
-  await Promise.all([...run.destinations].map(([name, { send }]) => sendInTurn(lane, name, { send, rows, notAfter })))
+  await Promise.all([...run.destinations].map(([name, { send }]) => sendInOrder(lane, name, { send, rows, notAfter })))
 }
 
 /** Returns nothing for rows that are relayed, dead, or for a worker. */
@@ -139,7 +139,7 @@ function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] 
 }
 
 /** Sends rows to one destination, one after the other. Stops at the first row that it does not accept. */
-async function sendInTurn(
+async function sendInOrder(
   { heldBack }: Lane,
   name: string,
   {
@@ -162,7 +162,7 @@ async function sendInTurn(
  * dead, because the rows after it can now be sent. Returns how many rows are done. Undefined if a row could not
  * be marked as dead.
  */
-async function settleInTurn(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
+async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
     const { reading, row, answers } = openRow
     const fate = decideFate(openRow)
@@ -170,7 +170,7 @@ async function settleInTurn(run: Run, lane: Lane, open: readonly OpenRow[]): Pro
       run.marker.mark(row)
       lane.marked.push(reading.key)
       lane.settled.add(keyText(reading.key))
-    } else if (typeof fate === 'object' && (await deadLetterInTurn(run, lane, openRow, fate))) {
+    } else if (typeof fate === 'object' && (await deadLetterInOrder(run, lane, openRow, fate))) {
       lane.settled.add(keyText(reading.key))
       for (const name of namesWith(answers, 'refused')) lane.heldBack.delete(name)
       return index + 1
@@ -217,7 +217,7 @@ function namesWith(answers: ReadonlyMap<string, Answer>, wanted: Answer['status'
  * round. The row keeps the names of the destinations that accepted it, so that a redrive skips them. Logs an error,
  * because somebody has to look at it.
  */
-async function deadLetterInTurn(
+async function deadLetterInOrder(
   run: Run,
   lane: Lane,
   { reading, answers }: OpenRow,

@@ -1,4 +1,4 @@
-import { nextTurn } from '../base/clock.ts'
+import { nextImmediate } from '../base/clock.ts'
 import { isOutboxError, OutboxError } from '../base/errors.ts'
 import { alsoAsList } from '../base/hidden-members.ts'
 import { checkOptions } from '../base/options.ts'
@@ -90,7 +90,7 @@ export function createCommitContext(
   /** A commit finishes the event. So it is not sent if the writes of another one were lost without notice. */
   const checkOthers = async (): Promise<void> => {
     await Promise.resolve()
-    if (answers.length > 1) await nextTurn()
+    if (answers.length > 1) await nextImmediate()
     const lost = unnoticed()
     if (lost !== undefined) throw lost.error
   }

@@ -1,4 +1,4 @@
-import { nextTurn } from '../base/clock.ts'
+import { nextImmediate } from '../base/clock.ts'
 
 type CoalesceOptions<Job, Answer> = {
   /** The most jobs in one request. */
@@ -32,7 +32,7 @@ export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (j
     busy = true
     do {
       // Wait for the other calls of this turn of the event loop.
-      await nextTurn()
+      await nextImmediate()
       const next = new Map<string, Waiting<Job, Answer>>()
       const later: Waiting<Job, Answer>[] = []
       for (const call of waiting) {

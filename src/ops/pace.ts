@@ -15,8 +15,8 @@ export function createPace(clock: Clock, perSecond = Number.POSITIVE_INFINITY, s
   let next = clock.now()
   return async (events = 1) => {
     const now = clock.now()
-    const turn = Math.max(next, now)
-    next = turn + (events * 1000) / perSecond
-    if (turn > now) await clock.sleep(turn - now, signal).catch(() => {})
+    const start = Math.max(next, now)
+    next = start + (events * 1000) / perSecond
+    if (start > now) await clock.sleep(start - now, signal).catch(() => {})
   }
 }

@@ -33,13 +33,13 @@ export type Headway = {
 
 export function headwayOf(row: LedgerRow | undefined): Headway {
   const turn = turnOf(row)
-  return given({ turn: turn && { ...rateOf(turn), at: turn.at }, pages: row && pagesOf(row) })
+  return given({ turn: turn && { ...rateOf(turn), at: turn.at }, pages: row && pagesWritten(row) })
 }
 
 export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs, perSeconds })
 
 /** `paged` stays in a row when a replay starts anew, and does not count the last page. */
-function pagesOf(row: LedgerRow): number | undefined {
+function pagesWritten(row: LedgerRow): number | undefined {
   const { paged } = row
   if (paged === undefined) return undefined
   if (stateOf(row) === 'handled')
@@ -95,7 +95,7 @@ export function reasonOf(row: LedgerRow): string | undefined {
 /** A row as results have it. Its cursor is often the key of a person, so it comes only with the event's data. */
 export function shownRow(row: HandlerState, data = false): HandlerState {
   const { cursor, firstCursor: _, turn, failure, ...rest } = row
-  const current = { failure: reasonOf(row), turn: turnOf(row), pages: pagesOf(row) }
+  const current = { failure: reasonOf(row), turn: turnOf(row), pages: pagesWritten(row) }
   return {
     ...rest,
     ...(isDeclined(row) && { declined: true }),

@@ -9,11 +9,11 @@ import { headersOf, TRACEPARENT } from '../event/inherited-headers.ts'
 import { canonicalJson } from '../event/json.ts'
 import { checkCancel, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
 import { groupKey, rowKey } from '../table/row.ts'
+import type { CallOrder } from './call-order.ts'
 import { checkForm, plainWrite } from './check-transaction.ts'
 import type { CommitRequest, Session } from './commit.ts'
 import { snapshot } from './snapshot.ts'
 import { type TimerUse, timersOf } from './timer-uses.ts'
-import type { Turns } from './turns.ts'
 
 /** Who delivers the events: relay and sweeper, or workers. `pull` is the deprecated name of `worker`. */
 export type DeliveryKind = 'relay' | 'worker' | 'pull'
@@ -26,7 +26,7 @@ export type CommitDeps = {
     readonly tableName: string
     readonly region?: string | undefined
     readonly delivery?: DeliveryKind
-    readonly turns: Turns
+    readonly inOrder: CallOrder
     readonly logger?: Logger | undefined
     /** Returns the current `traceparent` header of W3C Trace Context. Each event gets it. */
     readonly traceparent?: (() => string | undefined) | undefined

@@ -1,5 +1,5 @@
 import { jitter } from '../base/backoff.ts'
-import { type Clock, nextTurn } from '../base/clock.ts'
+import { type Clock, nextImmediate } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { TimeBudget } from '../base/time-budget.ts'
@@ -48,7 +48,7 @@ type QueuedMessage = Packable & {
 }
 
 /**
- * Collects the messages of one turn of the event loop, and sends them in few full requests. This needs no timer: lanes
+ * Collects the messages of one iteration of the event loop, and sends them in few full requests. This needs no timer: lanes
  * that get their answers together also send their next messages together. Each group has only one message on the way.
  */
 export function createSender({ publisher, pause, clock, budget, telemetry, logger }: SenderOptions): Sender {
@@ -61,7 +61,7 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
   let answered = false
 
   const schedule = (): void => {
-    if (!scheduled) void nextTurn().then(flush)
+    if (!scheduled) void nextImmediate().then(flush)
     scheduled = true
   }
   const flush = (): void => {

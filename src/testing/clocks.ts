@@ -1,4 +1,4 @@
-import { type Clock, nextTurn, systemClock } from '../base/clock.ts'
+import { type Clock, nextImmediate, systemClock } from '../base/clock.ts'
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
 import { invalidSetting } from '../base/options.ts'
 
@@ -49,11 +49,11 @@ export function createManualClock(start = 1_700_000_000_000): ManualClock {
       }),
     advance: async (ms) => {
       const end = now + ms
-      await nextTurn()
+      await nextImmediate()
       for (let sleeper = next(); sleeper !== undefined && sleeper.at <= end; sleeper = next()) {
         now = Math.max(now, sleeper.at)
         sleeper.wake()
-        await nextTurn()
+        await nextImmediate()
       }
       now = end
     },

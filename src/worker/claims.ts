@@ -1,5 +1,5 @@
 import type { Backoff } from '../base/backoff.ts'
-import { nextTurn } from '../base/clock.ts'
+import { nextImmediate } from '../base/clock.ts'
 import { failureReason } from '../base/errors.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../base/options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
@@ -163,8 +163,8 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         if ((await end({ status: 'succeeded' }))?.status !== 'handled') return false
         // If the process crashes before this, the next worker finds the event done, and marks it.
         run.marker.mark(row)
-        // The table sends it together with other marks of this turn of the event loop.
-        await nextTurn()
+        // The table sends it together with other marks of this iteration of the event loop.
+        await nextImmediate()
         await run.marker.flush()
         return true
       },

@@ -11,10 +11,10 @@ const MAX_ATTEMPTS = 6
 let line: Promise<void> = Promise.resolve()
 
 /** The gap starts when a request has left. So requests do not bunch up after the process was busy. */
-function awaitTurn(): Promise<void> {
-  const turn = line
-  line = turn.then(() => systemClock.sleep(GAP_MS))
-  return turn
+function awaitGap(): Promise<void> {
+  const free = line
+  line = free.then(() => systemClock.sleep(GAP_MS))
+  return free
 }
 
 /** A client that stays under Lambda's rate, also with its retries. */
@@ -23,7 +23,7 @@ export function createLambdaClient(region: string): LambdaClient {
   // This step comes after the SDK's loop of retries.
   client.middlewareStack.add(
     (next) => async (args) => {
-      await awaitTurn()
+      await awaitGap()
       return next(args)
     },
     { step: 'deserialize' },

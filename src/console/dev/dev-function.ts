@@ -24,9 +24,9 @@ export function isolateSuspects(shared: Runner<SqsEvent>, alone: Runner<SqsEvent
         return (await runner.prepare())(invocation)
       }
       if (suspects.has(id)) {
-        const turn = line.then(() => runOn(alone))
-        line = turn.catch(() => {})
-        return turn
+        const result = line.then(() => runOn(alone))
+        line = result.catch(() => {})
+        return result
       }
       return runOn(shared).catch((error: unknown) => {
         if (isOutboxError(error, 'UNAVAILABLE')) suspects.add(id)

@@ -110,7 +110,7 @@ export async function changeRow({ client, tableName }: PullTable, row: SeenRow, 
   }
 }
 
-export function unavailable(cause: unknown): never {
+export function throwUnavailable(cause: unknown): never {
   const reason = errorName(cause)
   throw new OutboxError('UNAVAILABLE', `The outbox table did not answer (${reason}). Try again.`, {
     details: { reason },

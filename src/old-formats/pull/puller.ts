@@ -10,7 +10,7 @@ import { checkName } from '../../event/validate.ts'
 import { numberOf, type RowImage, readRow, textOf } from '../../table/read-row.ts'
 import { deadShard, KEEP_RELAYED_SECONDS, type RowKey } from '../../table/row.ts'
 import { toDeadLetter } from '../../table/transitions.ts'
-import { changeRow, dueRows, type PullTable, type SeenRow, unavailable } from './dynamo-rows.ts'
+import { changeRow, dueRows, type PullTable, type SeenRow, throwUnavailable } from './dynamo-rows.ts'
 import { type LifeNote, readPulledRow } from './pulled-row.ts'
 
 /** @deprecated Use `ClaimerOptions`. */
@@ -138,9 +138,9 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     return undefined
   }
   const answer = async ({ hold }: PulledEvent, change: Change): Promise<boolean> =>
-    clock.now() < hold.lease && changeRow(table, hold, change).catch(unavailable)
+    clock.now() < hold.lease && changeRow(table, hold, change).catch(throwUnavailable)
   const deadLetter: Puller['deadLetter'] = async ({ hold }, reason, note) =>
-    clock.now() < hold.lease && markDead(hold, reason, note).catch(unavailable)
+    clock.now() < hold.lease && markDead(hold, reason, note).catch(throwUnavailable)
 
   return {
     source,
@@ -160,7 +160,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
           if (claimed.length === limit) break
         }
       } catch (error) {
-        if (claimed.length === 0) unavailable(error)
+        if (claimed.length === 0) throwUnavailable(error)
       }
       return claimed
     },

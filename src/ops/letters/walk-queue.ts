@@ -109,7 +109,7 @@ export async function walkDeadLetters(
       await searchExpected(calm)
     }
     const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
-    for (const some of inPages(likelyFirst, (group) => inHand.handles(group).length)) {
+    for (const some of inChunks(likelyFirst, (group) => inHand.handles(group).length)) {
       // A page has at most one such group, so asking all of them costs no more than the first pass.
       const isLikely = some.some((group) => cut.has(group))
       if ((inVain >= allowed && !isLikely) || !isMissing()) break
@@ -125,19 +125,19 @@ export async function walkDeadLetters(
   }
 }
 
-/** Packs groups so that a page has room for all their messages, and for one more. */
-function inPages(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
-  const pages: string[][] = []
+/** Packs groups so that a chunk has room for all their messages, and for one more. */
+function inChunks(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
+  const chunks: string[][] = []
   let size = SHOWN_OF_GROUP
   for (const group of groups) {
     size += sizeOf(group)
     if (size >= SHOWN_OF_GROUP) {
-      pages.push([])
+      chunks.push([])
       size = sizeOf(group)
     }
-    pages.at(-1)?.push(group)
+    chunks.at(-1)?.push(group)
   }
-  return pages
+  return chunks
 }
 
 type Hand = {

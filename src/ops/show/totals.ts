@@ -31,7 +31,7 @@ export type EffectTotals = {
 
 const MOST_COUNTED = 50_000
 
-const ENDED: ReadonlySet<HandlerProgress['state']> = new Set(['handled', 'discarded', 'forgotten', 'moved', 'skipped'])
+const FINAL: ReadonlySet<HandlerProgress['state']> = new Set(['handled', 'discarded', 'forgotten', 'moved', 'skipped'])
 const UNSENT: ReadonlySet<string | undefined> = new Set(['scheduled', 'pending', 'dead'])
 
 type Counting = ProgressOptions & { readonly recipients: Recipients; readonly findProgress: FindProgress }
@@ -49,7 +49,7 @@ export async function readTotals(
   const progressOf = (one: StoredEvent): readonly HandlerProgress[] => {
     const progress = findProgress(one).handlers
     for (const { name } of one.handlings.filter(hasWritten)) writers.add(name)
-    for (const { name, state } of progress) if (!ENDED.has(state) && state !== 'dead') busy.add(name)
+    for (const { name, state } of progress) if (!FINAL.has(state) && state !== 'dead') busy.add(name)
     return progress
   }
   progressOf(event)
@@ -63,7 +63,7 @@ export async function readTotals(
       addOne(types, effect.names.type)
       const isDead = where === 'dead' || progress.some(({ state }) => state === 'dead')
       // An event whose handlers are all closed may still wait in the outbox table, but nothing will run.
-      const isOpen = progress.length === 0 ? UNSENT.has(where) : progress.some(({ state }) => !ENDED.has(state))
+      const isOpen = progress.length === 0 ? UNSENT.has(where) : progress.some(({ state }) => !FINAL.has(state))
       if (isDead) counts.dead += 1
       if (isDead || isOpen) counts.unfinished += 1
       return effect.handlings

@@ -49,7 +49,7 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
     case 'invalid':
       throw invalid(failed, reason)
     case 'unavailable':
-      return maybeApplied ? prove(session, failed) : unavailable(session, failed, reason)
+      return maybeApplied ? prove(session, failed) : explainUnavailable(session, failed, reason)
     // DynamoDB knows this token with other content. So the caller's `send` has changed the request, and only the rows
     // show whether it was applied.
     case 'mismatch':
@@ -66,10 +66,12 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
 /** The outcome when there are no tries left. */
 export async function giveUp(session: Session, failed: Failed, { pace, reason }: Resend): Promise<CommitOutcome> {
   if (failed.maybeApplied) return prove(session, failed)
-  return pace === 'refused' ? unavailable(session, failed, reason) : { status: 'busy', reason, cause: failed.error }
+  return pace === 'refused'
+    ? explainUnavailable(session, failed, reason)
+    : { status: 'busy', reason, cause: failed.error }
 }
 
-async function unavailable(session: Session, failed: Failed, reason: string): Promise<CommitOutcome> {
+async function explainUnavailable(session: Session, failed: Failed, reason: string): Promise<CommitOutcome> {
   const { call, attempt, error: cause } = failed
   const advice = (await session.explainRefusal?.(cause, call, attempt)) ?? ''
   return { status: 'unavailable', reason, advice, cause }
@@ -128,7 +130,7 @@ async function afterCancellation(
       // Another transaction is writing one of the rows. It may write the same events.
       if (kind === 'cancelled' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
       if (maybeApplied) return unknown(session, failed)
-      return unavailable(session, { ...failed, error }, reason)
+      return explainUnavailable(session, { ...failed, error }, reason)
     }
     decision = decideCancellation({ ...cancellation, rows })
   }

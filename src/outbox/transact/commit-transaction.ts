@@ -29,10 +29,10 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
   const names = contendedBy(call)
   if (deps.outbox === undefined || names.length === 0) return await sendCall(deps, call)
-  return deps.outbox.turns(names, request.deadline, (rejoin) => sendCall(deps, call, rejoin))
+  return deps.outbox.inOrder(names, request.deadline, (rejoin) => sendCall(deps, call, rejoin))
 }
 
-/** The groups and timers for which the call takes turns. Timers have no Region, because a cancel does not know it. */
+/** The groups and timers whose earlier calls it waits for. Timers have no Region, because a cancel does not know it. */
 function contendedBy(call: Call): readonly string[] {
   const names = call.timers.map((timer) => `${call.tableName} ${timerRowKey(timer).pk}`)
   for (const pk of numberedGroups(call, NOTHING_FOUND)) names.push(`${call.region} ${call.tableName} ${pk}`)

@@ -8,6 +8,7 @@ import { VARIABLES } from '../../deployment/settings.ts'
 import type { Cancel, NewEvent } from '../../event/event.ts'
 import { createPuller, type Puller, type PullOptions } from '../../old-formats/pull/puller.ts'
 import type { DeliveryKind } from '../call.ts'
+import { callOrderOf } from '../call-order.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting, Session } from '../commit.ts'
 import { chooseClient, createSession, defaultClient } from '../dynamo-session.ts'
 import { withAdvice } from '../failures/explain-refusal.ts'
@@ -19,7 +20,6 @@ import type {
   SendTransaction,
   Untyped,
 } from '../item-forms.ts'
-import { turnsOf } from '../turns.ts'
 import { type Collector, gather } from './collect.ts'
 import { commitTransaction } from './commit-transaction.ts'
 
@@ -156,7 +156,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   if (region !== undefined && !isText(region))
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
-  const outbox = { tableName, delivery, region, traceparent, logger, turns: turnsOf(clock) }
+  const outbox = { tableName, delivery, region, traceparent, logger, inOrder: callOrderOf(clock) }
   const chosen = chooseClient(options)
   const session = withAdvice(createSession(chosen))
   const commit = (request: CommitRequest) => commitTransaction({ session, clock, outbox }, request)
@@ -222,7 +222,7 @@ export function createEventCommitter(tableName: string, clock: Clock, logger?: L
     region: undefined,
     traceparent: undefined,
     logger,
-    turns: turnsOf(clock),
+    inOrder: callOrderOf(clock),
   } as const
   const commit: Committer['commit'] = async (request) => {
     // A client delays the cold start, and many invocations commit nothing.

@@ -121,8 +121,8 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
 
 /** Starts with another shard each minute. Otherwise events that keep failing could delay all others in every run. */
 function rotated(now: number): readonly ShardCursor[] {
-  const turn = Math.floor(now / 60_000) % ALL_CURSORS.length
-  return [...ALL_CURSORS.slice(turn), ...ALL_CURSORS.slice(0, turn)]
+  const first = Math.floor(now / 60_000) % ALL_CURSORS.length
+  return [...ALL_CURSORS.slice(first), ...ALL_CURSORS.slice(0, first)]
 }
 
 /**

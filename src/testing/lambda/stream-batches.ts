@@ -123,7 +123,7 @@ export function createStreamLane(
   }
 
   const drain = async (): Promise<void> => {
-    // Waits one turn, so that records that are pushed together are in one batch.
+    // Waits one iteration of the event loop, so that records that are pushed together are in one batch.
     await null
     while (waiting.length > 0 && !stopped.aborted) {
       if (windowMs > 0 && waiting.length < batchSize) await clock.sleep(windowMs, stopped).catch(() => {})

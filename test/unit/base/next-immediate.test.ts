@@ -1,12 +1,12 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import { nextTurn } from '../../../src/base/clock.ts'
+import { nextImmediate } from '../../../src/base/clock.ts'
 
 afterEach(() => void vi.unstubAllGlobals())
 
 it('a simulation that replaces setImmediate can give the next turn before the event loop does', async () => {
   const turns: (() => void)[] = []
   vi.stubGlobal('setImmediate', (turn: () => void) => turns.push(turn))
-  const turn = nextTurn().then(() => 'turn')
+  const turn = nextImmediate().then(() => 'turn')
   for (const give of turns) give()
   expect(await Promise.race([turn, new Promise((resolve) => process.nextTick(resolve, 'later'))])).toBe('turn')
 })

@@ -1,25 +1,25 @@
 import type { Clock } from '../base/clock.ts'
 
 /**
- * Runs `work` when all earlier work with one of the same names has had its turn. At `deadline` (ms of the clock), it
+ * Runs `work` when all earlier work with one of the same names has ended. At `deadline` (ms of the clock), it
  * stops waiting.
  *
- * After a conflict, `work` calls `rejoin`. If it was started together with all that waited, it then waits for a new turn.
+ * After a conflict, `work` calls `rejoin`. If it was started together with all that waited, it then waits in line again.
  * That happens only once, so that a call still ends soon during an outage.
  */
-export type Turns = <Result>(
+export type CallOrder = <Result>(
   names: readonly string[],
   deadline: number | undefined,
   work: (rejoin?: () => Promise<void>) => Promise<Result>,
 ) => Promise<Result>
 
 /** How long a call that hangs can keep the next one waiting. Milliseconds. */
-const TURN_MS = 1000
+const HANG_MS = 1000
 /** If so many calls in a row hang, DynamoDB is the cause, and all that wait start at once. */
 const MAX_HUNG = 3
 
 type QueuedCall = {
-  /** Resolves when the turn begins, with the number of calls that hung just before it. */
+  /** Resolves when the call begins, with the number of calls that hung just before it. */
   readonly begun: Promise<number>
   readonly ended: Promise<void>
 }
@@ -27,20 +27,20 @@ type QueuedCall = {
 /** `isCrowded`: all calls that waited have started at once. */
 type Begun = { readonly isCrowded: boolean; readonly end: () => void }
 
-const shared = new WeakMap<Clock, Turns>()
+const shared = new WeakMap<Clock, CallOrder>()
 
-/** The turns of all outbox objects with this clock. Outside tests, a process has only one clock. */
-export function turnsOf(clock: Clock): Turns {
-  const turns = shared.get(clock) ?? createTurns(clock)
-  shared.set(clock, turns)
-  return turns
+/** The order of the calls of all outbox objects with this clock. Outside tests, a process has only one clock. */
+export function callOrderOf(clock: Clock): CallOrder {
+  const order = shared.get(clock) ?? createCallOrder(clock)
+  shared.set(clock, order)
+  return order
 }
 
 /**
- * Lets calls for one group or timer take turns, in the order in which they came. Side by side, they would all read the
- * same number, and all but one would fail. Turns only save requests: conditions in the table keep the rows right.
+ * Runs calls for one group or timer one at a time, in the order in which they came. Side by side, they would all read
+ * the same number, and all but one would fail. This only saves requests: conditions in the table keep the rows right.
  */
-export function createTurns(clock: Clock): Turns {
+export function createCallOrder(clock: Clock): CallOrder {
   const last = new Map<string, QueuedCall>()
 
   const isInTime = async (promise: Promise<unknown>, ms: number): Promise<boolean> => {
@@ -52,20 +52,20 @@ export function createTurns(clock: Clock): Turns {
   const waitFor = async ({ begun, ended }: QueuedCall): Promise<number> => {
     const hung = await begun
     if (hung >= MAX_HUNG) return hung
-    return (await isInTime(ended, TURN_MS)) ? 0 : hung + 1
+    return (await isInTime(ended, HANG_MS)) ? 0 : hung + 1
   }
 
   const begin = async (names: readonly string[], deadline: number | undefined): Promise<Begun> => {
     // A call joins all its lines in one step, so two calls never wait for each other.
     const before = names.flatMap((name) => last.get(name) ?? [])
     const { promise: ended, resolve: end } = Promise.withResolvers<void>()
-    const turn = { ended, begun: Promise.all(before.map(waitFor)).then((counts) => Math.max(0, ...counts)) }
-    for (const name of names) last.set(name, turn)
+    const call = { ended, begun: Promise.all(before.map(waitFor)).then((counts) => Math.max(0, ...counts)) }
+    for (const name of names) last.set(name, call)
     const leave = (): void => {
-      for (const name of names) if (last.get(name) === turn) last.delete(name)
+      for (const name of names) if (last.get(name) === call) last.delete(name)
     }
-    const isLate = before.length > 0 && deadline !== undefined && !(await isInTime(turn.begun, deadline - clock.now()))
-    const isCrowded = !isLate && (await turn.begun) >= MAX_HUNG
+    const isLate = before.length > 0 && deadline !== undefined && !(await isInTime(call.begun, deadline - clock.now()))
+    const isCrowded = !isLate && (await call.begun) >= MAX_HUNG
     // Later calls form a new line.
     if (isCrowded) leave()
     return {

@@ -1,7 +1,7 @@
 import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
+import { createCallOrder } from '../../../src/outbox/call-order.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { createTurns } from '../../../src/outbox/turns.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { testClock } from '../../support/clock.ts'
@@ -14,13 +14,13 @@ const where = { tableName: 'outbox', region: 'us-east-1' }
 /** When each call starts, in ms. */
 async function starts(...calls: readonly [names: string[], takesMs: number, deadline?: number][]) {
   const clock = createManualClock(0)
-  const turns = createTurns(clock)
+  const inOrder = createCallOrder(clock)
   const times: number[] = []
   for (const [n, [names, ms, deadline]] of calls.entries())
-    void turns(names, deadline, async () => {
+    void inOrder(names, deadline, async () => {
       times[n] = clock.now()
       await clock.sleep(ms)
-      throw new Error('a failure ends the turn too')
+      throw new Error('a failure ends the wait too')
     }).catch(() => {})
   for (let step = 0; step < 40; step++) {
     await new Promise(setImmediate)
@@ -37,7 +37,7 @@ describe('calls for one group', () => {
     expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
   })
 
-  it('take turns across outbox objects', async () => {
+  it('run one at a time across outbox objects', async () => {
     const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
     const results = await Promise.all(
       Array.from({ length: 100 }, () => createOutbox(options).transact({ events: [event] })),
@@ -52,28 +52,31 @@ describe('calls for one group', () => {
     expect(await createOutbox(options).transact({ events: [event] })).toMatchObject({ duplicate: false })
   })
 
-  it.each([{}, { deadline: NOON + 60_000 }])('take turns again after DynamoDB has stalled, with %o', async (more) => {
-    const clock = { ...createManualClock(NOON), random: () => 0.5 }
-    const dynamo = createFakeDynamo()
-    const outbox = createOutbox({ client: dynamo.client, ...where, clock })
-    let requests = 0
-    const send = async (input: object) => {
-      requests += 1
-      await clock.sleep(Math.max(10, NOON + 3500 - clock.now()))
-      return dynamo.client.send(new TransactWriteItemsCommand(input as never))
-    }
-    const statuses: string[] = []
-    for (let n = 0; n < 100; n++)
-      void outbox
-        .commit({ writes: [], events: [event], onExisting: 'cancel', send, ...more })
-        .then(({ status }) => statuses.push(status))
-    while (statuses.length < 100) {
-      await new Promise(setImmediate)
-      await clock.advance(10)
-    }
-    expect(statuses).toEqual(Array(100).fill('committed'))
-    expect(requests).toBeLessThan(300)
-  })
+  it.each([{}, { deadline: NOON + 60_000 }])(
+    'run one at a time again after DynamoDB has stalled, with %o',
+    async (more) => {
+      const clock = { ...createManualClock(NOON), random: () => 0.5 }
+      const dynamo = createFakeDynamo()
+      const outbox = createOutbox({ client: dynamo.client, ...where, clock })
+      let requests = 0
+      const send = async (input: object) => {
+        requests += 1
+        await clock.sleep(Math.max(10, NOON + 3500 - clock.now()))
+        return dynamo.client.send(new TransactWriteItemsCommand(input as never))
+      }
+      const statuses: string[] = []
+      for (let n = 0; n < 100; n++)
+        void outbox
+          .commit({ writes: [], events: [event], onExisting: 'cancel', send, ...more })
+          .then(({ status }) => statuses.push(status))
+      while (statuses.length < 100) {
+        await new Promise(setImmediate)
+        await clock.advance(10)
+      }
+      expect(statuses).toEqual(Array(100).fill('committed'))
+      expect(requests).toBeLessThan(300)
+    },
+  )
 
   it('do not hold up other groups, or block each other over two groups', async () => {
     expect(await starts([['a', 'b'], 200], [['c'], 200], [['b', 'a'], 200], [['a'], 200])).toEqual([0, 0, 200, 400])
