@@ -1,4 +1,4 @@
-# Deploys README's app and the sample to an AWS account, uses them there, and deletes them. Setup: docs/internals/reliability.md.
+# Deploys README's app and the sample to an AWS account, uses them there, and deletes them. Setup: CONTRIBUTING.md.
 name: AWS
 
 on: workflow_dispatch

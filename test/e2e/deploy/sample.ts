@@ -24,9 +24,9 @@ const STACK = 'OutboxSample'
 export const dynamo = DynamoDBDocumentClient.from(new DynamoDBClient())
 export const lambda = new LambdaClient()
 
-/** Types the command of docs/guides/deploy.md that begins like this. */
+/** Types the command of CONTRIBUTING.md that begins like this. */
 export const typeForSample = (start: string): Promise<string> =>
-  typeDocumented('docs/guides/deploy.md#the-sample', start, ROOT)
+  typeDocumented('CONTRIBUTING.md#deploy-the-sample', start, ROOT)
 
 /** An output of the deployed stack. */
 export async function output(name: string): Promise<string> {

@@ -12,20 +12,22 @@ it('an order is placed with an event, and reserved once', async () => {
   expect((await read('reservations')).map(({ orderId }) => orderId)).toEqual(['o-1'])
 })
 
-it('the consumer behind a pipe ignores changes of writers that use the outbox', async () => {
-  const { handler } = await import(join(await writePage(PAGE), 'pipe-consumer.ts'))
+it('the function on a stream skips only changes of writers that use the outbox', async () => {
+  const { handler } = await import(join(await writePage(PAGE), 'on-change.ts'))
   const log = vi.spyOn(console, 'log').mockReturnValue()
   onTestFinished(() => log.mockRestore())
-  const image = (orderId: string, outboxMark?: string) => ({
-    orderId: { S: orderId },
-    ...(outboxMark && { outboxMark: { S: outboxMark } }),
-  })
-  const changes = [
-    { NewImage: image('old writer') },
-    { NewImage: image('new writer', '1') },
-    { OldImage: image('new writer', '1'), NewImage: image('new writer', '2') },
-    { OldImage: image('new writer', '2'), NewImage: image('old writer again', '2') },
-  ]
-  await handler({ Records: changes.map((dynamodb) => ({ body: JSON.stringify({ dynamodb }) })) })
-  expect(log.mock.calls.flat()).toEqual(['Order old writer is handled here', 'Order old writer again is handled here'])
+  const marked = (S: string) => ({ outboxMark: { S } })
+  const changes = {
+    created: { NewImage: {} },
+    'created with the outbox': { NewImage: marked('1') },
+    'updated with the outbox': { OldImage: marked('1'), NewImage: marked('2') },
+    updated: { OldImage: marked('2'), NewImage: marked('2') },
+    replaced: { OldImage: marked('2'), NewImage: {} },
+    deleted: { OldImage: marked('2') },
+  }
+  const Records = Object.entries(changes).map(([S, images]) => ({ dynamodb: { Keys: { orderId: { S } }, ...images } }))
+  await handler({ Records })
+  expect(log.mock.calls.flat()).toEqual(
+    ['created', 'updated', 'replaced', 'deleted'].map((change) => `Order ${change} is handled here`),
+  )
 })
