@@ -43,6 +43,18 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   })
 }
 
+/** Calls `fire` after `ms` of the clock. Returns a function that stops the timer. */
+export function startTimer(clock: Clock, ms: number, fire: () => void): () => void {
+  // Each invocation stops a timer, and that is much quicker without a signal.
+  if (clock.sleep === sleep) {
+    const timer = setTimeout(fire, ms)
+    return () => clearTimeout(timer)
+  }
+  const timer = new AbortController()
+  clock.sleep(ms, timer.signal).then(fire, () => {})
+  return () => timer.abort(ENDED)
+}
+
 /** Taken at import, because the fake timers of a test runner would replace it, and never call back. */
 const REAL = { setImmediate }
 

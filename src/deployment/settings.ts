@@ -124,8 +124,10 @@ export function consumerEnvironment(settings: ConsumerSettings): Record<string, 
 
 /** The variables in `OUTBOX_CONSUMER`. Undefined if it has none: an app may use that name for something else. */
 export function consumerSettingsIn(env: Environment): Environment | undefined {
+  const text = env[VARIABLES.consumer]
+  if (!text) return undefined
   try {
-    const settings = parseVariable(env[VARIABLES.consumer] ?? '{}') as Environment
+    const settings = parseVariable(text) as Environment
     return isText(settings[VARIABLES.ledgerTable]) ? settings : undefined
   } catch {
     return undefined

@@ -1,4 +1,4 @@
-import { type Clock, ENDED } from '../base/clock.ts'
+import { type Clock, startTimer } from '../base/clock.ts'
 
 /**
  * How long a lease lasts after the end of the process, in ms. It is more than clocks differ, and little enough for a
@@ -45,17 +45,13 @@ export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0
   const whole = Math.max(0, timeLeft)
   const deadline = begun + whole - Math.min(RESERVE_MS, whole / 5)
   const abort = new AbortController()
-  const timer = new AbortController()
   const listeners = new Set<() => void>()
   let longest = 0
   let isStopped = false
-  clock.sleep(deadline - begun, timer.signal).then(
-    () => {
-      for (const listener of listeners) listener()
-      abort.abort(new Error('The invocation is about to end.'))
-    },
-    () => {},
-  )
+  const end = startTimer(clock, deadline - begun, () => {
+    for (const listener of listeners) listener()
+    abort.abort(new Error('The invocation is about to end.'))
+  })
   return {
     lease: begun + Math.max(whole + LEASE_MARGIN_MS, leaseSeconds * 1000),
     deadline,
@@ -73,6 +69,6 @@ export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0
     noteRun: (ms) => {
       longest = Math.max(longest, ms)
     },
-    end: () => timer.abort(ENDED),
+    end,
   }
 }

@@ -21,8 +21,8 @@ type Waiting<Job, Answer> = {
 /**
  * Combines single calls into few requests. It needs no timer, so no call waits for one.
  *
- * The first request contains all calls of one turn of the event loop. Calls that arrive while requests are running go
- * into the next ones.
+ * The first request contains all calls of one iteration of the event loop. Calls that arrive while requests are running
+ * go into the next ones.
  */
 export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (job: Job) => Promise<Answer> {
   let waiting: Waiting<Job, Answer>[] = []
@@ -31,7 +31,7 @@ export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (j
   const flush = async (): Promise<void> => {
     busy = true
     do {
-      // Wait for the other calls of this turn of the event loop.
+      // Wait for the other calls of this iteration of the event loop.
       await nextImmediate()
       const next = new Map<string, Waiting<Job, Answer>>()
       const later: Waiting<Job, Answer>[] = []

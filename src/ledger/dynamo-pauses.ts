@@ -102,6 +102,8 @@ export const REFRESH_MS = 10_000
 const TRUSTED_MS = 30_000
 
 type Known = {
+  /** A handler, or a whole consumer. */
+  readonly scope: string
   until: number
   readAgainAt: number
   trustedUntil: number
@@ -116,25 +118,34 @@ export function createPauses(table: LedgerTable): Pauses {
   const { client, tableName, clock } = table
   const all = new Map<string, Known>()
   const known = (scope: string): Known => {
-    const found = all.get(scope) ?? { until: 0, readAgainAt: 0, trustedUntil: 0, extensions: 0, spans: [] }
+    const found = all.get(scope) ?? { scope, until: 0, readAgainAt: 0, trustedUntil: 0, extensions: 0, spans: [] }
     all.set(scope, found)
     return found
   }
-  const scopesOf = (name: string): readonly string[] => [name, name.replace(/\/.*/, '')]
+  const byHandler = new Map<string, readonly Known[]>()
+  /** What is known of a handler and of its consumer. Each event asks for it several times. */
+  const knownOf = (name: string): readonly Known[] => {
+    const found = byHandler.get(name) ?? [known(name), known(name.replace(/\/.*/, ''))]
+    byHandler.set(name, found)
+    return found
+  }
   /** At the end of a pause it is read at once, because another process may have made it longer. */
   const learn = (one: Known, until: number): void => {
     one.until = until > clock.now() ? until : 0
     one.readAgainAt = Math.min(clock.now() + REFRESH_MS, one.until || NEVER)
   }
 
-  const read = async (scopes: readonly string[]): Promise<void> => {
-    const before = scopes.map((scope) => known(scope).extensions)
+  const read = async (stale: readonly Known[]): Promise<void> => {
+    const before = stale.map(({ extensions }) => extensions)
     const askedAt = clock.now()
-    const answer = await readItems(table, scopes.map(pauseKey)).catch(unavailable)
+    const answer = await readItems(
+      table,
+      stale.map(({ scope }) => pauseKey(scope)),
+    ).catch(unavailable)
     const items = 'status' in answer ? undefined : answer
     // A role that may not read pauses has none. Its handlers must not stop for good.
     const failure = 'status' in answer && !wasDenied(answer) ? answer : undefined
-    for (const [n, one] of scopes.map(known).entries()) {
+    for (const [n, one] of stale.entries()) {
       const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
       const isCurrent = items !== undefined && one.extensions === before[n]
       learn(one, Math.max(until, operator ? (operator.until ?? NEVER) : 0, isCurrent ? 0 : one.until))
@@ -148,17 +159,18 @@ export function createPauses(table: LedgerTable): Pauses {
 
   return {
     refresh: async (names) => {
-      const scopes = [...new Set(names.flatMap(scopesOf))]
-      const stale = scopes.filter((scope) => !known(scope).reading && known(scope).readAgainAt <= clock.now())
+      const now = clock.now()
+      const isFresh = (one: Known): boolean => !one.reading && one.readAgainAt > now
+      if (names.every((name) => knownOf(name).every(isFresh))) return
+      const wanted = [...new Set(names.flatMap(knownOf))]
+      const stale = wanted.filter((one) => !one.reading && one.readAgainAt <= now)
       const reading = stale.length === 0 ? undefined : read(stale)
-      for (const scope of stale) known(scope).reading = reading
-      await Promise.all(scopes.map((scope) => known(scope).reading))
+      for (const one of stale) one.reading = reading
+      await Promise.all(wanted.map((one) => one.reading))
     },
-    until: (name) => Math.max(...scopesOf(name).map((scope) => known(scope).until)),
+    until: (name) => Math.max(...knownOf(name).map(({ until }) => until)),
     failure: (name) =>
-      scopesOf(name)
-        .map(known)
-        .find(({ failure, trustedUntil }) => failure !== undefined && trustedUntil < clock.now())?.failure,
+      knownOf(name).find(({ failure, trustedUntil }) => failure !== undefined && trustedUntil < clock.now())?.failure,
     extend: async (name, until, eventId) => {
       const one = known(name)
       one.extensions += 1
