@@ -1,3 +1,4 @@
+import { NumberValue } from '@aws-sdk/lib-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
@@ -5,6 +6,7 @@ import { FOREVER } from '../../src/ledger/ledger-row.ts'
 import { hashCursor, stateOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { peakOf } from '../support/starts.ts'
+import { TRIES_ALL } from './runs.ts'
 import type { Fault } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
 import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
@@ -159,6 +161,18 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(site.logs).toEqual([expect.stringMatching(/toJSON.*"class":"Date","place":"next.at"/)])
   })
 
+  it('get a key of a document client with `wrapNumbers` back with all its digits', async () => {
+    const digits = '9007199254740993.5'
+    const keys: unknown[] = []
+    const handle = ({ page, commit, context }: Page) => {
+      keys.push(context.cursor?.n.toAttributeValue())
+      return commit(page === 1 && { page: 2, n: NumberValue.from(digits) })
+    }
+    const site = open(handle, { runner })
+    await site.settle()
+    expect([keys, site.effects, site.logs]).toEqual([[undefined, { N: digits }], upTo(2), []])
+  })
+
   it('go on if they go round, with one warning, and leave no hash', async () => {
     const site = open(
       ({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }),
@@ -292,6 +306,15 @@ it('pages give up their places in a worker while other events wait', async () =>
   expect(await site.until(() => site.effects.includes('fan k1.1'), 5000)).toBe(true)
   await site.settle(MINUTE)
   expect([site.effects.length, site.runs.length]).toEqual([401, 401])
+})
+
+it('pages of many events in one group all run in a worker, although each waits for its turn', async () => {
+  const [events, pages] = TRIES_ALL ? [10, 60] : [3, 10]
+  const site = open(undefined, { runner: 'worker', pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
+  for (let n = 1; n < events; n += 1) site.write('g')
+  await site.settle(events * pages * 11_000)
+  const inOrder = Array.from({ length: events }, (_, n) => upTo(pages, `g${n + 1}`)).flat()
+  expect([site.effects, site.rows().map(stateOf)]).toEqual([inOrder, Array(events).fill('handled')])
 })
 
 describe('pages behind a queue', () => {

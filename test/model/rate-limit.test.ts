@@ -13,6 +13,7 @@ import { stateOf, turnOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { simulateLimited } from '../lab/bench/simulated/limited-consumer.ts'
 import { peakOf, useOf } from '../support/starts.ts'
+import { TRIES_ALL } from './runs.ts'
 import type { Fault } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
 import { MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
@@ -409,4 +410,12 @@ it('a backlog goes on if the ledger answers 50 invocations one at a time', async
   const starts = calls.map(({ at }) => at)
   expect([starts.length, calls.every(({ isAccepted }) => isAccepted)]).toEqual([500, true])
   expect(Math.max(...starts) - Math.min(...starts)).toBeLessThan(2 * MINUTE)
+})
+
+it('a backlog goes on if the ledger answers workers one at a time', async () => {
+  const [workers, events] = TRIES_ALL ? [50, 300] : [10, 100]
+  const site = open({ runs: 50, perSeconds: 1 }, events, { runner: 'worker', workers, slowLedgerMs: 25 })
+  await site.drain(events, 10 * MINUTE)
+  expect(site.runs).toHaveLength(events)
+  expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(50)
 })

@@ -1,3 +1,4 @@
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { createConsumer } from '../../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event } from '../../../src/event/event.ts'
@@ -42,6 +43,8 @@ type SiteOptions = Partial<StageOptions> & {
   readonly retentionSeconds?: number
   /** While this is true, the Lambda consumer takes no message. */
   readonly isStalled?: () => boolean
+  /** The ledger takes one request at a time, and needs so many ms for each. */
+  readonly slowLedgerMs?: number
 }
 
 export type Site = ReturnType<typeof openSite>
@@ -61,6 +64,7 @@ export function openSite(options: SiteOptions) {
     signal,
     retentionSeconds = 1_209_600,
     isStalled,
+    slowLedgerMs,
     ...troubles
   } = options
   const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
@@ -76,6 +80,17 @@ export function openSite(options: SiteOptions) {
   const counts = new Map<string, number>()
   const telemetry = { count: (metric: string, n = 1) => void counts.set(metric, (counts.get(metric) ?? 0) + n) }
   const hasQueue = runner === 'Lambda consumer' || runner === 'processOnce'
+  let ledgerBusyUntil = 0
+  const ledgerClientFor = (process: Process): DynamoDBClient => {
+    const client = dynamo.clientFor(process)
+    if (slowLedgerMs === undefined) return client
+    const send = async (...request: Parameters<DynamoDBClient['send']>) => {
+      ledgerBusyUntil = Math.max(ledgerBusyUntil, scheduler.now()) + slowLedgerMs
+      await process.clock.sleep(ledgerBusyUntil - scheduler.now())
+      return client.send(...request)
+    }
+    return Object.assign(Object.create(client), { send })
+  }
   const optionsOf = (process: Process) => {
     const table = { client: dynamo.clientFor(process), clock: process.clock }
     return {
@@ -84,7 +99,7 @@ export function openSite(options: SiteOptions) {
       handlers: handlers(process),
       logger: { info: log, warn: log, error: log },
       telemetry,
-      ledger: createLedger({ ...table, tableName: 'ledger' }),
+      ledger: createLedger({ ...table, client: ledgerClientFor(process), tableName: 'ledger' }),
       outbox: createOutbox({ ...table, tableName: 'outbox', region: REGION }),
     }
   }
