@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
+import { TRIES_ALL } from './test/model/runs.ts'
 import { ModelsFirst } from './test/support/tooling/models-first.ts'
 import { SETTINGS } from './test/support/tooling/settings.ts'
 
@@ -12,8 +13,8 @@ import { SETTINGS } from './test/support/tooling/settings.ts'
 export default defineConfig({
   test: {
     ...SETTINGS,
-    // Integration tests often wait for engines. But each worker loads and compiles all code again.
-    maxWorkers: Math.ceil(1.5 * availableParallelism()),
+    // Each worker loads and compiles all code again. More of them pay only in a long run, where tests wait for engines.
+    maxWorkers: Math.ceil((TRIES_ALL ? 1.5 : 1) * availableParallelism()),
     sequence: { sequencer: ModelsFirst },
     silent: 'passed-only',
     setupFiles: './test/support/tooling/shortcuts.ts',

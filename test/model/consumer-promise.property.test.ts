@@ -6,6 +6,7 @@ import { type HandlerContext, on } from '../../src/handler/handler.ts'
 import { createLedger, fromItem } from '../../src/ledger/dynamo-ledger.ts'
 import { proves } from '../support/cases.ts'
 import { bodyFor } from '../support/identity.ts'
+import { volume } from './runs.ts'
 import { consume } from './stage/consume.ts'
 import { awsError } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
@@ -117,7 +118,8 @@ describe('a consumer', () => {
   )
 
   it('uses up attempts only for the 20 events that kill the process', proves('crashing-neighbor'), async () => {
-    const GOOD = 1000
+    const GOOD = volume(1000, 200)
+    const [GROUPS, APART] = [GOOD / 4, GOOD / 20]
     const play = async (killers: number) => {
       const deaths = new Map<string, number>()
       const world = openQueue({
@@ -130,8 +132,8 @@ describe('a consumer', () => {
       })
       const began = world.scheduler.now()
       for (let n = 0; n < GOOD; n++) {
-        world.send(`good-${n % 250}`, Math.floor(n / 250) + 1)
-        if (n % 50 === 0 && n / 50 < killers) world.send(`bad-${n / 50}`, 1)
+        world.send(`good-${n % GROUPS}`, Math.floor(n / GROUPS) + 1)
+        if (n % APART === 0 && n / APART < killers) world.send(`bad-${n / APART}`, 1)
       }
       await world.drain(DAY_MS)
       const slowest = Math.max(...world.handledAt.values()) - began

@@ -6,7 +6,7 @@ import { FOREVER } from '../../src/ledger/ledger-row.ts'
 import { hashCursor, stateOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { peakOf } from '../support/starts.ts'
-import { TRIES_ALL } from './runs.ts'
+import { volume } from './runs.ts'
 import type { Fault } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
 import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
@@ -309,7 +309,7 @@ it('pages give up their places in a worker while other events wait', async () =>
 })
 
 it('pages of many events in one group all run in a worker, although each waits for its turn', async () => {
-  const [events, pages] = TRIES_ALL ? [10, 60] : [3, 10]
+  const [events, pages] = [volume(10, 3), volume(60, 10)]
   const site = open(undefined, { runner: 'worker', pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
   for (let n = 1; n < events; n += 1) site.write('g')
   await site.settle(events * pages * 11_000)
@@ -353,11 +353,14 @@ describe('pages behind a queue', () => {
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('of ten events in one group all run, although each of the 600 takes a receive', async () => {
-    const site = open(undefined, { pages: 60, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
+  it('of ten events in one group all run, although each of them takes a receive', async () => {
+    const pages = volume(60, 6)
+    const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
+    // With fewer pages, as many receives are left for each.
+    if (pages < 60) await site.useUpReceives(950 * (1 - pages / 60))
     await site.settle(110 * MINUTE)
-    expect([site.effects.length, site.rows().map(stateOf)]).toEqual([600, Array(10).fill('handled')])
+    expect([site.effects.length, site.rows().map(stateOf)]).toEqual([10 * pages, Array(10).fill('handled')])
   })
 
   it('come back at once, however often their message was received', async () => {

@@ -13,7 +13,7 @@ import { stateOf, turnOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { simulateLimited } from '../lab/bench/simulated/limited-consumer.ts'
 import { peakOf, useOf } from '../support/starts.ts'
-import { TRIES_ALL } from './runs.ts'
+import { volume } from './runs.ts'
 import type { Fault } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
 import { MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
@@ -413,7 +413,7 @@ it('a backlog goes on if the ledger answers 50 invocations one at a time', async
 })
 
 it('a backlog goes on if the ledger answers workers one at a time', async () => {
-  const [workers, events] = TRIES_ALL ? [50, 300] : [10, 100]
+  const [workers, events] = [volume(50, 10), volume(300, 100)]
   const site = open({ runs: 50, perSeconds: 1 }, events, { runner: 'worker', workers, slowLedgerMs: 25 })
   await site.drain(events, 10 * MINUTE)
   expect(site.runs).toHaveLength(events)

@@ -14,8 +14,11 @@ export function runs(numRuns: number): Runs {
 /** Whether this run tries all plans, sweeps and volumes, as CI does. */
 export const TRIES_ALL: boolean = Number(MODEL_RUNS) >= 1
 
+/** A volume of a test: `all` with `MODEL_RUNS=1`, and otherwise `fewer`. */
+export const volume = (all: number, fewer: number): number => (TRIES_ALL ? all : fewer)
+
 /** A sweep over all requests takes every so many. */
-export const SWEEP_STEP: number = TRIES_ALL ? 1 : 4
+export const SWEEP_STEP: number = TRIES_ALL ? 1 : 7
 
 /** The steps of a sweep that this run tries. At least one. */
 export function sweep<Step>(steps: readonly Step[]): Step[] {

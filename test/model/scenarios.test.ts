@@ -8,6 +8,7 @@ import { writeTombstone } from '../../src/ledger/change-handling.ts'
 import * as ops from '../../src/ops/index.ts'
 import { runWorker } from '../../src/worker/index.ts'
 import { peakOf } from '../support/starts.ts'
+import { volume } from './runs.ts'
 import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from './stage/site.ts'
 
 const SECRET = 'ann@example.com'
@@ -140,17 +141,18 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await site.dead()).toEqual([])
     },
   },
-  'redrives the events 1 and 3 of 100 groups in order': {
+  'redrives the events 1 and 3 of many groups in order': {
     not: NO_LETTERS,
     trouble: throwing(refused, /[13]$/),
     play: async (site) => {
       site.calm()
-      for (let n = 0; n < 300; n += 1) site.write(`g${n % 100}-`)
+      const many = volume(100, 15)
+      for (let n = 0; n < 3 * many; n += 1) site.write(`g${n % many}-`)
       await site.pass(2 * MINUTE)
       await site.fixAndRedrive()
       const groups = Map.groupBy(site.mails(), (name) => name.slice(0, -1))
       expect([...groups.values()].map((names) => names.map((name) => name.at(-1)).join())).toEqual(
-        Array(100).fill('2,1,3'),
+        Array(many).fill('2,1,3'),
       )
     },
   },

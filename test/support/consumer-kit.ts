@@ -15,6 +15,8 @@ import { createManualClock } from '../../src/testing/clocks.ts'
 import { sqsRecord } from '../../src/testing/lambda-events.ts'
 import { createFakeSqs, type FakeSqsOptions } from '../../src/testing/sqs/fake-sqs.ts'
 import type { LocalQueue } from '../../src/testing/sqs/local-queue.ts'
+import { TRIES_ALL } from '../model/runs.ts'
+import { skipSdk } from './fast-client.ts'
 import { bodyFor, eventId, type Identity } from './identity.ts'
 import { createLedgerRows, type LedgerRows } from './ledger-rows.ts'
 
@@ -52,6 +54,7 @@ export type KitOptions = Pick<ConsumerOptions, 'handlers'> & {
 export function createConsumerKit({ handlers, consumer: more = {}, sqs: sqsOptions = {} }: KitOptions) {
   const clock = createManualClock(START)
   const sqs = createFakeSqs({ clock, attributes: { VisibilityTimeout: '900' }, ...sqsOptions })
+  if (!TRIES_ALL) skipSdk(sqs.client)
   const store = createLedgerRows(clock)
   const committer = createFakeCommitter(store)
   const ledger: Ledger = {

@@ -1,12 +1,9 @@
 import { DeleteItemCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { onTestFinished } from 'vitest'
-import { systemClock } from '../../src/base/clock.ts'
 import { type Handler, type HandlerOptions, on, permanentError } from '../../src/consumer/index.ts'
 import { type OutboxSystem, readStatus, type VerifyOptions, verify } from '../../src/ops/index.ts'
 import { runVerifier } from '../../src/ops/verify/verifier.ts'
-import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
-import { TRIES_ALL } from '../model/runs.ts'
-import { startDynamo } from './dynamo.ts'
+import { openDynamo } from './dynamo.ts'
 import { openOnCall, type Service } from './on-call.ts'
 import { through } from './through.ts'
 
@@ -30,16 +27,10 @@ export function createRecorder() {
   return { runs, retrying, refusing, handler }
 }
 
-async function openDynamo(onEngine: boolean): Promise<DynamoDBClient> {
-  if (!onEngine) return createFakeDynamo({ clock: systemClock }).client
-  const { client, stop } = await startDynamo()
-  onTestFinished(stop)
-  return client
-}
-
 /** A system to lose events in. Its DynamoDB is in memory, unless you set `onEngine` or `MODEL_RUNS=1`. */
 export async function openVerified(services: Record<string, Service>, { fifo = true, onEngine = false } = {}) {
-  const client = await openDynamo(onEngine || TRIES_ALL)
+  const { client, stop } = await openDynamo({ onEngine })
+  onTestFinished(stop)
   const world = await openOnCall(client, services, { fifo })
   onTestFinished(world.stop)
   const check = (more: VerifyOptions = {}, system: OutboxSystem = world.system) =>

@@ -1,5 +1,4 @@
 import { gunzipSync } from 'node:zlib'
-import type { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../src/base/clock.ts'
 import { type ConsumerOptions, createConsumer } from '../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
@@ -14,10 +13,9 @@ import { createTableInput, LEDGER_TABLE } from '../../src/table/definition.ts'
 import { createManualClock, skippingClock } from '../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../src/testing/lambda-events.ts'
-import { createSqsService, type SqsService } from '../../src/testing/sqs/sqs-server.ts'
+import { createSqsService } from '../../src/testing/sqs/sqs-server.ts'
 import { sqsRecord } from '../model/stage/sqs-record.ts'
-import { commandName, fastClient } from './fast-client.ts'
-import { awsError } from './faults.ts'
+import { fastClient, fastSqs } from './fast-client.ts'
 import { REGION } from './outbox-rows.ts'
 import { createWire, type Trouble } from './wire.ts'
 
@@ -277,15 +275,4 @@ export function contains(content: unknown, text: string): boolean {
     return bytes instanceof Uint8Array && bytes[0] === 0x1f ? gunzipSync(bytes, { finishFlush: 2 }).toString() : value
   }
   return JSON.stringify(content ?? null, unpack).includes(text)
-}
-
-/** A client of the local SQS that skips the SDK. */
-function fastSqs({ respond }: SqsService): SQSClient {
-  const send = async (command: { readonly input: object }): Promise<object> => {
-    const headers = { 'x-amz-target': `AmazonSQS.${commandName(command)}` }
-    const { status, body } = await respond({ headers, body: JSON.stringify(command.input) })
-    if (status !== 200) throw awsError(String(Reflect.get(body, '__type')).replace(/.*#/, ''))
-    return body
-  }
-  return { send, config: { region: async () => REGION, serviceId: 'SQS' } } as unknown as SQSClient
 }

@@ -143,12 +143,15 @@ it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
     const env = { ...variables, OUTBOX_ROUTES, POWERTOOLS_METRICS_DISABLED: 'true', POWERTOOLS_LOG_LEVEL: 'SILENT' }
     return processFunction({ module: join(code, bundle, 'index.mjs'), env })
   }
-  const deliverAll = async (clock: typeof aws.clock): Promise<void> => {
+  const deliverAll = async (
+    clock: typeof aws.clock,
+    until: (isDone: () => boolean) => Promise<unknown>,
+  ): Promise<void> => {
     const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock })
     for (const n of upTo(25))
       await outbox.transact({ events: typesOf(n, 10).map((type) => ({ source: 'shop', type, data: n })) })
     const queues = upTo(25).map((n) => [n, queueOf(`OutboxTeam${n}Queue`)] as const)
-    await waitFor(() => queues.every(([, queue]) => queue.depth().visible >= 10))
+    await until(() => queues.every(([, queue]) => queue.depth().visible >= 10))
     for (const [n, queue] of queues) {
       const types = queue.receive(10).map(({ body }) => JSON.parse(body).type)
       expect([types.sort(), queue.depth().visible]).toEqual([typesOf(n, 10).sort(), 0])
@@ -157,15 +160,17 @@ it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
   }
 
   const stream = await aws.startRelay({ handler: deployed('OutboxRelay', 'relay') })
-  await deliverAll(aws.clock)
+  await deliverAll(aws.clock, waitFor)
   await aws.idle()
   await stream.stop()
 
   const handler = deployed('OutboxSweeper', 'sweeper')
-  aws.schedule({ name: 'sweeper', everyMs: 1000, timeoutMs: 75_000, handler })
-  await deliverAll({ ...aws.clock, now: () => aws.clock.now() - 121_000 })
+  const sweeper = aws.schedule({ name: 'sweeper', everyMs: 3_600_000, timeoutMs: 75_000, handler })
+  /** One sweep at a time, because each further one would start a process. */
+  const sweepUntil = (isDone: () => boolean) => waitFor(async () => isDone() || (await sweeper.run().then(isDone)))
+  await deliverAll({ ...aws.clock, now: () => aws.clock.now() - 121_000 }, sweepUntil)
   const deliverAt = new Date(aws.clock.now() + 30_000)
   const timer = { source: 'shop', type: typesOf(1, 1)[0] ?? '', data: 1, deliverAt }
   await createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({ events: [timer] })
-  await waitFor(() => queueOf('OutboxRelayWakeUps').depth().delayed > 0)
+  await sweepUntil(() => queueOf('OutboxRelayWakeUps').depth().delayed > 0)
 })

@@ -2,11 +2,11 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
+import { openDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'
 
 it('says what discard leaves alone and how to take it, and warns of a redrive behind a waiting event', async () => {
-  const engine = await startDynamo()
+  const engine = await openDynamo()
   onTestFinished(engine.stop)
   const handle = ({ key }: { readonly key?: string }): void => {
     throw key === 'waits' ? retryLater({ seconds: 3600 }) : permanentError('refused')

@@ -4,13 +4,13 @@ import { on } from '../../../src/handler/handler.ts'
 import { forget } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
-import { startDynamo } from '../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
 import { openWiredShop, WHY } from '../../support/wired-shop.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -8,11 +8,11 @@ import { pause } from '../../../src/ops/pause/pause.ts'
 import { readStatus } from '../../../src/ops/status/status.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../support/commanded.ts'
-import { startDynamo } from '../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 

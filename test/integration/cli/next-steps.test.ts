@@ -2,11 +2,11 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
+import { openDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'
 
 it('says why nothing happens, and prints next steps for the same system', async () => {
-  const engine = await startDynamo()
+  const engine = await openDynamo()
   onTestFinished(engine.stop)
   const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
     if (key === '1' && !redriven) throw permanentError('refused')

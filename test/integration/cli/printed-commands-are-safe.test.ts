@@ -6,13 +6,13 @@ import { on } from '../../../src/handler/handler.ts'
 import { pause, readStatus, replay } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../support/commanded.ts'
-import { startDynamo } from '../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
 import { MINUTE, type OnCall, openOnCall } from '../../support/on-call.ts'
 import { HARMFUL } from '../../support/pages.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -7,11 +7,11 @@ import { listRows } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
-import { startDynamo } from '../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { pause, redrive, resume } from '../../../src/ops/index.ts'
+import { volume } from '../../model/runs.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
@@ -11,8 +12,9 @@ async function openHeld(events: number) {
   return { shop, release: () => redrive(shop.system, { ...ANN, select: { ids: [id] } }) }
 }
 
-it('1,000 parked events run within ten minutes if each fourth is told once to wait a second', async () => {
-  const { shop, release } = await openHeld(1000)
+it('100 parked events run in each minute if each fourth is told once to wait a second', async () => {
+  const events = volume(1000, 200)
+  const { shop, release } = await openHeld(events)
   const told = new Set<unknown>()
   shop.handle = ({ event: { key } }) => {
     if (Number(key) % 4 > 0 || told.has(key)) return
@@ -20,8 +22,8 @@ it('1,000 parked events run within ten minutes if each fourth is told once to wa
     throw retryLater({ seconds: 1 })
   }
   await release()
-  await shop.run(10 * MINUTE)
-  expect(shop.done).toEqual(upTo(1000).map((key) => `pay ${key}`))
+  await shop.run((events / 100) * MINUTE)
+  expect(shop.done).toEqual(upTo(events).map((key) => `pay ${key}`))
 })
 
 it('the message of a hold stays below 1,000 receives if one event after another waits for hours', async () => {

@@ -9,7 +9,7 @@ import {
   retryLater,
 } from '../../../src/consumer/index.ts'
 import { endPause, listPauses, setPause } from '../../../src/ledger/dynamo-pauses.ts'
-import { runs, TRIES_ALL } from '../../model/runs.ts'
+import { runs, volume } from '../../model/runs.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { START } from '../../support/consumer-kit.ts'
 import { createFailureKit, DAY } from '../../support/failure-kit.ts'
@@ -23,7 +23,7 @@ function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFai
 }
 
 describe('1,000 events in 100 groups are charged once and in order', { timeout: 300_000 }, () => {
-  const rideOut = async (ms: number, wait: RetryLaterOptions, groups = TRIES_ALL ? 100 : 25) => {
+  const rideOut = async (ms: number, wait: RetryLaterOptions, groups = volume(100, 25)) => {
     const charged = new Map<unknown, unknown[]>()
     const later = retryLater(wait)
     let refused = 0

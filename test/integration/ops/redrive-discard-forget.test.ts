@@ -15,7 +15,7 @@ import { orderedRow, relayedRow, row, unorderedRow } from '../../support/outbox-
 
 let world: Operated
 beforeEach(async () => {
-  world = await openOperated()
+  world = await openOperated({ onEngine: true })
 })
 afterEach(() => world.aws.stop())
 

@@ -81,11 +81,16 @@ describe('the functions as they are deployed', () => {
   })
 
   it('the sweeper sends what the relay has missed', async () => {
-    const sweeper = aws.schedule({ name: 'sweeper', everyMs: 1000, timeoutMs: 30_000, handler: bundled('sweeper') })
+    const sweeper = aws.schedule({
+      name: 'sweeper',
+      everyMs: 3_600_000,
+      timeoutMs: 30_000,
+      handler: bundled('sweeper'),
+    })
     const late = { ...aws.clock, now: () => aws.clock.now() - GRACE_MS - 1000 }
     const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: late })
     await outbox.transact({ events: [{ source: 'shop', type: 'rerun', key: 'missed', data: 1 }] })
-    await waitFor(() => aws.queue(orders.url).depth().visible === 1)
+    await waitFor(() => sweeper.run().then(() => aws.queue(orders.url).depth().visible === 1))
     await sweeper.stop()
     aws.queue(orders.url).purge()
   })

@@ -217,7 +217,7 @@ it('a handler of 4 seconds needs a function with a timeout', async () => {
     const slow = () => ({ name: 'slow', handlers: [wait] })
     const deployed = await deploy((add) => add(slow, { consumer: slow() }, settings), 2)
     await deployed.write('placed')
-    await waitFor(() => outcome !== undefined, { timeoutMs: 30_000 })
+    await waitFor(() => outcome !== undefined)
     return [deployed.lines, outcome]
   }
   expect(await run({})).toEqual([
@@ -267,7 +267,7 @@ it('two consumers share a rate limit only if they share a ledger', async () => {
   handle.mockClear()
   const after = await deploy((add) => add(news, { consumer: news(), ledgerTable: add(mail).ledgerTable }))
   await after.write('placed')
-  await expect.poll(() => after.aws.idle({ timeoutMs: 100 }).catch(String), { timeout: 30_000 }).toContain('wait')
+  await expect.poll(() => after.aws.idle({ timeoutMs: 100 }).catch(String)).toContain('wait')
   await waitFor(() => handle.mock.calls.length > 0)
   expect([after.lines, handle.mock.calls.length]).toEqual([[], 1])
 })

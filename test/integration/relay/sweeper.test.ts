@@ -8,6 +8,7 @@ import type { RowImage } from '../../../src/table/read-row.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'
 import { meterDynamo } from '../../lab/bench/meter.ts'
+import { volume } from '../../model/runs.ts'
 import { proves } from '../../support/cases.ts'
 import { orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { silent } from '../../support/pipeline.ts'
@@ -52,7 +53,9 @@ it('sends what the relay missed and what was redriven, and makes a row dead if S
 })
 
 it('reads only pending rows, not those that were relayed', proves('sweep-reads-pending-only'), async () => {
-  const relayed = numbers(1, 1000).map((n) => (n % 10 === 0 ? orderedRow(`g${n % 50}`, n) : unorderedRow(`r${n}`)))
+  const relayed = numbers(1, volume(1000, 200)).map((n) =>
+    n % 10 === 0 ? orderedRow(`g${n % 50}`, n) : unorderedRow(`r${n}`),
+  )
   const { put, sweep } = await given('costs', relayed.map(relayedRow))
   const used = meterDynamo(aws.dynamo)
   await sweep()

@@ -3,8 +3,6 @@ import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
 
-const WAIT = { timeoutMs: 50_000 }
-
 it('a local relay hands a burst over and fires a near timer without a sweeper; idle does not wait for a later one', async () => {
   await using aws = await startLocalAws()
   const { transact } = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: aws.clock })
@@ -15,13 +13,13 @@ it('a local relay hands a burst over and fires a near timer without a sweeper; i
   const handled: unknown[] = []
   aws.startConsumer({ queue, name: 'shop', handlers: [on('tick', 'note', ({ data }) => void handled.push(data))] })
   await aws.startRelay({ queue })
-  await aws.idle(WAIT)
+  await aws.idle()
   expect(handled).toEqual(numbers)
 
   await transact({ events: [900, 69_000].map((ms) => event(ms, { deliverAt: new Date(aws.clock.now() + ms) })) })
-  await waitFor(() => handled.includes(900), WAIT)
-  await aws.idle(WAIT)
+  await waitFor(() => handled.includes(900))
+  await aws.idle()
   expect(aws.queue('relay-1-wake-ups').depth().delayed).toBe(1)
-  expect(await aws.skipToNextEvent(WAIT)).toBe(true)
+  expect(await aws.skipToNextEvent()).toBe(true)
   expect(handled).toEqual([...numbers, 900, 69_000])
 })

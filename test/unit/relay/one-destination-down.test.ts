@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { HintQueues } from '../../../src/relay/index.ts'
 import type { RowImage } from '../../../src/table/read-row.ts'
+import { volume } from '../../model/runs.ts'
 import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
@@ -33,29 +34,25 @@ function oneDown(hints: HintQueues = {}) {
 describe('while one destination is down,', () => {
   it.each([
     ['150 events', 150, () => 'both'],
-    ['1,500 events', 1500, () => 'both'],
+    ['many events', volume(1500, 300), () => 'both'],
     ['every 130th event', 260, (n: number) => (n % 130 === 0 ? 'healthy' : 'down')],
     ['every other event', 150, (n: number) => (n % 2 === 0 ? 'healthy' : 'down')],
-  ])(
-    'the relay gives the other one %s of a group, with a few reads for each',
-    async (_, count, typeOf) => {
-      const world = oneDown()
-      for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
-      const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
-      expect(arrivals(world.queue, 'shop/g')).toEqual(healthy)
-      expect(world.reads() / count).toBeLessThan(14)
+  ])('the relay gives the other one %s of a group, with a few reads for each', async (_, count, typeOf) => {
+    const world = oneDown()
+    for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
+    const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
+    expect(arrivals(world.queue, 'shop/g')).toEqual(healthy)
+    expect(world.reads() / count).toBeLessThan(14)
 
-      const before = world.reads()
-      await world.sweepLater()
-      expect(world.reads() - before).toBeLessThan(40)
+    const before = world.reads()
+    await world.sweepLater()
+    expect(world.reads() - before).toBeLessThan(40)
 
-      world.down.outage = undefined
-      expect(await world.sweepLater()).toMatchObject({ relayed: count })
-      expect(arrivals(world.down, 'shop/g')).toEqual(range(1, count).filter((n) => typeOf(n) !== 'healthy'))
-      expect(world.queue.accepted).toHaveLength(healthy.length)
-    },
-    60_000,
-  )
+    world.down.outage = undefined
+    expect(await world.sweepLater()).toMatchObject({ relayed: count })
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, count).filter((n) => typeOf(n) !== 'healthy'))
+    expect(world.queue.accepted).toHaveLength(healthy.length)
+  })
 
   it('a third one that fails for a moment catches up without the sweeper', async () => {
     const world = oneDown()

@@ -3,13 +3,13 @@ import { systemClock } from '../../../../src/base/clock.ts'
 import { on } from '../../../../src/handler/handler.ts'
 import { readStatus, showEvent } from '../../../../src/ops/index.ts'
 import { peek } from '../../../../src/ops/store/sqs-queues.ts'
-import { startDynamo } from '../../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
 import { MINUTE, openOnCall } from '../../../support/on-call.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 

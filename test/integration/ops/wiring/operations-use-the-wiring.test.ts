@@ -1,5 +1,5 @@
 import { DeleteItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
 import { readDeliveries, wasNotMeantFor } from '../../../../src/ops/forget/deliveries.ts'
 import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
@@ -11,12 +11,12 @@ import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { queueHash, readSent } from '../../../../src/table/sent.ts'
 import { runCommand } from '../../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../../support/commanded.ts'
-import { startDynamo } from '../../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
 import { DAY, MINUTE, type Service } from '../../../support/on-call.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 
@@ -25,14 +25,14 @@ const REPLAY = { ...ANN, source: 'shop', handlers: ['shop/pay'], perSecond: 1000
 const MISSING = { ...REPLAY, missing: true }
 
 /** `pay` gives up the event `dead`. */
-async function open(more: Partial<Service> = {}, others: Record<string, Service> = {}) {
+async function open(more: Partial<Service> = {}, others: Record<string, Service> = {}, { client } = engine) {
   const runs: string[] = []
   const handler = (name: string, type: string | string[] = 'order.placed') =>
     on(type, name, ({ key }) => {
       if (key === 'dead' && name === 'pay') throw permanentError('refused')
       runs.push(`${name} ${key}`)
     })
-  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')], ...more }, ...others })
+  const world = await openCommanded(client, { shop: { handlers: [handler('pay')], ...more }, ...others })
   // A replay's time limits need a clock that really waits.
   const system = { ...world.system, clock: world.clock }
   const changed = (change: object): OutboxSystem => ({
@@ -209,7 +209,10 @@ describe('a replay of missing events', () => {
   })
 
   it.each([0, 6])('says that it cannot see expired rows, and whether the consumer was %i days behind', async (days) => {
-    const { order, write, relayPending, run, skip, system, clock } = await open()
+    // Only an engine says when a table was created.
+    const dynamo = await openDynamo({ onEngine: true })
+    onTestFinished(dynamo.stop)
+    const { order, write, relayPending, run, skip, system, clock } = await open({}, {}, dynamo)
     skip(10 * DAY)
     await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
     skip(days * DAY)

@@ -7,12 +7,12 @@ import { createPublisher, type Route } from '../../../../src/relay/destinations.
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
-import { startDynamo } from '../../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
 import { MINUTE, openOnCall } from '../../../support/on-call.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -11,12 +11,12 @@ import { checkSystem, type OutboxSystem } from '../../../../src/ops/system.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
-import { startDynamo } from '../../../support/dynamo.ts'
+import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
 import { DAY, MINUTE, openOnCall } from '../../../support/on-call.ts'
 
-let engine: Awaited<ReturnType<typeof startDynamo>>
+let engine: AnyDynamo
 beforeAll(async () => {
-  engine = await startDynamo()
+  engine = await openDynamo()
 })
 afterAll(() => engine.stop())
 
