@@ -89,6 +89,10 @@ export const TROUBLES = {
   slow: 0.003,
   /** Never returns in its first attempt. */
   hangs: 0.001,
+  /** Blocks the event loop beyond the time limits in its first attempt. */
+  blocks: 0.002,
+  /** Throws until its cause is fixed, and its message has used up its receives. */
+  worn: 0.006,
   /** Kills its process in its first attempt. */
   crashes: 0.002,
   /** Ignores that its commit failed. */

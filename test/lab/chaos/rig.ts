@@ -154,6 +154,8 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     },
     /** Writes events that hold their groups. */
     hold: async () => writers[0]?.('hold', undefined),
+    /** Writes an event that blocks the event loop, and a neighbor for it. */
+    block: async () => writers[1]?.('block', undefined),
     /** Redrives a share of all dead letters. */
     redrive: (share: number) => operator('redrive', share),
     /** Forgets, discards or pauses, beside the operator who redrives. */

@@ -4,7 +4,7 @@ import { listOpen } from '../../../src/ledger/list-open.ts'
 import { verify } from '../../../src/ops/index.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, workerShards } from '../../../src/table/row.ts'
 import { audit, type Breach } from './audit/audit.ts'
-import { type Books, readBooks, readJournal } from './audit/books.ts'
+import { type Books, type JournalLine, readBooks, readJournal } from './audit/books.ts'
 import { STORMY } from './faults/decide-fault.ts'
 import { ACTS, FAR_MS, WORKER_SOURCE } from './plan.ts'
 import { openRig, type Rig, type RigOptions } from './rig.ts'
@@ -13,6 +13,7 @@ import { openRig, type Rig, type RigOptions } from './rig.ts'
 const REPLAY_EVERY_MS = 300_000
 const REDRIVE_EVERY_MS = 40_000
 const INTERVENE_EVERY_MS = 5000
+const BLOCK_EVERY_MS = 90_000
 /** How long a replay of the stream lasts, ms of real time. */
 const REPLAY_MS = 2500
 /**
@@ -21,7 +22,7 @@ const REPLAY_MS = 2500
  */
 const PATIENCE_MS = 20 * 60_000
 const TRIES = 10
-/** The faults begin when so many events are parked, or after this time (ms of real time). */
+/** The faults begin when so many events are parked, one is worn out and one blocked, or after this time (ms of real time). */
 const PARKED_AT_FIRST = 3
 const HOLDING_MS = 60_000
 const POLL_MS = 1000
@@ -41,7 +42,7 @@ export type RoundResult = {
 export async function runRound(options: RigOptions, seconds: number): Promise<RoundResult> {
   const rig = await openRig(options)
   try {
-    await holdGroups(rig)
+    await Promise.all([holdGroups(rig), blockNeighbor(rig)])
     await rage(rig, seconds)
     await rig.layer.quiet()
     await rig.crew.thawed()
@@ -91,11 +92,25 @@ async function insist(command: () => Promise<unknown>): Promise<void> {
  */
 async function holdGroups({ hold, journal }: Rig): Promise<void> {
   const over = AbortSignal.timeout(HOLDING_MS)
-  for (let parked = 0; parked < PARKED_AT_FIRST && !over.aborted; ) {
+  for (let isHeld = false; !isHeld && !over.aborted; ) {
     await hold()
     await delay(POLL_MS)
-    parked = (await readJournal(journal)).filter(({ kind }) => kind === 'parked').length
+    isHeld = (await countLines(journal, 'parked')) >= PARKED_AT_FIRST && (await countLines(journal, 'worn out')) > 0
   }
+}
+
+/** Blocks the event loop until a neighbor has reached its time limit for that. Under faults, two such events rarely meet. */
+async function blockNeighbor({ aws, block, journal }: Rig): Promise<void> {
+  const over = AbortSignal.timeout(HOLDING_MS)
+  for (let next = 0; !over.aborted && (await countLines(journal, 'blocked')) === 0; await delay(POLL_MS)) {
+    if (aws.clock.now() < next) continue
+    await block()
+    next = aws.clock.now() + BLOCK_EVERY_MS
+  }
+}
+
+async function countLines(journal: string, kind: JournalLine['kind']): Promise<number> {
+  return (await readJournal(journal)).filter((line) => line.kind === kind).length
 }
 
 async function rage(

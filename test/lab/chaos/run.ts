@@ -17,7 +17,7 @@ import { type RoundResult, runRound } from './round.ts'
  * stored data is checked. The seed gives the random numbers, but not the order of the processes: no run repeats.
  *
  * The exit code is 1 if an event was lost, doubled, reordered, stuck, or dead before its last attempt, or if forgotten
- * data has reappeared. It is also 1 if no event was written or parked, or no process was killed.
+ * data has reappeared. It is also 1 if no event was written, parked, blocked or worn out, or no process was killed.
  */
 
 /** Each round has its own engines, because the local DynamoDB gets slower the more records its streams have. */
@@ -82,6 +82,8 @@ async function main(): Promise<void> {
     kills: counts.kills,
     parked: new Set(rounds.flatMap(({ journal }) => journal.flatMap((line) => (line.kind === 'parked' ? line.id : []))))
       .size,
+    blocked: noted('blocked'),
+    wornOut: noted('worn out'),
     discarded: noted('discarded'),
     forgotten: noted('forgotten'),
     paused: noted('paused'),
@@ -97,7 +99,9 @@ async function main(): Promise<void> {
   process.stdout.write(values.json ? `${JSON.stringify(figures)}\n` : renderTables(figures, counts))
   if (breaches.length > 0) process.stderr.write(renderBreaches(breaches, seed))
   // A run in which nothing happened proves nothing.
-  process.exitCode = breaches.length === 0 && figures.events > 0 && figures.kills > 0 && figures.parked > 0 ? 0 : 1
+  const missing = (['events', 'kills', 'parked', 'blocked', 'wornOut'] as const).filter((name) => figures[name] === 0)
+  if (missing.length > 0) process.stderr.write(`FAILED: these figures must not be 0: ${missing.join(', ')}.\n`)
+  process.exitCode = breaches.length === 0 && missing.length === 0 ? 0 : 1
 }
 
 /** How often there was each fault, at which requests processes died, and the figures. */

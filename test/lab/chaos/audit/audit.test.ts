@@ -44,6 +44,7 @@ const letter = ({ id }: StoredRow, handler: string | undefined, attempts: number
 const failure = ({ id }: StoredRow, handler: string, isPermanent = false): JournalLine => {
   return { kind: 'failure', id, handler, isPermanent }
 }
+const wornOut = ({ id }: StoredRow, handler: string): JournalLine => ({ kind: 'worn out', id, handler })
 
 const rows = [step, pair, ping, note, follow, trail]
 const handled = rows.flatMap((row) => (TYPES[row.type]?.handlers ?? []).map((handler) => [row, handler] as const))
@@ -218,6 +219,18 @@ describe('The audit finds', () => {
     [
       'deadUnrun: main/apply is dead after 1 attempts',
       withLines(failure(step, 'main/apply'), letter(step, 'main/apply', 1)),
+    ],
+    [
+      'deadUnrun: main/notify has given it up, although it had receives left',
+      {
+        rows: changed(rows, step, {
+          data: { ...step.data, trouble: { handler: 'main/apply', kind: 'worn', times: 1 } },
+        }),
+        ...withLines(
+          ...[wornOut(step, 'main/apply'), wornOut(pair, 'main/apply'), wornOut(ping, 'main/notify')],
+          ...[letter(step, 'main/apply', 1), letter(pair, 'main/apply', 1)],
+        ),
+      },
     ],
     ['deadUnrun: the queue main itself has moved it', withLines(letter(step, undefined, 0))],
     ['deadUnrun: its queue refused it: AccessDenied', { rows: changed(rows, ping, { failure: 'AccessDenied' }) }],

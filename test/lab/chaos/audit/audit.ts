@@ -28,6 +28,7 @@ export function audit(books: Books): readonly Breach[] {
     auditFollowUps,
     auditOrder,
     auditDeadLetters,
+    auditReceives,
     auditOperators,
     auditEnds,
   ])
@@ -63,6 +64,7 @@ function indexBooks(books: Books) {
     outside: linesOf('effect'),
     outsideOf: byName(linesOf('effect')),
     failures: Map.groupBy(linesOf('failure'), nameOf),
+    wornOut: byName(linesOf('worn out')),
     deaths: Map.groupBy(interrupted, (id) => id),
   }
 }
@@ -212,13 +214,15 @@ function auditOrder({ rowOf, entryOf, effects, outside }: Index, report: Report)
 
 /**
  * No event is dead before its last attempt, and only failures and crashes have used up attempts. A consumer that stops a
- * forgotten event books that as one last attempt, without running the handler.
+ * forgotten event, or one whose receives have run out, books that as one last attempt, without running the handler.
  */
-function auditDeadLetters({ rows, entries, letters, failures, deaths, forgetting }: Index, report: Report): void {
+function auditDeadLetters(index: Index, report: Report): void {
+  const { rows, entries, letters, failures, deaths, forgetting, wornOut } = index
+  const isStopped = (handled: Handled): boolean => forgetting.has(handled.id) || wornOut.has(nameOf(handled))
   const auditAttempts = ({ id, handler, attempts }: Pick<StoredEntry, 'id' | 'handler' | 'attempts'>): void => {
     const failed = failures.get(nameOf({ handler, id })) ?? []
     // The journal does not know which of the handlers of a process had caused its crash.
-    const possible = failed.length + (deaths.get(id)?.length ?? 0) + (forgetting.has(id) ? 1 : 0)
+    const possible = failed.length + (deaths.get(id)?.length ?? 0) + (isStopped({ handler, id }) ? 1 : 0)
     if (attempts > possible && !failed.some(({ isPermanent }) => isPermanent))
       report('deadUnrun', `${handler} has spent ${attempts} attempts on ${possible} failures`, { id })
   }
@@ -229,7 +233,7 @@ function auditDeadLetters({ rows, entries, letters, failures, deaths, forgetting
       continue
     }
     const isPermanent = failures.get(nameOf({ handler, id }))?.some((failure) => failure.isPermanent)
-    if (attempts < MAX_ATTEMPTS && !isPermanent && !forgetting.has(id))
+    if (attempts < MAX_ATTEMPTS && !isPermanent && !isStopped({ handler, id }))
       report('deadUnrun', `${handler} is dead after ${attempts} attempts`, { id })
     else auditAttempts({ id, handler, attempts })
   }
@@ -238,6 +242,18 @@ function auditDeadLetters({ rows, entries, letters, failures, deaths, forgetting
   // Only an event that is too long may be refused by its queue.
   for (const { id, failure, data } of rows.filter(({ source }) => source !== WORKER_SOURCE))
     if (failure !== undefined && data.pad === undefined) report('deadUnrun', `its queue refused it: ${failure}`, { id })
+}
+
+/** Only a `worn` message runs out of receives. It takes its own event along, or the head of its hold. */
+function auditReceives({ rows, rowOf, wornOut }: Index, report: Report): void {
+  const worn = rows.filter(({ data }) => data.trouble?.kind === 'worn')
+  for (const { id, handler } of wornOut.values()) {
+    const { source, group } = rowOf.get(id) ?? {}
+    const isHeadFor = (row: StoredRow): boolean =>
+      handler === HOLDING && group !== undefined && row.source === source && row.group === group
+    if (!worn.some((row) => row.id === id || isHeadFor(row)))
+      report('deadUnrun', `${handler} has given it up, although it had receives left`, { id })
+  }
 }
 
 /** What operators were told is true: forgotten data stays away, and a discarded event is not committed. */

@@ -10,6 +10,10 @@ import { EFFECTS_TABLE, type EventData, SECRET } from '../plan.ts'
 export type JournalLine =
   /** A handler failed by itself. */
   | { readonly kind: 'failure'; readonly id: string; readonly handler: string; readonly isPermanent: boolean }
+  /** A run has reached its time limit while another handler blocked the event loop. */
+  | { readonly kind: 'blocked'; readonly id: string; readonly handler: string }
+  /** A consumer is about to give an event up, because the receives of a message have run out. */
+  | { readonly kind: 'worn out'; readonly id: string; readonly handler: string }
   /** A handler did something outside of AWS. An event of a group also has its place. */
   | {
       readonly kind: 'effect'

@@ -28,6 +28,7 @@ import {
   WORKER_SOURCE,
 } from '../plan.ts'
 import type { Station } from './station.ts'
+import { wearingOut } from './worn.ts'
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -64,13 +65,15 @@ export function functionOf(station: Station): AnyFunction | undefined {
   }
   const name = QUEUES.find((queue) => role === `consumer-${queue}`)
   if (name === undefined) return undefined
-  const queue = createSqsQueue({ client: sqs, ...queues[name] })
   let invocation = ''
-  const ledger = notingHolds(station, shared.ledger, () => invocation)
+  const { queue, ledger, wear } = wearingOut(station, name, {
+    queue: createSqsQueue({ client: sqs, ...queues[name] }),
+    ledger: notingHolds(station, shared.ledger, () => invocation),
+  })
   const consumer = createConsumer({ ...shared, ledger, name, queue, handlers: handlersOf(station, name) })
   return (event, context) => {
     invocation = context.awsRequestId
-    return consumer(event, context)
+    return consumer(wear(event), context)
   }
 }
 
@@ -118,6 +121,9 @@ type Call = { readonly handler: string; readonly event: Event<EventData>; readon
 /** Errors of `ctx.commit` that use up no attempt. */
 const PASSING = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN'] as const
 
+/** How often a handler has blocked the event loop of this process. */
+let blocks = 0
+
 /** Runs a handler, and notes how it failed. */
 async function run(station: Station, call: Call): Promise<void> {
   const { event, handler, ctx } = call
@@ -125,11 +131,15 @@ async function run(station: Station, call: Call): Promise<void> {
   // This is not noted as a failure, so the audit finds it if it uses up an attempt.
   if (trouble?.kind === 'waits' && !station.isFixed() && station.trueClock.random() < 0.7)
     throw retryLater({ seconds: 5, all: trouble.times === 1, reason: SECRET })
-  // The time limit uses up an attempt, even if the handler never ends.
+  const blocksBefore = blocks
+  let isBlocked = false
+  // The time limit uses up an attempt, even if the handler never ends. But not if another handler has blocked it.
   if (LIMITS[handler]?.timeoutSeconds !== undefined)
     ctx.signal.addEventListener('abort', () => {
-      if (ctx.signal.reason?.name === 'TimeoutError')
-        station.note({ kind: 'failure', id: event.id, handler, isPermanent: false })
+      if (ctx.signal.reason?.name !== 'TimeoutError') return
+      isBlocked = blocks > blocksBefore && trouble?.kind !== 'blocks'
+      if (isBlocked) station.note({ kind: 'blocked', id: event.id, handler })
+      else station.note({ kind: 'failure', id: event.id, handler, isPermanent: false })
     })
   try {
     await meetTrouble(station, trouble, ctx.attempt)
@@ -138,23 +148,29 @@ async function run(station: Station, call: Call): Promise<void> {
     // Only for handlers that commit. Otherwise, the effect outside of AWS would be repeated.
     if (trouble?.kind === 'throws-after' && COMMITTING.has(handler)) throw new Error('throws after its commit')
   } catch (error) {
-    if (!PASSING.some((code) => isOutboxError(error, code)))
+    if (!isBlocked && !PASSING.some((code) => isOutboxError(error, code)))
       station.note({ kind: 'failure', id: event.id, handler, isPermanent: isOutboxError(error, 'PERMANENT') })
     throw error
   }
 }
 
 async function meetTrouble(
-  { trueClock, isFixed }: Station,
+  { trueClock, isFixed, scale }: Station,
   trouble: EventData['trouble'],
   attempt: number,
 ): Promise<void> {
   const { kind, times = 0 } = trouble ?? {}
   if (kind === 'fails' && attempt <= times) throw new Error(`fails for now: ${SECRET}`)
-  if (kind === 'poison' && !isFixed()) throw new Error(`fails until it is fixed: ${SECRET}`)
+  if ((kind === 'poison' || kind === 'worn') && !isFixed()) throw new Error(`fails until it is fixed: ${SECRET}`)
   if (kind === 'permanent' && !isFixed()) throw permanentError(`refused until it is fixed: ${SECRET}`)
   if (kind === 'slow') await trueClock.sleep(FUNCTION_MS * 0.6)
   if (kind === 'hangs' && attempt === 1) await new Promise(() => {})
+  if (kind === 'blocks' && attempt === 1) {
+    // Its neighbors start first.
+    await trueClock.sleep(FUNCTION_MS / 60)
+    blocks += 1
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, (FUNCTION_MS * 0.8) / scale.speed)
+  }
   if (kind === 'crashes' && attempt === 1) {
     process.kill(process.pid, 'SIGKILL')
     await trueClock.sleep(FUNCTION_MS * 3)

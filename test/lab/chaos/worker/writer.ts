@@ -133,10 +133,19 @@ function dataOf(random: Random, type: string, tx: string): EventData {
 
 /** An event that becomes a dead letter of the holding handler, and one behind it, in a busy and in a quiet group. */
 export function planHolds(tx: string): Plan {
-  const trouble: Trouble = { handler: HOLDING, kind: 'permanent', times: 1 }
-  const events = ['g0', 'g3'].flatMap((group) =>
-    [{ tx, trouble }, { tx }].map((data) => ({ source: 'shop', type: 'step', group, data })),
-  )
+  const events = Object.entries({ g0: 'permanent', g3: 'worn' } as const).flatMap(([group, kind]) => {
+    const trouble: Trouble = { handler: HOLDING, kind, times: 1 }
+    return [{ tx, trouble }, { tx }].map((data) => ({ source: 'shop', type: 'step', group, data }))
+  })
+  return { kind: 'plain', events }
+}
+
+/** An event that blocks the event loop, and a slow neighbor that would just keep its time limit. */
+export function planBlock(tx: string): Plan {
+  const events = (['blocks', 'slow'] as const).map((kind) => {
+    const trouble: Trouble = { handler: 'plain/record', kind, times: 1 }
+    return { source: 'shop', type: 'note', data: { tx, trouble } }
+  })
   return { kind: 'plain', events }
 }
 
