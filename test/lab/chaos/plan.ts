@@ -92,7 +92,7 @@ export const TROUBLES = {
   /** Blocks the event loop beyond the time limits in its first attempt. */
   blocks: 0.002,
   /** Throws until its cause is fixed, and its message has used up its receives. */
-  worn: 0.006,
+  worn: 0.01,
   /** Kills its process in its first attempt. */
   crashes: 0.002,
   /** Ignores that its commit failed. */
