@@ -4,6 +4,7 @@ import type { Event } from '../../src/event/event.ts'
 import { stateOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { upTo } from '../support/up-to.ts'
+import { TRIES_ALL } from './runs.ts'
 import type { Process } from './stage/process.ts'
 import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
 
@@ -55,6 +56,21 @@ describe('a message whose receives run out', () => {
       expect([site.effects, site.breaches]).toEqual([upTo(70).map((n) => `h g${n}`), []])
     },
   )
+
+  it.runIf(TRIES_ALL)('leaves none of 1,300 parked events behind at one in 3 s', async () => {
+    let isBroken = true
+    const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
+    const site = open(() => isBroken && fail(permanentError('no')), options)
+    for (const _ of upTo(1300)) site.write('g')
+    await site.pass(30 * MINUTE)
+    isBroken = false
+    await site.redrive()
+    await site.pass(90 * MINUTE)
+    expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
+    await site.redrive()
+    await site.pass(30 * MINUTE)
+    expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
+  })
 
   it.for([{}, { isStandard: true }])('runs for the last time, and the events behind it survive: %j', async (queue) => {
     const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)

@@ -1,0 +1,121 @@
+import { describe, expect, it, vi } from 'vitest'
+import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
+import { runAttempt } from '../../../src/handler/attempt.ts'
+import { beginAttempt } from '../../../src/handler/begin-attempt.ts'
+import { completeLedger } from '../../../src/handler/complete-ledger.ts'
+import { endAttempt } from '../../../src/handler/end-attempt.ts'
+import type { Attempt, Task } from '../../../src/handler/task.ts'
+import { dueAfterOutage } from '../../../src/handler/waits.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { testClock } from '../../support/clock.ts'
+
+const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
+
+/** A handler with 30 s, of which it may sleep 2 s. It may start up to 30 ms after a slot. */
+function open() {
+  const clock = testClock()
+  const dynamo = createFakeDynamo()
+  const ledger = completeLedger(createLedger({ client: dynamo.client, tableName: 'ledger', clock }))
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const dependencies = { ledger, clock, logger, telemetry: { count: () => {} } }
+  const run = vi.fn(async () => {})
+  const rate = { name: 'provider', runs: 5, perSeconds: 1 }
+  const deadline = clock.now() + 30_000
+  const task: Task = {
+    job: { kind: 'run', name: 'c/h', maxAttempts: 2, backoff: DEFAULT_BACKOFF, rate, run },
+    arrival: { id: 'e1', round: 0, redriven: false },
+    time: { lease: deadline + 2000, deadline, sleepMs: 2000, signal: new AbortController().signal },
+    alone: false,
+  }
+  /** The gate answers each time after `afterMs`, with a slot that is `inMs` away. */
+  const gate = (...answers: readonly { readonly afterMs: number; readonly inMs: number }[]) => {
+    const takeSlot = vi.spyOn(ledger.limits, 'takeSlot')
+    for (const { afterMs, inMs } of answers)
+      takeSlot.mockImplementationOnce(async () => clock.advance(afterMs) ?? clock.now() + inMs)
+    return takeSlot
+  }
+  const begin = async () => (await beginAttempt(dependencies, task)) as Attempt
+  return { clock, ledger, dependencies, run, gate, begin, attempt: () => runAttempt(dependencies, task) }
+}
+
+describe('an attempt under a rate limit', () => {
+  it('does not count the wait for the ledger as sleep', async () => {
+    const { clock, gate, attempt } = open()
+    const begun = clock.now()
+    const takeSlot = gate({ afterMs: 3000, inMs: -100 }, { afterMs: 3000, inMs: 1500 })
+    expect(await attempt()).toEqual({ status: 'handled' })
+    expect(takeSlot.mock.calls.map(([, latest]) => latest - begun)).toEqual([2000, 5000])
+  })
+
+  it('asks for no further slot once it has slept for two seconds', async () => {
+    const { clock, gate, attempt } = open()
+    const takeSlot = gate({ afterMs: 0, inMs: 1900 })
+    vi.spyOn(clock, 'sleep').mockImplementationOnce(async (ms) => clock.advance(ms + 200))
+    expect([await attempt(), takeSlot.mock.calls.length]).toMatchObject([{ because: 'turn' }, 1])
+  })
+
+  it.for([
+    [14_000, 1],
+    [15_000, 0],
+  ] as const)(
+    'leaves its handler half of the time: after %d ms for the gate, it has %d runs',
+    async ([afterMs, runs]) => {
+      const { gate, run, attempt } = open()
+      gate({ afterMs, inMs: 500 })
+      await attempt()
+      expect(run).toHaveBeenCalledTimes(runs)
+    },
+  )
+
+  it('does not start if another handler has kept the process busy beyond its slot', async () => {
+    const { clock, ledger, run, attempt } = open()
+    vi.spyOn(ledger.limits, 'takeSlot').mockImplementation(async () => {
+      // The pauses are asked between the wait for the slot and the start.
+      vi.spyOn(ledger.pauses, 'until').mockImplementationOnce(() => clock.advance(31) ?? 0)
+      return clock.now()
+    })
+    expect([await attempt(), run.mock.calls]).toEqual([{ status: 'retry', due: clock.now(), because: 'stored' }, []])
+  })
+
+  it('waits for its lease if its turn cannot be stored', async () => {
+    const { clock, ledger, attempt } = open()
+    const lease = clock.now() + 32_000
+    vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
+    vi.spyOn(ledger.limits, 'awaitTurn').mockResolvedValue(NO_ANSWER)
+    expect(await attempt()).toMatchObject({ because: 'ledger', due: expect.toSatisfy((due) => due >= lease) })
+  })
+})
+
+describe('an attempt that ends as a suspect', () => {
+  it('waits for its lease if the ledger does not answer', async () => {
+    const { ledger, dependencies, begin } = open()
+    const attempt = await begin()
+    vi.spyOn(ledger, 'renew').mockResolvedValue(NO_ANSWER)
+    const outcome = await endAttempt(dependencies, attempt, { status: 'suspect' })
+    expect(outcome).toEqual({ status: 'retry', due: attempt.claim.lease, because: 'ledger' })
+  })
+
+  it('is done if another process has handled the event', async () => {
+    const { clock, ledger, dependencies, begin } = open()
+    const attempt = await begin()
+    clock.advance(40_000)
+    const other = await ledger.claim({ ...attempt.claim, ...attempt.job, lease: clock.now() + 1000, alone: true })
+    if (other.status === 'claimed') await ledger.complete(other.claim)
+    expect(await endAttempt(dependencies, attempt, { status: 'suspect' })).toEqual({ status: 'done' })
+  })
+})
+
+it.for([
+  ['a stored result', 5],
+  ['a stored turn', 5],
+  ['a result that is not stored', 300],
+] as const)('long after a failed request and %s, the next failure costs %d s', async ([end, seconds]) => {
+  const { clock, ledger, dependencies, attempt } = open()
+  dueAfterOutage(dependencies, 50)
+  if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
+  if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
+  await attempt()
+  clock.advance(600_000)
+  expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
+})

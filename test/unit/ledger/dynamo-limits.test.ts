@@ -1,0 +1,77 @@
+import { expect, it } from 'vitest'
+import { createLimits } from '../../../src/ledger/dynamo-limits.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { testClock } from '../../support/clock.ts'
+import { addFaults, networkError } from '../../support/faults.ts'
+
+const DAY = 86_400_000
+const rateOf = (runs: number, perSeconds: number) => ({ name: 'provider', key: '', runs, perSeconds })
+
+function open() {
+  const clock = testClock()
+  const { client } = createFakeDynamo()
+  const start = (skew = 0) =>
+    createLimits({ client, tableName: 'ledger', clock: { ...clock, now: () => clock.now() + skew } })
+  return { clock, start, limits: start(), faults: addFaults(client) }
+}
+
+it.for([
+  [[80, 80], 80],
+  [[20, 400], 400],
+  [[20, 3000], 1000],
+  [[400, 20], 20],
+  [[400, 200], 600],
+  [[200, 9000], 5000],
+] as const)('after round trips of %j ms, a slot is %d ms ahead', async ([roundTrips, lead]) => {
+  const { clock, limits, faults } = open()
+  for (const ms of roundTrips) {
+    faults.next('UpdateItemCommand', { meanwhile: async () => clock.advance(ms) })
+    await limits.takeTurn(rateOf(1, 1))
+  }
+  expect(await limits.takeSlot(rateOf(1, 1), clock.now())).toBe(clock.now() + lead)
+})
+
+it('a write whose condition fails counts as a round trip', async () => {
+  const { clock, start, limits, faults } = open()
+  await start().takeSlot(rateOf(1, 60), clock.now())
+  faults.next('UpdateItemCommand', { meanwhile: async () => clock.advance(400) })
+  expect(await limits.takeSlot(rateOf(1, 60), clock.now())).toBeUndefined()
+  expect(await limits.takeSlot({ ...rateOf(1, 60), key: 'other' }, clock.now())).toBe(clock.now() + 400)
+})
+
+it('the gate names its last taker only to a slower one', async () => {
+  const { clock, start } = open()
+  const fasterThan = async (rate: ReturnType<typeof rateOf>) => {
+    const limits = start()
+    expect(await limits.takeSlot(rate, clock.now())).toBeUndefined()
+    return limits.fasterTaker?.(rate)
+  }
+  await start().takeSlot(rateOf(1, 10), clock.now())
+  expect([await fasterThan(rateOf(1, 20)), await fasterThan(rateOf(1, 10))]).toEqual([
+    { runs: 1, perSeconds: 10 },
+    undefined,
+  ])
+  await start().takeSlot(rateOf(10, 1), clock.now() + 2000)
+  expect(await fasterThan(rateOf(1, 10))).toEqual({ runs: 10, perSeconds: 1 })
+})
+
+/** Its turns last for 210 s, and nobody has come for one in 100 s. */
+async function openIdleLine() {
+  const opened = open()
+  const rate = rateOf(1, 10)
+  await Promise.all(Array.from({ length: 20 }, () => opened.limits.takeTurn(rate)))
+  opened.clock.advance(100_000)
+  return { ...opened, wait: async () => (await opened.limits.takeTurn(rate)) - opened.clock.now(), rate }
+}
+
+it('an idle line starts anew, although a clock that was a day ahead has set the gate', async () => {
+  const { clock, start, rate, wait } = await openIdleLine()
+  await start(DAY).takeSlot(rate, clock.now() + DAY)
+  expect(await wait()).toBe(0)
+})
+
+it('a line stays if its gate cannot be read', async () => {
+  const { faults, wait } = await openIdleLine()
+  faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
+  expect(await wait()).toBe(110_000)
+})
