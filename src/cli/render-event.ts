@@ -5,7 +5,7 @@ import type { DeadItem, Names } from '../ops/letters/dead-item.ts'
 import { failureBeforeTurn, headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
 import { frameText } from '../ops/show/frame-text.ts'
-import type { EventView } from '../ops/show/show-event.ts'
+import { type EventView, notSentText } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
 import { nameInCounts, nameInHandler, nameInOutbox } from '../ops/state-names.ts'
 import { pauseText } from '../ops/status/concerns.ts'
@@ -46,7 +46,7 @@ export function describeEvent(view: EventView): Block {
       ...unexplained.map(letterFields),
     ].map(fields),
     view.lost && LOST_TEXT,
-    isUnseen && 'No known handler has started it.',
+    notSentText(view) ?? (isUnseen && 'No known handler has started it.'),
     chain && describeChain(chain, id),
     totals && totals.effects > 1 && describeTotals(totals, id),
     view.unchecked?.length && notChecked(view),

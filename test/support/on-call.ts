@@ -84,8 +84,8 @@ export async function openOnCall(dynamo: DynamoDBClient, services: Record<string
   for (const { ledgerTable } of consumers) await createTables({ client: dynamo, outboxTable, ledgerTable })
   const first = parts[0] as (typeof parts)[number]
   const context = { getRemainingTimeInMillis: () => 600_000 }
-  const buildRelay = () =>
-    createRelay({ ...common, client: dynamo, tableName: outboxTable, routes: parts.flatMap(({ routes }) => routes) })
+  const routes = () => parts.flatMap((part) => part.routes)
+  const buildRelay = () => createRelay({ ...common, client: dynamo, tableName: outboxTable, routes: routes() })
   let relay = buildRelay()
 
   const relayPending = async (): Promise<void> => {
@@ -128,6 +128,7 @@ export async function openOnCall(dynamo: DynamoDBClient, services: Record<string
       first.routes = first.routesOf({ ...first.service, ...change })
       relay = buildRelay()
     },
+    routes,
     sqsEndpoint: server.endpoint,
     clock,
     logs,

@@ -67,10 +67,10 @@ function describeStop(summary: DiscardRelatedSummary, isDone: boolean): Block {
     `The event has ${count(effects, 'effect')}${isDone ? '' : ' so far'}. ${what}${isDone || rows === 0 ? '' : ' Add --yes to do it.'}`,
     isDone &&
       rows > 0 &&
-      'Their messages leave the queue without a run when they are next received, or after `resume`.',
+      'Their messages leave the queue without a run when they are next received, and not during a pause. Until then, `status` counts them, and new events under their rate limit can wait behind them.',
     isDone &&
       running > 0 &&
-      `! ${count(running, 'handler was', 'handlers were')} running. Such a handler can no longer commit, but its call may finish.`,
+      `! ${count(running, 'handler was', 'handlers were')} running. Such a handler can no longer commit, but may still make its call.`,
     Object.entries(spared).map(([handler, states]) => `Left alone in ${handler}: ${countsText(states)}.`),
     woken !== undefined && `${count(woken, 'held group goes', 'held groups go')} on.`,
     leftover !== undefined &&

@@ -1,15 +1,18 @@
 import type { Command } from 'commander'
 import { given } from '../../base/options.ts'
+import type { Names } from '../../ops/letters/dead-item.ts'
 import { readOnlyQueued } from '../../ops/letters/only-queued.ts'
 import { failedBeforeTurn } from '../../ops/limit-words.ts'
 import { headwayText } from '../../ops/planned-waits.ts'
 import { listRetries, type Retry, type RetryList } from '../../ops/show/list-retries.ts'
 import { LISTED_STATES, listRows, type RowList } from '../../ops/show/list-rows.ts'
 import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
-import type { OutboxSystem } from '../../ops/system.ts'
+import { readRoutes } from '../../ops/store/dynamo-routes.ts'
+import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
 import { ifAny } from '../../ops/unchecked.ts'
+import { lacksRoute, noRouteText } from '../../ops/wiring/unrouted.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
-import { ROW_STATES } from '../../table/row.ts'
+import { ROW_STATES, rowNames } from '../../table/row.ts'
 import { systemCommand } from '../command.ts'
 import { collect, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
@@ -74,6 +77,9 @@ export function listCommand(io: Io): Command {
       const title = (state: string): Block => options.state.length > 1 && `State ${state}:`
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const onlyQueued = isWhole ? await readOnlyQueued(system, handler, retries.items) : []
+      const pending = lists.find(([state]) => state === 'pending')?.[1].rows ?? []
+      const routes = pending.length === 0 ? undefined : await readRoutes(checkSystem('list', system))
+      const unrouted = pending.filter((row) => lacksRoute(row, routes))
       const unmatched = {
         'worker-source': lists.flatMap(([state, { rows, more }]) =>
           state === 'worker' && !more
@@ -85,10 +91,11 @@ export function listCommand(io: Io): Command {
         json: {
           ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))),
           ...retries,
-          ...given({ onlyQueued: ifAny(onlyQueued) }),
+          ...given({ onlyQueued: ifAny(onlyQueued), unrouted: ifAny(unrouted.map(({ id }) => id)) }),
         },
         text: [
           lists.map(([state, list]) => [title(flagValue(state)), describeRows(list)]),
+          Array.from(new Set(unrouted.map(noRouteText)), (text) => `! ${text}`),
           retries && [title('retrying'), describeRetries(retries)],
           onlyQueuedNotes(onlyQueued),
           states.has('dead') && toPaste('dead-letters', 'For events that a handler has given up: '),
@@ -144,16 +151,21 @@ function joinLists(lists: readonly RowList[]): RowList {
   return { rows: lists.flatMap(({ rows }) => rows), more: lists.some(({ more }) => more), ...given({ unchecked }) }
 }
 
+const NAMES = ['type', 'source', 'key', 'group', 'sequence'] as const
+
 export function describeRows({ rows, more }: RowList): Block {
   if (rows.length === 0) return more ? 'Found no rows in this state, but there may be some.' : 'No rows in this state.'
   const isScheduled = rows[0]?.state === 'waiting'
   // Discarded and forgotten rows are stored like others.
   const isMixed = rows.some((row) => nameInOutbox(row) !== nameInOutbox({ state: row.state }))
-  const head = ['event', isScheduled ? 'due' : 'created', 'type', 'source', 'key', ...(isMixed ? ['state'] : [])]
-  const lines = rows.map((row) => [
+  // A row of a group is stored under its sequence. Its key is only in its body, which is not read.
+  const named = rows.map((row): Names => ({ ...row, ...(row.group !== undefined && { key: '', ...rowNames(row) }) }))
+  const names = NAMES.filter((name) => named.some((one) => one[name]))
+  const head = ['event', isScheduled ? 'due' : 'created', ...names, ...(isMixed ? ['state'] : [])]
+  const lines = rows.map((row, n) => [
     shellWord(row.id),
     timeText(isScheduled ? row.due : row.created),
-    ...[row.type, row.source, row.key].map((name = '') => name && shellWord(name)),
+    ...names.map((name) => String(named[n]?.[name] ?? '')).map((name) => name && shellWord(name)),
     ...(isMixed ? [nameInOutbox(row)] : []),
   ])
   return [
@@ -174,7 +186,7 @@ function renderRows(head: readonly string[], lines: readonly (readonly string[])
   }
   const listed = lines.map(([event = '', created = '', ...names]) => ({
     cells: [event, created],
-    text: names.map((name, n) => `${head[n + 2]} ${name}`).join(', '),
+    text: names.flatMap((name, n) => (name ? `${head[n + 2]} ${name}` : [])).join(', '),
   }))
   return renderEntries(head.slice(0, 2), listed, width)
 }

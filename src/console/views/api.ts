@@ -163,7 +163,7 @@ export type EventDetails = EventView & {
   readonly summary?: ChainSummary
   /** It has many effects, or writes them in pages. The answer `totals` counts them. */
   readonly isFanOut: boolean
-  /** The pauses that it may wait for, as sentences. */
+  /** Why it is not sent, and the pauses that it may wait for, as sentences. */
   readonly notes: readonly string[]
 }
 

@@ -3,7 +3,7 @@ import { type EventRef, readKnown } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
 import { namesOf } from '../../ops/letters/dead-item.ts'
-import { NO_TOTALS, showEvent } from '../../ops/show/show-event.ts'
+import { NO_TOTALS, notSentText, showEvent } from '../../ops/show/show-event.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { MaybeUnchecked } from '../../ops/unchecked.ts'
@@ -51,7 +51,7 @@ export async function readEventDetails(
     runs: dev?.runs(id) ?? [],
     timeline,
     isFanOut: handlers.some((one) => one.paged !== undefined || (isLong && (one.wrote?.length ?? 0) > 0)),
-    notes: pauses.map(pauseText),
+    notes: [notSentText(view) ?? [], pauses.map(pauseText)].flat(),
     ...(dev && { unchecked: uncheckedIn(view, dev) }),
   }
 }

@@ -59,7 +59,7 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
   readonly counts: Readonly<Record<string, Readonly<Record<string, number>>>>
   /** These rows by the type of their event. */
   readonly types: Readonly<Record<string, number>>
-  /** Those of them that were running. Such a handler can no longer commit, but its call may finish. */
+  /** Those of them that were running. Such a handler can no longer commit, but may still make its call. */
   readonly running: number
   /** With `handler`: what the other handlers have not finished, like `counts`. */
   readonly spared?: Readonly<Record<string, Readonly<Record<string, number>>>>

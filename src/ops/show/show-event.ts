@@ -18,7 +18,8 @@ import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { type Owed, progressAmong } from '../wiring/owed.ts'
-import { readRecipients } from '../wiring/recipients.ts'
+import { type Recipients, readRecipients } from '../wiring/recipients.ts'
+import { lacksRoute, noRouteText } from '../wiring/unrouted.ts'
 import { NO_LEDGER } from './list-retries.ts'
 import { type EffectTotals, readTotals } from './totals.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
@@ -64,6 +65,8 @@ export type EventView = MaybeUnchecked &
     readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
     /** Its dead letters, also parked ones. */
     readonly deadLetters: readonly DeadItem[]
+    /** `unrouted`: it is pending, and no route takes it. `ignored`: its routes had no destination, as for a type in `ignore`. */
+    readonly notSent?: 'unrouted' | 'ignored'
     readonly waitsBehind?: readonly Blocker[]
     /** Pauses of handlers that have not finished it. They matter if these handlers take its type. */
     readonly pauses?: readonly PauseState[]
@@ -131,9 +134,23 @@ export async function showEvent(
       ...letters.map((one) => storedLetter(checked, one).item).filter(({ state }) => state !== 'done'),
       ...copies.flatMap(({ kind, items }) => (kind === 'only' ? items : [])),
     ],
+    ...given({ notSent: whyNotSent(event, recipients) }),
     ...given({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain, totals }),
     ...given({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
   }
+}
+
+function whyNotSent({ row }: FoundEvent, { routes }: Recipients): EventView['notSent'] {
+  if (row === undefined) return undefined
+  if (lacksRoute(row.summary, routes)) return 'unrouted'
+  // The relay also sends a forgotten event nowhere.
+  const { state, forgotten } = row.summary
+  return state === 'relayed' && row.sent?.to.length === 0 && forgotten === undefined ? 'ignored' : undefined
+}
+
+export function notSentText({ notSent, row }: EventView): string | undefined {
+  if (notSent === 'ignored') return 'It was sent nowhere, because its type is ignored.'
+  return notSent && noRouteText(row ?? {})
 }
 
 async function showLost(system: CheckedSystem, id: string): Promise<EventView | undefined> {

@@ -9,7 +9,7 @@ import type { RepairCounts, UnrepairedReason } from './repair.ts'
 /* How the command and the console say a result of `verify`. This file also runs in the browser. */
 
 const UNKNOWN = {
-  'other-destination': 'went to a bus, or to a queue of no known consumer',
+  'other-destination': 'went to a bus, or to no known consumer',
   'not-recorded':
     'are not sent to all destinations yet, or the relay has not stored where they went: it is an older one, or its log says why',
   except: 'are for a consumer in --except',

@@ -12,6 +12,7 @@ import { type CheckedSystem, covers } from '../system.ts'
 import { ifAny, type Unchecked } from '../unchecked.ts'
 import { currentOf, isOf, judgeDelivery, openHandlers, type Trace, takers, type Versions } from './judge.ts'
 import { type Recipient, type Recipients, readRecipients, whyUnknown } from './recipients.ts'
+import { routesOf } from './unrouted.ts'
 
 /*
  * Who still owes one event. The rule is that of `verify`, in `judge.ts`. This file only finds the consumers to ask it
@@ -226,10 +227,7 @@ function waysOfRow(row: RowSummary, sentTo: readonly string[] | undefined, found
 
 /** What `sent` would be if the relay sent the event now. Undefined if the routes are not known. */
 function routedTo({ recipients: { routes }, row }: Case): readonly string[] | undefined {
-  const { source = '', type = '' } = row ?? {}
-  return routes
-    ?.filter((route) => (route.source?.includes(source) ?? true) && (route.type?.includes(type) ?? true))
-    .flatMap(({ to }) => to.map((destination) => destinationHash(destination, row?.region)))
+  return routes && routesOf(row ?? {}, routes).flatMap(({ to }) => to.map((one) => destinationHash(one, row?.region)))
 }
 
 /** Without the outbox row, only a ledger row of the first round shows that a consumer has got the event, and when. */

@@ -1,6 +1,7 @@
 import { handledTypes } from '../../deployment/declaration.ts'
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
+import type { RowSummary } from '../row-summary.ts'
 import { shellWord } from '../words.ts'
 import type { WiredConsumer, Wiring } from './wiring.ts'
 
@@ -38,4 +39,24 @@ export function unroutedNotes(wiring: Wiring): readonly string[] {
     const them = types.length === 1 ? 'it' : 'them'
     return `${consumer} handles ${types.map(shellWord).join(', ')}, but no route of this outbox sends ${them} to its queue. Add a route, unless these events come from somewhere else.`
   })
+}
+
+/** The routes that take the event of this row. */
+export function routesOf(
+  { source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>,
+  routes: readonly RouteOutline[],
+): readonly RouteOutline[] {
+  return routes.filter((route) => (route.source?.includes(source) ?? true) && (route.type?.includes(type) ?? true))
+}
+
+/** Whether the row is pending, and no route takes it. False if the routes, its source or its type are not known. */
+export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | undefined): boolean {
+  const { state, source, type } = row
+  if (state !== 'pending' || source === undefined || type === undefined) return false
+  return routes !== undefined && routesOf(row, routes).length === 0
+}
+
+/** What to say of a row that {@link lacksRoute}. */
+export function noRouteText({ source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>): string {
+  return `No route takes ${shellWord(type)} of ${shellWord(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a handler for the type, or list it in \`ignore\`.`
 }

@@ -120,7 +120,7 @@ it('list marks a forgotten row, and says where to find a state that it does not 
   const { type, ids } = await openStates()
   expect((await type('list --state relayed --scan')).out).not.toContain('state')
   await type(`forget ${ids.handled} --yes`)
-  expect((await type('list --state relayed --scan')).out).toMatch(/returns \d+',? (state )?forgotten/)
+  expect((await type('list --state relayed --scan')).out).toMatch(/returns, sequence \d+, state forgotten/)
   expect(await type('list --state parked')).toMatchObject({
     code: 2,
     err: expect.stringMatching(/one of pending, scheduled, .*`dead-letters` with --each lists parked events/),
