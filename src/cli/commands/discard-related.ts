@@ -67,7 +67,7 @@ function describeStop(summary: DiscardRelatedSummary, isDone: boolean): Block {
     `The event has ${count(effects, 'effect')}${isDone ? '' : ' so far'}. ${what}${isDone || rows === 0 ? '' : ' Add --yes to do it.'}`,
     isDone &&
       rows > 0 &&
-      'Their messages leave the queue without a run when they are next received, and not during a pause. Until then, `status` counts them, and new events under their rate limit can wait behind them.',
+      'Their messages leave the queue without a run when they are next received. During a pause, they stay. Until they have left, `status` counts them, and new events under their rate limit can wait behind them.',
     isDone &&
       running > 0 &&
       `! ${count(running, 'handler was', 'handlers were')} running. Such a handler can no longer commit, but may still make its call.`,

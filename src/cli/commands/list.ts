@@ -78,7 +78,9 @@ export function listCommand(io: Io): Command {
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const onlyQueued = isWhole ? await readOnlyQueued(system, handler, retries.items) : []
       const pending = lists.find(([state]) => state === 'pending')?.[1].rows ?? []
-      const routes = pending.length === 0 ? undefined : await readRoutes(checkSystem('list', system))
+      // The routes only give a note, so the rows are listed without them too.
+      const routes =
+        pending.length === 0 ? undefined : await readRoutes(checkSystem('list', system)).catch(() => undefined)
       const unrouted = pending.filter((row) => lacksRoute(row, routes))
       const unmatched = {
         'worker-source': lists.flatMap(([state, { rows, more }]) =>

@@ -19,7 +19,7 @@ import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } f
 import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { type Owed, progressAmong } from '../wiring/owed.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
-import { lacksRoute, noRouteText } from '../wiring/unrouted.ts'
+import { lacksRoute, noRouteText, routesOf } from '../wiring/unrouted.ts'
 import { NO_LEDGER } from './list-retries.ts'
 import { type EffectTotals, readTotals } from './totals.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
@@ -140,16 +140,21 @@ export async function showEvent(
   }
 }
 
-function whyNotSent({ row }: FoundEvent, { routes }: Recipients): EventView['notSent'] {
+function whyNotSent({ row, handlings }: FoundEvent, { routes, all }: Recipients): EventView['notSent'] {
   if (row === undefined) return undefined
   if (lacksRoute(row.summary, routes)) return 'unrouted'
-  // The relay also sends a forgotten event nowhere.
-  const { state, forgotten } = row.summary
-  return state === 'relayed' && row.sent?.to.length === 0 && forgotten === undefined ? 'ignored' : undefined
+  const { type = '', forgotten } = row.summary
+  // A forgotten event is also sent nowhere. And a replay can have sent an ignored one since.
+  if (row.sent?.to.length !== 0 || forgotten !== undefined || handlings.length > 0) return undefined
+  // The mark of a worker names no destination either. So a route or a consumer must confirm it.
+  const isIgnored =
+    routesOf(row.summary, routes ?? []).some(({ to }) => to.length === 0) ||
+    all.some(({ manifests }) => manifests.some(({ ignore }) => ignore.includes(type)))
+  return isIgnored ? 'ignored' : undefined
 }
 
 export function notSentText({ notSent, row }: EventView): string | undefined {
-  if (notSent === 'ignored') return 'It was sent nowhere, because its type is ignored.'
+  if (notSent === 'ignored') return 'It was sent nowhere, because its type was ignored.'
   return notSent && noRouteText(row ?? {})
 }
 

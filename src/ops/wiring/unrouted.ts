@@ -51,7 +51,9 @@ export function routesOf(
 
 /** Whether the row is pending, and no route takes it. False if the routes, its source or its type are not known. */
 export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | undefined): boolean {
-  const { state, source, type } = row
+  const { state, source, type, forgotten } = row
+  // The relay skips a forgotten row, so that needs no route.
+  if (forgotten !== undefined) return false
   if (state !== 'pending' || source === undefined || type === undefined) return false
   return routes !== undefined && routesOf(row, routes).length === 0
 }

@@ -1,12 +1,19 @@
-import { afterAll, expect, it } from 'vitest'
+import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { on } from '../../../src/consumer/index.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { forget, showEvent } from '../../../src/ops/index.ts'
+import type { RowSummary } from '../../../src/ops/row-summary.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
+import { lacksRoute } from '../../../src/ops/wiring/unrouted.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { createTables } from '../../../src/table/dynamo-create-tables.ts'
+import { createClaimer } from '../../../src/worker/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
 import { openDynamo } from '../../support/dynamo.ts'
+import { awsError } from '../../support/faults.ts'
 import { silent } from '../../support/pipeline.ts'
 
 const dynamo = await openDynamo()
@@ -30,6 +37,7 @@ async function open() {
 it('list, show and the console say that no route takes a pending event, once the routes are known', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   const id = await write({ type: 'order.lost', key: 'lost', group: 'g' })
+  const second = await write({ type: 'order.lost', key: 'lost too' })
   await write({ key: 'behind', group: 'g' })
   await write({ type: 'order.seen', key: 'seen' })
   await write({ type: 'order.lost', key: 'later', deliverAt: new Date(Date.now() + 86_400_000) })
@@ -38,22 +46,79 @@ it('list, show and the console say that no route takes a pending event, once the
 
   await storeRoutes()
   expect((await type('list --state pending')).match(/No route takes \S+ of shop\./g)).toEqual([NO_ROUTE])
-  expect(JSON.parse(await type('list --state pending --json')).unrouted).toEqual([id])
+  expect(JSON.parse(await type('list --state pending --json')).unrouted.toSorted()).toEqual([id, second].toSorted())
   expect(await type('show shop lost')).toContain(NO_ROUTE)
   const details = await readEventDetails(checkSystem('test', system), { id }, undefined)
   expect(details?.notes).toEqual([expect.stringContaining(NO_ROUTE)])
   expect(await Promise.all(['behind', 'seen', 'later'].map(notSent))).toEqual([undefined, undefined, undefined])
 })
 
-it('show says that a type is ignored, but not of an event that was sent or forgotten', async () => {
-  const { write, relayPending, type, notSent, system } = await open()
+it('a route takes only its sources, and nothing is said of a row without a source or a type', () => {
+  const routes = [{ source: ['shop'], type: ['t'], to: [] }]
+  const rows = [{ source: 'shop', type: 't' }, { source: 'other', type: 't' }, { source: 'shop' }, { type: 't' }]
+  const lacking = rows.filter((row) => lacksRoute({ state: 'pending', ...row } as RowSummary, routes))
+  expect(lacking).toEqual([{ source: 'other', type: 't' }])
+})
+
+it('a forgotten event needs no route, and list does not need the routes', async () => {
+  const { write, storeRoutes, type, notSent, system } = await open()
+  await write({ type: 'order.lost', key: 'lost' })
+  await write({ type: 'order.lost', key: 'forgotten' })
+  await forget(system, { source: 'shop', key: 'forgotten' }, { by: 'ann', reason: 'asked', undelivered: true })
+  await storeRoutes()
+  expect(await Promise.all(['lost', 'forgotten'].map(notSent))).toEqual(['unrouted', undefined])
+
+  const { send } = system.dynamo
+  const refusing = vi.spyOn(system.dynamo, 'send').mockImplementation(async (command, ...more) => {
+    if (JSON.stringify(command.input).includes('H#routes')) throw awsError('ThrottlingException')
+    return Reflect.apply(send, system.dynamo, [command, ...more])
+  })
+  onTestFinished(() => refusing.mockRestore())
+  expect(await type('list --state pending')).toMatch(/2 rows\.\n$/)
+})
+
+it.for(['routes', 'consumer'])('show learns from the %s that a type was ignored', async (witness) => {
+  const { write, relayPending, storeRoutes, run, type, notSent, system } = await open()
   await write({ type: 'order.seen', key: 'seen' })
   await write({ key: 'sent' })
-  await write({ key: 'forgotten' })
+  await write({ type: 'order.seen', key: 'forgotten' })
   await forget(system, { source: 'shop', key: 'forgotten' }, { by: 'ann', reason: 'asked', undelivered: true })
   await relayPending()
-  expect(await type('show shop seen')).toContain('It was sent nowhere, because its type is ignored.')
+  await (witness === 'routes' ? storeRoutes() : run())
+  expect(await type('show shop seen')).toContain('It was sent nowhere, because its type was ignored.')
   expect(await Promise.all(['sent', 'forgotten'].map(notSent))).toEqual([undefined, undefined])
+})
+
+it('show does not call an event ignored that a queue or a replay has got', async () => {
+  const { write, relayPending, storeRoutes, deploy, deployRoutes, run, type, notSent } = await open()
+  await write({ type: 'order.seen', key: 'replayed' })
+  await relayPending()
+  await storeRoutes()
+  const next = { handlers: [on('order.seen', 'count', () => {})], ignore: [] }
+  deploy(next)
+  deployRoutes(next)
+  await type('replay --source shop --handler shop/count --scan --yes')
+  await run()
+  await write({ type: 'order.seen', key: 'queued' })
+  await relayPending()
+  expect(await Promise.all(['replayed', 'queued'].map(notSent))).toEqual([undefined, undefined])
+})
+
+it('show does not call an event ignored that a worker has taken, whose ledger it does not know', async () => {
+  const { write, storeRoutes, run, notSent, system, clock } = await open()
+  await write({ key: 'for the queue' })
+  await storeRoutes()
+  await run()
+  const table = { client: system.dynamo, tableName: system.outboxTable, region: 'eu-west-1', clock }
+  const events = [{ source: 'shop', type: 'order.placed', key: 'taken', data: {} }]
+  await createOutbox({ ...table, delivery: 'worker' }).transact({ events })
+  const ledgerTable = dynamo.tableName('workers')
+  await createTables({ client: system.dynamo, outboxTable: system.outboxTable, ledgerTable })
+  const ledger = createLedger({ client: system.dynamo, tableName: ledgerTable, clock })
+  const claimer = createClaimer({ ...table, ledger, consumer: 'w', handler: 'h', source: 'shop', logger: silent })
+  for (const { acknowledge } of await claimer.claim({ limit: 1 })) await acknowledge()
+  expect((await showEvent(system, { source: 'shop', key: 'taken' }))?.row?.state).toBe('relayed')
+  expect(await notSent('taken')).toBeUndefined()
 })
 
 it('list names an event of a group by its group and sequence', async () => {
