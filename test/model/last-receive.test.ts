@@ -131,6 +131,17 @@ describe('a message whose receives run out', () => {
     expect([site.effects, site.dead()]).toEqual([['h g1'], []])
   })
 
+  it('runs after a pause that begins while it waits for its slot', async () => {
+    let runs = 0
+    const site = open(() => ++runs === 1 && fail(retryLater({ seconds: 60, all: true })), {
+      rateLimit: { runs: 3, perSeconds: 1 },
+    })
+    for (const group of ['a', 'b']) site.write(group)
+    await site.useUpReceives(949)
+    await site.pass(DAY)
+    expect([site.effects.toSorted(), site.dead()]).toEqual([['h a1', 'h b1'], []])
+  })
+
   it('is not given up while its handler ignores the time limit, because that frees its group', async () => {
     const site = open((name) => name === 'g1' && new Promise(() => {}), { timeoutSeconds: 3 })
     for (const _ of upTo(2)) site.write('g')

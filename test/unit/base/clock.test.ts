@@ -2,7 +2,7 @@ import crypto from 'node:crypto'
 import { getEventListeners } from 'node:events'
 import { syncBuiltinESMExports } from 'node:module'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { systemClock } from '../../../src/base/clock.ts'
+import { startTimer, systemClock } from '../../../src/base/clock.ts'
 
 describe('systemClock.sleep', () => {
   it('rejects with the reason of its signal, at once, and leaves no timer behind', async () => {
@@ -25,6 +25,16 @@ describe('systemClock.sleep', () => {
     await sleeping
     expect(getEventListeners(signal, 'abort')).toHaveLength(0)
   })
+})
+
+it.for([
+  ['the machine', systemClock],
+  ['a test', { ...systemClock, sleep: (ms: number, signal?: AbortSignal) => systemClock.sleep(ms, signal) }],
+] as const)('a timer on the clock of %s fires, unless it was stopped', async ([, clock]) => {
+  const stopped = vi.fn()
+  startTimer(clock, 1, stopped)()
+  await new Promise<void>((resolve) => startTimer(clock, 2, resolve))
+  expect(stopped).not.toHaveBeenCalled()
 })
 
 it('an id does not come from the cache of Node, which a snapshot of the process would copy', () => {

@@ -75,3 +75,11 @@ it('a line stays if its gate cannot be read', async () => {
   faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
   expect(await wait()).toBe(110_000)
 })
+
+it('a line that a clock a day ahead has begun starts anew, although its gate is in use', async () => {
+  const { clock, start, limits } = open()
+  const rate = rateOf(1, 10)
+  await start(DAY).takeTurn(rate)
+  await limits.takeSlot(rate, clock.now())
+  expect(await limits.takeTurn(rate)).toBe(clock.now())
+})

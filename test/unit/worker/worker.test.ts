@@ -385,6 +385,10 @@ describe('a worker', () => {
     [{ idleSeconds: 3601 }, 'idleSeconds must be a whole number of seconds from 1 to 3600.'],
     [{ handlers: [on('t', 'h', () => {}, { onDeadLetter: 'hold' })] }, 'needs a FIFO queue'],
     [{ leaseSeconds: 0 }, 'leaseSeconds'],
+    [
+      { ledger: { claim: () => {} }, handlers: [on('t', 'h', () => {}, { rateLimit: { runs: 1, perSeconds: 1 } })] },
+      'must be made by createLedger if a handler has a rateLimit',
+    ],
   ])('refuses %o', async (options, message) => {
     await expect(openWiredWorkers().start([on('t', 'h', () => {})], options).ended).rejects.toMatchObject({
       code: 'INVALID_SETTING',
