@@ -19,20 +19,8 @@ export default defineConfig({
     silent: 'passed-only',
     setupFiles: './test/support/tooling/shortcuts.ts',
     reporters: ['default', './test/support/tooling/cases-reporter.ts'],
-    projects: [
-      {
-        extends: true,
-        test: { name: 'unit', include: ['test/unit/**/*.test.ts'] },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'integration',
-          globalSetup: './test/support/tooling/test-files.ts',
-          include: ['test/**/*.test.ts'],
-          exclude: ['test/e2e/**', 'test/project/**', 'test/unit/**'],
-        },
-      },
-    ],
+    globalSetup: './test/support/tooling/test-files.ts',
+    include: ['test/**/*.test.ts'],
+    exclude: ['test/e2e/**', 'test/project/**'],
   },
 })

@@ -86,7 +86,7 @@ jobs:
           node-version: 24
       # Without scripts, the package `node` installs no second Node. So vitest runs without `npm run`, which would look for it.
       - run: npm ci --ignore-scripts
-      - run: node node_modules/vitest/vitest.mjs run --project unit
+      - run: node node_modules/vitest/vitest.mjs run test/unit/
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: package

@@ -6,7 +6,7 @@ import { type HandlerContext, on } from '../../src/handler/handler.ts'
 import { createLedger, fromItem } from '../../src/ledger/dynamo-ledger.ts'
 import { proves } from '../support/cases.ts'
 import { bodyFor } from '../support/identity.ts'
-import { volume } from './runs.ts'
+import { sweep, volume } from './runs.ts'
 import { consume } from './stage/consume.ts'
 import { awsError } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
@@ -96,7 +96,7 @@ describe('a consumer', () => {
     'all of them': (command) => command !== START,
     'a function that can start': (command) => command === START,
   }
-  it.each(Object.entries(outages))(
+  it.each(sweep(Object.entries(outages)))(
     'handles everything after 13 days without %s, and uses up no attempt',
     proves('outage-of-13-days'),
     async (_, refuses) => {

@@ -355,7 +355,7 @@ describe('the rate limit', () => {
     ['later', 2 * MINUTE, 30_000],
   ] as const)('lets no event wait behind the turns of a purged queue that comes %s', async ([, afterMs, withinMs]) => {
     const site = open({ runs: 1, perSeconds: 5 }, 300)
-    await site.until(() => site.rows().filter(turnOf).length > 280, MINUTE)
+    for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
     await site.pass(3000)
     site.queue.purge()
     await site.pass(afterMs)

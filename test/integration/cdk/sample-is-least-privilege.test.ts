@@ -8,14 +8,15 @@ import { AwsSolutionsChecks } from 'cdk-nag'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { ShopStack } from '../../../examples/shop/shop-stack.ts'
+import { TRIES_ALL } from '../../model/runs.ts'
 import { createApp, permissionsOf } from '../../support/cdk.ts'
 import { gapsOf } from '../../support/gaps.ts'
 
 let app: App
 let template: Template
 beforeAll(() => {
-  // The deployment test bundles the functions of the sample. CloudFormation's own rules check the template.
-  app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: true })
+  // The deployment test bundles the functions of the sample. With `MODEL_RUNS=1`, CloudFormation's own rules check the template.
+  app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: TRIES_ALL })
   template = Template.fromStack(new ShopStack(app, 'Sample'))
 })
 

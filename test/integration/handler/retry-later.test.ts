@@ -22,8 +22,8 @@ function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFai
   return { pay, kit: createFailureKit({ handlers: [on('order.placed', 'pay', pay, options)] }, table) }
 }
 
-describe('1,000 events in 100 groups are charged once and in order', { timeout: 300_000 }, () => {
-  const rideOut = async (ms: number, wait: RetryLaterOptions, groups = volume(100, 25)) => {
+describe('1,000 events in 100 groups are charged once and in order', () => {
+  const rideOut = async (ms: number, wait: RetryLaterOptions, groups = volume(100, 20)) => {
     const charged = new Map<unknown, unknown[]>()
     const later = retryLater(wait)
     let refused = 0
@@ -43,7 +43,7 @@ describe('1,000 events in 100 groups are charged once and in order', { timeout: 
       ...Array.from({ length: 10 * groups }, (_, n) => ({ group: `g${n % groups}`, n: Math.floor(n / groups) + 1 })),
     )
     while (kit.counts.get('handled') !== 10 * groups && kit.clock.now() < START + ms + DAY)
-      if ((await kit.invoke()).received === 0) await kit.clock.advance(ms / 2000)
+      if ((await kit.invoke()).received === 0) await kit.clock.advance(ms / volume(2000, 200))
     expect([...charged.values()]).toEqual(Array(groups).fill([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]))
     expect([kit.deadLetters(), kit.counts.get('failed')]).toEqual([[], undefined])
     return { refused, lateMs: kit.clock.now() - START - ms }

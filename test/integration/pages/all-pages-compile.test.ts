@@ -78,7 +78,7 @@ function compilerConfig(): object {
 /** Runs the compiler in the folder of the pages, and returns what it printed. */
 function compile(): Promise<string> {
   return new Promise((resolve) => {
-    const command = [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', '.', '--pretty', 'false']
+    const command = [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', '.', '--pretty', 'false', '--singleThreaded']
     execFile(process.execPath, command, { cwd: folder }, (error, stdout, stderr) => {
       resolve(stdout || stderr || (error === null ? '' : String(error)))
     })

@@ -327,7 +327,7 @@ describe('discardRelated', () => {
   )
 
   // FAN_OUT_PAGES=2000 tries 100,000 effects.
-  const pages = Number(process.env['FAN_OUT_PAGES'] ?? (TRIES_ALL ? 200 : 40))
+  const pages = Number(process.env['FAN_OUT_PAGES'] ?? (TRIES_ALL ? 200 : 20))
   it('needs at most 1,500 requests for 10,000 effects, and the totals 600', { timeout: 600_000 }, async () => {
     const world = openFanOut({ pages, perPage: 50 })
     const id = await world.start()
