@@ -8,7 +8,7 @@ import { writeTombstone } from '../../src/ledger/change-handling.ts'
 import * as ops from '../../src/ops/index.ts'
 import { runWorker } from '../../src/worker/index.ts'
 import { peakOf } from '../support/starts.ts'
-import { volume } from './runs.ts'
+import { sweep, volume } from './runs.ts'
 import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from './stage/site.ts'
 
 const SECRET = 'ann@example.com'
@@ -374,7 +374,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 }
 
-describe.for([...RUNNERS, ...OWN_LOOPS])('a %s', (runner) => {
+describe.for([...RUNNERS, ...sweep(OWN_LOOPS)])('a %s', (runner) => {
   const scenarios = Object.entries(SCENARIOS).filter(([, { not }]) => not?.[runner] === undefined)
   it.for(scenarios)('%s', async ([, { trouble = () => {}, play, not: _, ...more }]) => {
     const site = open(runner, trouble, more)

@@ -5,6 +5,7 @@ import { Construct } from 'constructs'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { policyUse } from '../../../cdk/role-policies.ts'
+import { sweep } from '../../model/runs.ts'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 
 const env = { account: '111111111111', region: 'ap-southeast-2' }
@@ -71,13 +72,15 @@ function synthesize({ apart = 0, near = 0, keys, role: kind }: Plan) {
   }
 }
 
-it.each<Plan>([
-  { apart: 25, keys: 'own' },
-  { apart: 13, near: 12, keys: 'shared' },
-  { near: 25, role: 'created' },
-  { apart: 25, role: 'created' },
-  { near: 25, role: 'imported', keys: 'shared' },
-])('the role of the verifier fits the limits of IAM with %j', (plan) => {
+it.each(
+  sweep<Plan>([
+    { apart: 25, keys: 'own' },
+    { apart: 13, near: 12, keys: 'shared' },
+    { near: 25, role: 'created' },
+    { apart: 25, role: 'created' },
+    { near: 25, role: 'imported', keys: 'shared' },
+  ]),
+)('the role of the verifier fits the limits of IAM with %j', (plan) => {
   const { names, inline, managed, warnings } = synthesize(plan)
   expect(warnings).toEqual([])
   expect(inline.length).toBeLessThanOrEqual(10_240)

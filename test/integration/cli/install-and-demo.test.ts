@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { volume } from '../../model/runs.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { freePort } from '../../support/free-port.ts'
 
@@ -16,14 +17,16 @@ describe('install', () => {
 
 describe('demo', () => {
   it('handles each event once and in order under its faults, and redrives its dead letter', async () => {
-    const { code, out, err } = await runCommand(['demo', '--orders', '60', '--seed', '2', '--json'])
+    const orders = volume(60, 30)
+    const [events, unpaid] = [3 * orders, orders / 10]
+    const { code, out, err } = await runCommand(['demo', '--orders', String(orders), '--seed', '2', '--json'])
     expect(code, err + out).toBe(EXIT.ok)
     expect(err).toContain('SQS is down')
     const some = expect.toSatisfy((figure: number) => figure > 0)
     expect(JSON.parse(out)).toEqual({
-      ...{ orders: 60, handled: 60, events: 180, delivered: 180, paid: 54, unpaid: 6, canceled: 6 },
+      ...{ orders, handled: orders, events, delivered: events, paid: orders - unpaid, unpaid, canceled: unpaid },
       ...{ lost: 0, doubled: 0, outOfOrder: 0, deadLettered: 1, redriven: 1, outageSeconds: 100 },
-      ...{ verified: 186, unaccounted: 0 },
+      ...{ verified: events + unpaid, unaccounted: 0 },
       ...{ dropped: some, duplicatesSuppressed: some, latencyP50Ms: some, latencyP99Ms: some, seconds: some },
     })
   })

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { SWEEP_STEP } from '../runs.ts'
+import { SWEEP_STEP, sweep } from '../runs.ts'
 import { holds } from '../stage/holds.ts'
 import { type Command, plans, type Step } from './plan.ts'
 import { play } from './play.ts'
@@ -32,10 +32,10 @@ it.for<[string, readonly Step[], Command]>([
   ['pause', HELD, { do: 'pause', lane: 'strict' }],
   ['resume', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
 ])('%s can be interrupted at each request, and run again', { timeout: 600_000 }, async ([, before, command]) => {
-  for (const [how, againAfterSeconds] of [
+  for (const [how, againAfterSeconds] of sweep([
     ['after', 0],
     ['lost', 400],
-  ] as const) {
+  ] as const)) {
     let at = 0
     for (; ; at += SWEEP_STEP) {
       const { breaches, story, cuts } = await play({

@@ -1,14 +1,14 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
-const LARGE_MODEL = /\/test\/model\/[^/]+\//
+const SLOW = /\/test\/model\/[^/]+\/|install-and-demo/
 
 /**
  * In a fresh clone, Vitest starts the largest files first. A model with a folder of its own has a small test file that runs for
- * minutes, so it would start last and leave the other processors idle.
+ * minutes, so it would start last and leave the other processors idle. So would the demo.
  */
 export class ModelsFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification): number => (LARGE_MODEL.test(moduleId) ? 0 : 1)
+    const rank = ({ moduleId }: TestSpecification): number => (SLOW.test(moduleId) ? 0 : 1)
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
   }
 }
