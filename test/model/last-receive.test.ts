@@ -4,7 +4,7 @@ import type { Event } from '../../src/event/event.ts'
 import { stateOf } from '../../src/ledger/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { upTo } from '../support/up-to.ts'
-import { TRIES_ALL } from './runs.ts'
+import { TRIES_ALL, volume } from './runs.ts'
 import type { Process } from './stage/process.ts'
 import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
 
@@ -35,12 +35,13 @@ describe('a message whose receives run out', () => {
   ] as const)(
     'makes the head of its hold a dead letter under %s, and a redrive goes on in order',
     async ([, options, ms]) => {
+      const parked = volume(70, 40)
       let isBroken = true
       const site = open((_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.sleep(ms)), {
         ...options,
         onDeadLetter: 'hold',
       })
-      for (const _ of upTo(70)) site.write('g')
+      for (const _ of upTo(parked)) site.write('g')
       await site.pass(MINUTE)
       isBroken = false
       await site.redrive()
@@ -53,7 +54,7 @@ describe('a message whose receives run out', () => {
       expect(items.filter(({ handler }) => handler === 'sqs')).toEqual([])
       await site.redrive()
       await site.pass(30 * MINUTE)
-      expect([site.effects, site.breaches]).toEqual([upTo(70).map((n) => `h g${n}`), []])
+      expect([site.effects, site.breaches]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
     },
   )
 

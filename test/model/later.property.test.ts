@@ -8,7 +8,7 @@ import { createOutbox } from '../../src/outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../src/relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../src/relay/relay.ts'
 import { createSweeper } from '../../src/relay/sweep/sweeper.ts'
-import { runs } from './runs.ts'
+import { runs, sweep } from './runs.ts'
 import { chance } from './stage/chance.ts'
 import { consume } from './stage/consume.ts'
 import type { Fault, FaultKind, Role } from './stage/faults.ts'
@@ -34,7 +34,7 @@ function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[
   })
 }
 
-it.each(HINT_PLANS)(
+it.each(sweep(HINT_PLANS))(
   'each event with deliverAt is canceled, or handled once and never early, also if sweepers are killed (wake-ups: %s)',
   {
     timeout: 300_000,

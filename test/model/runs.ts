@@ -20,8 +20,8 @@ export const volume = (all: number, fewer: number): number => (TRIES_ALL ? all :
 /** A sweep over all requests takes every so many. */
 export const SWEEP_STEP: number = TRIES_ALL ? 1 : 7
 
-/** The steps of a sweep that this run tries. At least one. */
-export function sweep<Step>(steps: readonly Step[]): Step[] {
-  const every = Math.min(steps.length, SWEEP_STEP)
+/** The steps or variants of a sweep that this run tries: all, or one in `step`. At least one. */
+export function sweep<Step>(steps: readonly Step[], step: number = SWEEP_STEP): Step[] {
+  const every = TRIES_ALL ? 1 : Math.min(steps.length, step)
   return steps.filter((_, n) => n % every === Number(MODEL_SEED) % every)
 }

@@ -198,7 +198,8 @@ it.each<[string, string | undefined, string, ...string[]]>([
 })
 
 it('with --own-functions, has outputs instead of functions, and keeps every table and queue', async () => {
-  const files = [...SERVICES, await source('writer.mjs', `export default ${options('writer')}`)]
+  const declare = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
+  const files = await Promise.all(['shipping', 'mail', 'writer'].map(declare))
   const { target, resources: before } = await write(files)
   const { resources, outputs, err } = await write([...files, '--own-functions'], target)
   expect(err).toContain('deletes the functions of your consumers')
@@ -221,7 +222,7 @@ it('with --own-functions, has outputs instead of functions, and keeps every tabl
   expect(allowed(resources, 'MailPolicy')).toEqual(
     allowed(before, 'MailRoleDefaultPolicy').filter((line) => !line.startsWith('logs:')),
   )
-  const parameter = { name: 'shipping', handler: expect.any(String), ownFunction: true, handlers: ['shipping/ship'] }
+  const parameter = { name: 'shipping', handler: expect.any(String), ownFunction: true, handlers: ['shipping/all'] }
   expect(parameterOf(resources, 'OutboxShipping')).toMatchObject(parameter)
   expect((await write(files, target)).err).toContain('add --own-functions')
 })

@@ -4,6 +4,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { pause, readStatus, replay } from '../../../src/ops/index.ts'
+import { sweep } from '../../model/runs.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../support/commanded.ts'
 import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
@@ -75,7 +76,7 @@ function wordsOf(line: string): string[] {
 type Naming = { flags?: readonly string[]; env?: Record<string, string> }
 type Mine = Awaited<ReturnType<typeof openAccount>>['mine']
 
-it.each<[string, boolean, (mine: Mine) => Naming]>([
+const NAMINGS: readonly [string, boolean, (mine: Mine) => Naming][] = [
   ['flags', false, ({ where }) => ({ flags: where })],
   [
     'variables of one command',
@@ -84,43 +85,48 @@ it.each<[string, boolean, (mine: Mine) => Naming]>([
   ],
   ['its name in a variable', true, () => ({ env: { DYNAMODB_OUTBOX_SYSTEM: 'Mine' } })],
   ['the alarm of its consumer', true, () => ({ flags: ['--system', `${SYSTEMS_PATH}Mine/Consumer`] })],
-])('each command that is printed for an outbox named by %s leaves the other one alone', async (_, isListed, name) => {
-  const { mine, stateOfOther } = await openAccount(isListed)
-  const before = await stateOfOther()
-  const { flags = [], env } = name(mine)
-  const printed = new Set<string>()
-  const collect = ({ out, err }: { out: string; err: string }): void => {
-    expect(out + err).not.toMatch(
-      /`(status|dead-letters|show|list|verify|redrive|discard|resume|replay|forget|doctor)\s/,
-    )
-    for (const [, line = ''] of (out + err).matchAll(COMMAND)) if (!line.startsWith('doctor')) printed.add(line)
-  }
-  for (const argv of [
-    ['status'],
-    ['dead-letters'],
-    ['list', '--state', 'dead'],
-    ['show', 'shop', `--group=${GROUP}`, '--limit', '3'],
-    ['redrive'],
-    ['redrive', '--all'],
-    ['verify', '--after-seconds', '0'],
-    ['pause', 'shop', '--yes'],
-  ])
-    collect(await runCommand([...argv, ...flags], env))
+]
 
-  const names = new Set(Array.from(printed, (line) => line.split(' ')[0]))
-  expect([...names]).toEqual(expect.arrayContaining(['dead-letters', 'show', 'replay', 'resume', 'verify']))
-  for (const line of printed) {
-    const argv = wordsOf(line)
-    if (HARMFUL.test(line)) expect(argv, line).not.toContain('--yes')
-    const ran = await runCommand(argv)
-    expect(ran.code, `${line}: ${ran.err}`).not.toBe(EXIT.refused)
-    collect(ran)
-    if (ran.out.replace(/\s+/g, ' ').includes('Add --yes')) await runCommand([...argv, '--yes'])
-  }
-  expect(await stateOfOther()).toEqual(before)
-  await mine.run(10 * MINUTE)
-  expect(await readStatus(mine.system)).toMatchObject({ pauses: [] })
-})
+it.each(sweep(NAMINGS, 2))(
+  'each command that is printed for an outbox named by %s leaves the other one alone',
+  async (_, isListed, name) => {
+    const { mine, stateOfOther } = await openAccount(isListed)
+    const before = await stateOfOther()
+    const { flags = [], env } = name(mine)
+    const printed = new Set<string>()
+    const collect = ({ out, err }: { out: string; err: string }): void => {
+      expect(out + err).not.toMatch(
+        /`(status|dead-letters|show|list|verify|redrive|discard|resume|replay|forget|doctor)\s/,
+      )
+      for (const [, line = ''] of (out + err).matchAll(COMMAND)) if (!line.startsWith('doctor')) printed.add(line)
+    }
+    for (const argv of [
+      ['status'],
+      ['dead-letters'],
+      ['list', '--state', 'dead'],
+      ['show', 'shop', `--group=${GROUP}`, '--limit', '3'],
+      ['redrive'],
+      ['redrive', '--all'],
+      ['verify', '--after-seconds', '0'],
+      ['pause', 'shop', '--yes'],
+    ])
+      collect(await runCommand([...argv, ...flags], env))
+
+    const names = new Set(Array.from(printed, (line) => line.split(' ')[0]))
+    expect([...names]).toEqual(expect.arrayContaining(['dead-letters', 'show', 'replay', 'resume', 'verify']))
+    for (const line of printed) {
+      const argv = wordsOf(line)
+      if (HARMFUL.test(line)) expect(argv, line).not.toContain('--yes')
+      const ran = await runCommand(argv)
+      expect(ran.code, `${line}: ${ran.err}`).not.toBe(EXIT.refused)
+      collect(ran)
+      if (ran.out.replace(/\s+/g, ' ').includes('Add --yes')) await runCommand([...argv, '--yes'])
+    }
+    expect(await stateOfOther()).toEqual(before)
+    await mine.run(10 * MINUTE)
+    expect(await readStatus(mine.system)).toMatchObject({ pauses: [] })
+  },
+)
 
 it('says before a replay how many events commit again, and counts only those that the handler takes', async () => {
   const runs: unknown[] = []

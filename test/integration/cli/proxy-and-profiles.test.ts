@@ -13,6 +13,7 @@ import { createCredentials } from '../../../src/cli/credentials.ts'
 import { systemFlagsOf } from '../../../src/cli/find-system.ts'
 import { createProxyAgent, proxyFor } from '../../../src/cli/proxy.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { sweep } from '../../model/runs.ts'
 import { runCommand } from '../../support/command-line.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'access-'))
@@ -93,7 +94,7 @@ async function startProxy(server: Server = createServer()) {
 }
 
 describe('HTTPS_PROXY', () => {
-  it.each(['', 'http://', 'https://'])('carries the requests to AWS, with the scheme "%s"', async (scheme) => {
+  it.each(sweep(['', 'https://', 'http://']))('carries the requests to AWS, with the scheme "%s"', async (scheme) => {
     const aws = await startAws('https')
     const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
     await aws.status([], { HTTPS_PROXY: scheme + proxy.address })

@@ -7,6 +7,7 @@ import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { watchSources } from '../../../src/console/dev/watch-sources.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
+import { sweep } from '../../model/runs.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'dev-'))
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -30,7 +31,7 @@ const FAIL_ONCE = `(_, { attempt }) => { if (attempt === 1) throw new Error('ful
 const FAIL_LATER = `() => void setTimeout(() => { throw new Error('late') }, 300)`
 const FAIL_AFTER_COMMIT = `async (_, { commit }) => { await commit([]); throw new Error('late') }`
 
-it.each([
+const MISTAKES = [
   ['a producer, and does not call it', PRODUCER, 'This file creates no consumer, so its handler is not called. Name'],
   ['a wrong import', consumer(FAIL).replace('consumer/index', 'index'), 'Import createConsumer, on and permanentError'],
   ['a misspelled type', consumer(FAIL).replace('placed', 'palced'), 'No handler takes the type order.placed'],
@@ -45,7 +46,9 @@ it.each([
   ],
   ['a success without an earlier error', consumer(FAIL_ONCE), 'ms): done\n'],
   ['an error after a commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
-])('dev reports %s', async (_, code, message) => {
+] as const
+
+it.each(sweep(MISTAKES, 3))('dev reports %s', async (_, code, message) => {
   writeFileSync(entry, code)
   const printed: string[] = []
   const print = (text: string): void => void printed.push(text)
