@@ -1,3 +1,4 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { on } from '../../../src/consumer/index.ts'
@@ -12,7 +13,7 @@ import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
-import { openDynamo } from '../../support/dynamo.ts'
+import { isInMemory, openDynamo } from '../../support/dynamo.ts'
 import { awsError } from '../../support/faults.ts'
 import { silent } from '../../support/pipeline.ts'
 
@@ -68,10 +69,12 @@ it('a forgotten event needs no route, and list does not need the routes', async 
   await storeRoutes()
   expect(await Promise.all(['lost', 'forgotten'].map(notSent))).toEqual(['unrouted', undefined])
 
-  const { send } = system.dynamo
-  const refusing = vi.spyOn(system.dynamo, 'send').mockImplementation(async (command, ...more) => {
+  // On an engine, the command has a client of its own.
+  const client = isInMemory(system.dynamo) ? system.dynamo : DynamoDBClient.prototype
+  const { send } = client
+  const refusing = vi.spyOn(client, 'send').mockImplementation(async function (this: unknown, command, ...more) {
     if (JSON.stringify(command.input).includes('H#routes')) throw awsError('ThrottlingException')
-    return Reflect.apply(send, system.dynamo, [command, ...more])
+    return Reflect.apply(send, this, [command, ...more])
   })
   onTestFinished(() => refusing.mockRestore())
   expect(await type('list --state pending')).toMatch(/2 rows\.\n$/)
