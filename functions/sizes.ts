@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 496_780,
-  sweeper: 499_891,
-  'event-bus-v2': 544_752,
-  verifier: 567_684,
-  relayAboveClients: 41_839,
-  consumerAboveClients: 153_937,
+  relay: 497_117,
+  sweeper: 500_228,
+  'event-bus-v2': 545_069,
+  verifier: 568_107,
+  relayAboveClients: 41_981,
+  consumerAboveClients: 162_827,
 }
 
 /** How many bytes this package may add to the AWS clients: gzipped in the relay, and minified in the smallest consumer. */

@@ -13,6 +13,7 @@ const COMMITS = {
   '1dce0ea': '1dce0ea67a338187965bc3f13a3a32b38f05c8cb',
   '4fcef0a': '4fcef0ae9aa40069df00eb04b5da3f6530d572ac',
   fdd27bdf: 'fdd27bdf0a0c8a55bd075c60a9c73f8192bcb241',
+  '4c754112': '4c754112e1d154802f35bc50fca9c75e28d7a51d',
 }
 export type Release = keyof typeof COMMITS
 export const RELEASES = Object.keys(COMMITS) as Release[]

@@ -5,6 +5,7 @@ import type { Release } from '../../support/released.ts'
  * nothing here: a new difference breaks a program.
  */
 export const DIFFERENCES: Record<Release, string[]> = {
+  '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
   '1dce0ea': [],

@@ -84,6 +84,7 @@ it.each([
   ['1dce0ea', 'cdk/template/template-stack.ts'],
   ['4fcef0a', 'cdk/template/template-stack.ts'],
   ['fdd27bdf', 'cdk/template/template-stack.ts'],
+  ['4c754112', 'cdk/template/template-stack.ts'],
 ] as const)(
   'the template for other tools keeps the tables, queues, parameters and outputs of %s',
   async (release, file) => {
