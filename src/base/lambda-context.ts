@@ -10,3 +10,10 @@ export function timeLeftIn(context: unknown): number | undefined {
 export function hookIn<Hook>(context: unknown, symbol: symbol): Hook | undefined {
   return symbol in Object(context) ? Object(context)[symbol] : undefined
 }
+
+/** Lambda sets these variables. `processFunction` of the test kit sets the second one. */
+const LAMBDA_VARIABLES = ['AWS_LAMBDA_RUNTIME_API', 'AWS_LAMBDA_INITIALIZATION_TYPE']
+
+export function isOnLambda(): boolean {
+  return LAMBDA_VARIABLES.some((name) => process.env[name])
+}

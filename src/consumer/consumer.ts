@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from '../base/clock.ts'
+import { keepAlive } from '../base/keep-alive.ts'
 import { timeLeftIn } from '../base/lambda-context.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../base/options.ts'
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
@@ -126,8 +127,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   // The client of a given ledger may have its connections already.
   let isCold = options.ledger === undefined
 
-  // Lambda would take a declared third parameter for a callback.
-  return async (event, context, ...[fromMiddy]: unknown[]) => {
+  const consume = async (event: SqsEvent, context: LambdaContext, fromMiddy: unknown): Promise<BatchResponse> => {
     const records = checkRecords('SQS', event?.Records)
     if (!isConnected) {
       parts = connect(options)
@@ -137,8 +137,6 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const { ledger, clock, queue } = parts
     const instruments = instrumentsOf(context, options, ledger.tableName)
     const report = beginReports(options, context)
-    const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
-    const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
     const messages = records.map((record) => readMessage(withTextBody(record), options))
     for (const { content, hasNumberAsText } of messages)
       if (hasNumberAsText) warnOfText(instruments.logger, options.logger, content)
@@ -150,14 +148,25 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
     const isMapped =
       Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
-    // A second request at once would open a second connection, which takes longer than the wait for the first.
-    if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
-    isCold = false
-    const kept = await runBatch({ ...parts, ...instruments, report, exit, isMapped }, messages, invocation)
-    if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
-    invocation.end()
-    await guardMapping(queue, instruments.logger, messages, kept)
-    return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
+    const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
+    const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
+    try {
+      // A second request at once would open a second connection, which takes longer than the wait for the first.
+      if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
+      isCold = false
+      const kept = await runBatch({ ...parts, ...instruments, report, exit, isMapped }, messages, invocation)
+      if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
+      await guardMapping(queue, instruments.logger, messages, kept)
+      return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
+    } finally {
+      invocation.end()
+    }
+  }
+  // Lambda would take a declared third parameter for a callback.
+  return async (event, context, ...[fromMiddy]: unknown[]) => {
+    // With the clock of a test, the context does not count real time.
+    const timeLeftMs = parts.clock === systemClock ? timeLeftIn(context) : undefined
+    return keepAlive(consume(event, context, fromMiddy), timeLeftMs)
   }
 }
 

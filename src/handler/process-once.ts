@@ -1,5 +1,6 @@
 import type { Backoff } from '../base/backoff.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
+import { keepAlive } from '../base/keep-alive.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import { readVariables } from '../deployment/first-use.ts'
@@ -144,12 +145,13 @@ export async function processOnce<Result>(
   }
   const dependencies = { ledger: completeLedger(currentLedger(ledger)), ...unfailing(options), clock, outbox }
   const { signal = new AbortController().signal } = options
-  const outcome = await runAttempt(dependencies, {
+  const attempt = runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run },
     arrival: { id: eventId, round, receiveCount, redriven: false, eventsAgain },
     time: { lease, deadline, signal },
     alone,
   })
+  const outcome = await keepAlive(attempt)
   switch (outcome.status) {
     case 'handled':
       return { status: 'handled', result: ran.result }

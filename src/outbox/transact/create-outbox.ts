@@ -1,6 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
+import { keepAlive } from '../../base/keep-alive.ts'
 import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
 import type { Logger } from '../../base/telemetry.ts'
 import { withVariable } from '../../deployment/first-use.ts'
@@ -159,7 +160,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const outbox = { tableName, delivery, region, traceparent, logger, inOrder: callOrderOf(clock) }
   const chosen = chooseClient(options)
   const session = withAdvice(createSession(chosen))
-  const commit = (request: CommitRequest) => commitTransaction({ session, clock, outbox }, request)
+  const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
   const transact: Outbox['transact'] = async (transaction) => {
     checkOptions('transact', transaction, TRANSACTION)
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
@@ -181,7 +182,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     },
     collect: async (work, transactOptions = {}) => {
       checkOptions('collect', transactOptions, TRANSACT_OPTIONS)
-      const { result, ...gathered } = await gather(work)
+      const { result, ...gathered } = await keepAlive(gather(work))
       return { ...(await transact({ ...transactOptions, ...gathered })), result }
     },
   }

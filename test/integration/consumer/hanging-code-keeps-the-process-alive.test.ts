@@ -1,0 +1,88 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { nextImmediate, systemClock } from '../../../src/base/clock.ts'
+import { defineEvent } from '../../../src/event/define-event.ts'
+import { on } from '../../../src/handler/handler.ts'
+import { processOnce } from '../../../src/handler/process-once.ts'
+import { createPauses } from '../../../src/ledger/dynamo-pauses.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createConsumerKit, FUNCTION_MS, START } from '../../support/consumer-kit.ts'
+
+const hang = vi.fn(() => new Promise<never>(() => {}))
+const schema = { '~standard': { version: 1 as const, vendor: 'test', validate: hang } }
+const placed = defineEvent({ type: 'order.placed', schema })
+const ship = on('order.placed', 'ship', () => {})
+
+beforeEach(() => {
+  hang.mockClear()
+  vi.useFakeTimers({ now: START, toFake: ['setTimeout', 'clearTimeout', 'Date'] })
+})
+afterEach(() => {
+  vi.useRealTimers()
+  vi.unstubAllEnvs()
+})
+
+async function msUntilNoTimerIsLeft() {
+  while (hang.mock.calls.length === 0) await nextImmediate()
+  await vi.runAllTimersAsync()
+  return Date.now() - START
+}
+
+it.each([
+  ['a handler', { handlers: [on('order.placed', 'ship', hang)] }],
+  ['around', { around: hang }],
+  ['a schema', { handlers: [on(placed, 'ship', () => {})] }],
+])("a consumer keeps a timer until after the function's timeout if %s hangs", async (_, options) => {
+  const kit = createConsumerKit({ handlers: [ship], consumer: { ...options, clock: systemClock } })
+  await kit.send({ n: 1 })
+  void kit.invoke()
+  expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(FUNCTION_MS + 1000)
+})
+
+it('a consumer leaves no timer when it returns or throws', async () => {
+  const kit = createConsumerKit({ handlers: [ship], consumer: { clock: systemClock } })
+  await kit.send({ n: 1 })
+  expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+  expect(vi.getTimerCount()).toBe(0)
+
+  const pauses = {
+    ...createPauses(kit.store.direct),
+    refresh: () => Promise.reject(new Error('a bug in a custom ledger')),
+  }
+  await kit.send({ n: 2 })
+  await expect(kit.invoke(1, kit.consumerWith({ ledger: { ...kit.ledger, pauses } }))).rejects.toThrow('a bug')
+  await nextImmediate()
+  expect(vi.getTimerCount()).toBe(0)
+})
+
+const outbox = () => createOutbox({ tableName: 'outbox', region: 'us-east-1' })
+
+describe.each<[string, () => Promise<unknown>]>([
+  [
+    'the function of processOnce',
+    () => {
+      const { ledger, clock } = createConsumerKit({ handlers: [ship] })
+      return processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e', clock }, hang)
+    },
+  ],
+  [
+    'a handler of a consumer with a custom clock',
+    async () => {
+      const kit = createConsumerKit({ handlers: [on('order.placed', 'ship', hang)] })
+      await kit.send({ n: 1 })
+      await kit.invoke()
+    },
+  ],
+  ['a schema in transact', () => outbox().transact({ events: [placed.create({ source: 'test', data: {} })] })],
+  ['the function of collect', () => outbox().collect(hang)],
+])('if %s hangs', (_, start) => {
+  it("a timer outlasts Lambda's longest timeout", async () => {
+    vi.stubEnv('AWS_LAMBDA_RUNTIME_API', '127.0.0.1:9')
+    void start()
+    expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(5_400_000)
+  })
+
+  it('a process outside Lambda can exit', async () => {
+    void start()
+    expect(await msUntilNoTimerIsLeft()).toBe(0)
+  })
+})
