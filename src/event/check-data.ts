@@ -2,7 +2,7 @@ import { OutboxError } from '../base/errors.ts'
 import { type Logger, unfailing } from '../base/telemetry.ts'
 import { adviceOf, schemaOf, validateData } from './define-event.ts'
 import type { NewEvent } from './event.ts'
-import { type Conversion, jsonText } from './json.ts'
+import { type Conversion, hideNames, jsonText } from './json.ts'
 
 /** A copy whose data is JSON already keeps its conversions under this symbol. */
 const CONVERTED = Symbol('converted')
@@ -48,12 +48,10 @@ export function prepareCheck(
   const [schema, advice] = [schemaOf(event), adviceOf(event)]
   if (schema === undefined && converted.length === 0) return undefined
   const isNew = (message: string): boolean => !warned.get(logger)?.has(`${type} ${message}`)
-  const warn = (message: string, paths: readonly string[]): void => {
+  const warn = (message: string, paths: readonly string[], fields?: object): void => {
     if (paths.length === 0 || !isNew(message)) return
     warned.set(logger, (warned.get(logger) ?? new Set()).add(`${type} ${message}`))
-    // The keys of a record can be data.
-    const shown = paths.slice(0, MAX_PATHS).map((one) => one.replace(/\["(?![A-Za-z_-]+")(?:[^"\\]|\\.)*"\]/g, '[…]'))
-    unfailing({ logger }).logger.warn(message, { type, paths: [...new Set(shown)] })
+    unfailing({ logger }).logger.warn(message, { type, paths: [...new Set(paths.slice(0, MAX_PATHS))], ...fields })
   }
   return async (): Promise<void> => {
     const validation = schema && (await validateData({ schema }, JSON.parse(dataText)))
@@ -65,10 +63,9 @@ export function prepareCheck(
       const message = `${where} does not fit the schema of its type.${others}${cause} For the reasons, see error.issues.`
       throw new OutboxError('INVALID_EVENT', message, { details: { path: where }, issues: validation.issues })
     }
-    warn(
-      LOST,
-      converted.flatMap((one) => (one.kind === 'lossy' ? one.path : [])),
-    )
+    const lossy = converted.filter(({ kind }) => kind === 'lossy')
+    const paths = lossy.map((one) => hideNames(one.path))
+    warn(LOST, paths, { classes: [...new Set(lossy.map(({ className }) => className))] })
     if (schema && validation && advice && isNew(advice.ignoredWarning))
       warn(advice.ignoredWarning, await advice.findIgnored(schema, dataText, validation.value))
   }

@@ -1,5 +1,5 @@
 import { isPlain } from '../base/members.ts'
-import { memberPath } from './json.ts'
+import { hideNames, memberPath } from './json.ts'
 import type { StandardSchema } from './standard-schema.ts'
 
 type Members = Record<string, unknown>
@@ -12,7 +12,7 @@ const used = new WeakMap<StandardSchema, Set<string>>()
 const MAX_USED = 1000
 
 /**
- * Returns the paths of the members that a schema strips, such as `data.user.passwordHash`. `output` is what it has
+ * Returns the paths of the members that a schema strips, for a log: `data[…].passwordHash`. `output` is what it has
  * returned for the JSON text. Never rejects.
  *
  * A member is also missing in the output if a transform has renamed it. Standard Schema does not say which members a
@@ -94,6 +94,15 @@ function* unreadMembers(
   for (const name of Object.keys(data)) {
     const inner = pathIn(data, path, name)
     if (read === undefined || read.has(name)) yield* unreadMembers(data[name], counterpart?.[name], inner, reads)
-    else if (!(counterpart && Object.hasOwn(counterpart, name))) yield inner
+    else if (!(counterpart && Object.hasOwn(counterpart, name))) yield loggedPath(path, name, read.size > 0)
   }
+}
+
+/**
+ * Names a stripped property only if it is a field of an object type: the schema has read other properties beside it, and
+ * the name has only letters. Any other name may be the key of a map, and so may the names of its parents.
+ */
+function loggedPath(parent: string, name: string, hasDeclaredSiblings: boolean): string {
+  const isField = hasDeclaredSiblings && /^[A-Za-z_]{1,40}$/.test(name)
+  return `${hideNames(parent)}${isField ? `.${name}` : '[…]'}`
 }

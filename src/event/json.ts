@@ -19,7 +19,11 @@ const MAX_DATA_LENGTH = 1_048_576
 export const LARGE_DATA = 'Store large data in S3, and put its address into the'
 
 /** An instance of a class that has become plain data. `lossy`: some of its content is not in the JSON. */
-export type Conversion = { readonly path: string; readonly kind: 'date' | 'instance' | 'lossy' }
+export type Conversion = {
+  readonly path: string
+  readonly kind: 'date' | 'instance' | 'lossy'
+  readonly className: string
+}
 
 /**
  * Converts a value to JSON text like `JSON.stringify`: `undefined` members are left out, holes and `undefined` in
@@ -38,6 +42,11 @@ export function jsonText(value: unknown, path: string, converted: Conversion[] =
 /** `path.name` for an identifier, otherwise `path["name"]`. */
 export function memberPath(path: string, name: string): string {
   return /^[A-Za-z_$][\w$]*$/.test(name) ? `${path}.${name}` : `${path}[${JSON.stringify(name)}]`
+}
+
+/** Replaces each property name in a path with `[…]`, for a log. The keys of a map can be data, such as user names. */
+export function hideNames(path: string): string {
+  return path.replace(/\["(?:[^"\\]|\\.)*"\]|\.[\w$]+/g, '[…]')
 }
 
 type Position = {
@@ -68,7 +77,8 @@ function write(given: unknown, position: Position): string | undefined {
     if (typeof toJSON === 'function') value = toJSON.call(given, key)
     if (!Array.isArray(given)) {
       const isLossy = typeof toJSON !== 'function' && hidesContent(given)
-      position.converted.push({ path, kind: types.isDate(given) ? 'date' : isLossy ? 'lossy' : 'instance' })
+      const kind = types.isDate(given) ? 'date' : isLossy ? 'lossy' : 'instance'
+      position.converted.push({ path, kind, className: Object.getPrototypeOf(given)?.constructor?.name ?? 'Object' })
     }
     if (types.isBoxedPrimitive(value)) value = (value as object).valueOf()
   }

@@ -3,6 +3,7 @@ import { isObject } from '../base/members.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
 import { cursorOf, goesRound } from '../ledger/state.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
+import { warnOnce } from './warn-once.ts'
 
 const MAX_CURSOR_BYTES = 8192
 /** A key of DynamoDB can have bytes, or a number with more digits than JavaScript keeps. JSON has neither. */
@@ -17,26 +18,18 @@ const GOES_ROUND =
 const CONVERTED =
   '`next` has a value with toJSON, so ctx.cursor gets its text, and not an instance of its class. Convert it yourself, such as with `date.toISOString()`, and compare like with like'
 
-/** The handlers that were warned of a converted value, by the ledger of their consumer. */
-const warned = new WeakMap<object, Set<string>>()
-
 /** Like {@link cursorText}, and warns of a `next` that probably does not do what the handler means. */
-export function checkNext(
-  { ledger }: AttemptDependencies,
-  { claim, logger }: Attempt,
-  next: unknown,
-): string | undefined {
-  const text = cursorText(next, claim, (kind, place) => {
-    const names = warned.get(ledger) ?? new Set()
-    if (!names.has(claim.name)) logger.warn(CONVERTED, { class: kind, place })
-    warned.set(ledger, names.add(claim.name))
-  })
+export function checkNext(dependencies: AttemptDependencies, attempt: Attempt, next: unknown): string | undefined {
+  const { claim, logger } = attempt
+  const text = cursorText(next, claim, (kind, place) =>
+    warnOnce(dependencies, attempt, CONVERTED, { class: kind, place }),
+  )
   // A handler that polls may do that on purpose.
   if (text !== undefined && goesRound(claim.row, text)) logger.warn(GOES_ROUND, {})
   return text
 }
 
-/** Gets the class of a value that comes back as the result of its `toJSON`, and its place, such as `next.at`. */
+/** Gets the class of a value that comes back as the result of its `toJSON`, and how deeply it is nested, such as `next[…][…]`. */
 type OnConverted = (kind: string, place: string) => void
 
 /** The `next` of a commit as it is stored: equal values have equal text. Undefined for the last page. Throws `INVALID_USE`. */
@@ -59,8 +52,8 @@ function toJson(next: unknown, onConverted: OnConverted | undefined): string {
       if (typeof own === 'bigint') return { [BIGINT]: String(own) }
       // The `NumberValue` of any version of the SDK.
       if (isObject(own) && typeof Reflect.get(own, 'toAttributeValue') === 'function') return exactNumber(String(own))
-      // Only names that look like code are logged. Others could be data.
-      const place = places.has(this) ? `${places.get(this)}.${/^\w{1,40}$/.test(name) ? name : '…'}` : 'next'
+      // Any property name may be data, such as a user name.
+      const place = places.has(this) ? `${places.get(this)}[…]` : 'next'
       if (isObject(own) && own !== value) onConverted?.(own.constructor?.name ?? 'Object', place)
       const stored = plainValue(value)
       places.set(stored, place)

@@ -158,7 +158,18 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     site.write('g')
     await site.settle()
     expect([...cursors]).toEqual([undefined, '1970-01-01T00:00:00.000Z'])
-    expect(site.logs).toEqual([expect.stringMatching(/toJSON.*"class":"Date","place":"next.at"/)])
+    expect(site.logs).toEqual([expect.stringMatching(/toJSON.*"class":"Date","place":"next\[…\]"/)])
+  })
+
+  it.each(['15555550123', 'alice'])('do not log the property name %s of a cursor', async (name) => {
+    const site = open(
+      ({ page, commit }: Page) => commit(page < 2 && { page: page + 1, seen: { [name]: new Date(0) } }),
+      { runner },
+    )
+    site.write('g')
+    await site.settle()
+    expect(site.logs.join()).toContain('toJSON')
+    expect(site.logs.join()).not.toContain(name)
   })
 
   it('get a key of a document client with `wrapNumbers` back with all its digits', async () => {

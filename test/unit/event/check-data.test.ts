@@ -54,7 +54,12 @@ describe('an instance of a class', () => {
     for (const way of WAYS)
       expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
         stored: { lines: [{ value: { ...value } }] },
-        warnings: [[expect.stringContaining('toJSON'), { type: 't', paths: ['data.lines[0].value'] }]],
+        warnings: [
+          [
+            expect.stringContaining('toJSON'),
+            { type: 't', paths: ['data[…][0][…]'], classes: [value.constructor.name] },
+          ],
+        ],
       })
   })
 
@@ -98,21 +103,28 @@ describe('members that the schema strips', () => {
     for (const way of WAYS)
       expect(await write([typed(schema, data)], way)).toEqual({
         stored: data,
-        warnings: [
-          [expect.stringContaining('strict'), { type: 't', paths: ['data.passwordHash', 'data.cards[1].cvc'] }],
-        ],
+        warnings: [[expect.stringContaining('strict'), { type: 't', paths: ['data.passwordHash', 'data[…][1].cvc'] }]],
       })
   })
 
   it('are named for each type, also after sound events, and without the keys of a record', async () => {
-    const schema = z.record(z.string(), z.object({}))
+    const schema = z.record(z.string(), z.object({ id: z.number() }))
     const events = [
       typed(schema, {}),
-      ...['t', 'u'].map((one) => typed(schema, { 'ann@example.org': { pin: 1 } }, one)),
+      ...['t', 'u'].map((one) => typed(schema, { 'ann@example.org': { id: 1, pin: 1 }, bob: { id: 2, pin: 1 } }, one)),
     ]
     expect((await write(events)).warnings.map(([, fields]) => fields)).toEqual(
       ['t', 'u'].map((type) => ({ type, paths: ['data[…].pin'] })),
     )
+  })
+
+  it.each([
+    [z.object({}), { alice: 1 }],
+    [z.object({ id: z.number() }), { id: 1, cus_4711: 1, 'a."b': 1 }],
+  ])('are not named if the name may be data: %#', async (schema, given) => {
+    expect((await write([typed(schema, given)])).warnings).toEqual([
+      [expect.any(String), { type: 't', paths: ['data[…]'] }],
+    ])
   })
 
   const whole = { id: z.string(), passwordHash: z.string(), cards: z.unknown() }
