@@ -171,6 +171,20 @@ describe('a crash', () => {
     expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
   })
 
+  it('does not let a suspect overtake an earlier message of its group', async () => {
+    const { runs, ...kit } = consumerOf(() => (runs.length === 1 ? never : undefined))
+    await kit.send({ group: 'a', n: 2 })
+    void kit.invoke()
+    await expect.poll(() => runs).toEqual([2])
+    // The queue now has an event that has not run, followed by a second copy of the suspect.
+    kit.sqs.queue.delete(kit.handleOf(1))
+    await kit.send(...group('a', 2))
+    kit.sqs.queue.receive(2, 0)
+    await kit.clock.advance(HELD_MS)
+    await kit.drain()
+    expect(runs).toEqual([2, 1, 2])
+  })
+
   it('at the start of the consumer uses up no attempt', proves('consumer-cannot-start'), async () => {
     const { runs, attempts, ...kit } = consumerOf()
     await kit.send({ n: 1 })
