@@ -154,7 +154,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       // A second request at once would open a second connection, which takes longer than the wait for the first.
       if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
       isCold = false
-      const kept = await runBatch({ ...parts, ...instruments, report, exit, isMapped }, messages, invocation)
+      const dependencies = { ...parts, ...instruments, report, exit, isMapped, lambdaContext: context }
+      const kept = await runBatch(dependencies, messages, invocation)
       if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
       await guardMapping(queue, instruments.logger, messages, kept)
       return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }

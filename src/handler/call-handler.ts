@@ -23,7 +23,7 @@ export async function callHandler(
   attempt: Attempt,
   job: HandlerJob,
 ): Promise<HandlerEnd> {
-  const { clock, ledger } = dependencies
+  const { clock, ledger, lambdaContext } = dependencies
   const { claim, logger, knownAs, arrival, time } = attempt
   const limit = job.timeoutSeconds === undefined ? undefined : startTimeLimit(clock, job.timeoutSeconds, time)
   const commits = createCommitContext(dependencies, attempt, limit)
@@ -39,6 +39,7 @@ export async function callHandler(
         idempotencyKey: sha256(`${knownAs} ${job.name}${cursor === undefined ? '' : ` ${cursor}`}`),
         commit: commits.commit,
         logger,
+        ...(lambdaContext && { lambdaContext }),
         ...(cursor !== undefined && { cursor: parseCursor(cursor) }),
       })
       return undefined

@@ -6,6 +6,8 @@ import { isRetryLater } from './retry-later.ts'
 
 const LOOKS_FAILED =
   'the result looks like a failure, but the event counts as handled; throw to retry, or return nothing'
+const NEVER_RUNS =
+  'the result is an Observable or an Effect that nothing runs, but the event counts as handled; return lastValueFrom(observable) or Effect.runPromise(effect)'
 
 /**
  * Throws a `retryLater` or `permanentError` that was returned. Otherwise its event would count as handled. Any other
@@ -17,7 +19,8 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
   const all: readonly unknown[] = Array.isArray(result) ? result : [result]
   for (const one of all) if (isRetryLater(one) || isOutboxError(one, 'PERMANENT')) throw one
   try {
-    if (all.some((one) => isUnfinished(one) || (!isAnswer && saysFailure(one)))) logger?.warn(LOOKS_FAILED)
+    if (all.some(isLazy)) logger?.warn(NEVER_RUNS)
+    else if (all.some((one) => isUnfinished(one) || (!isAnswer && saysFailure(one)))) logger?.warn(LOOKS_FAILED)
   } catch {
     // A Proxy can throw. The handler has still succeeded.
   }
@@ -34,6 +37,16 @@ export function checkAnswer(answer: unknown): boolean {
     ? 'a promise. It cannot be async: do that check in the handler'
     : `${answer === undefined || answer === null ? answer : `a value of type ${typeof answer}`}. Return a comparison`
   throw new OutboxError('INVALID_USE', `\`when\` must return true or false, and has returned ${advice}.`)
+}
+
+/** The properties by which versions 3 and 4 of the library Effect mark their values. */
+const EFFECT_MARKS = [Symbol.for('effect/Effect'), '~effect/Effect']
+
+/** Work that starts only when something subscribes to it or runs it. */
+function isLazy(value: unknown): boolean {
+  // Effect's finished results, such as Exit and Either, have the same mark, and a `_tag`.
+  const isEffect = EFFECT_MARKS.some((mark) => mark in Object(value)) && memberOf(value, '_tag') === undefined
+  return isEffect || typeof memberOf(value, 'subscribe') === 'function'
 }
 
 /** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */

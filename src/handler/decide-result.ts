@@ -13,10 +13,11 @@ import { describeThrown, thrownFields } from '../base/thrown.ts'
 import { deniedAction } from '../outbox/failures/explain-refusal.ts'
 import type { CommitState } from './commit-context.ts'
 import type { AttemptResult, FailedResult, WaitResult } from './end-attempt.ts'
-import { planWait } from './retry-later.ts'
+import { isRetryLater, planWait } from './retry-later.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import type { Timeout } from './time-limit.ts'
 import { waitNumber } from './waits.ts'
+import { warnOnce } from './warn-once.ts'
 
 /** What a handler has done. */
 export type HandlerEnd = {
@@ -61,6 +62,7 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
   if (timeout !== undefined) return withDeadline(failure(dependencies, withCause(timeout.error, thrown?.error)), end)
   if (failed === undefined) return failure(dependencies, new OutboxError('INVALID_USE', NO_PAGE))
 
+  if (!isPermanent) warnOfWrapped(dependencies, attempt, failed.error)
   const { fields, ...result } = withDeadline(failure(dependencies, failed.error), end)
   return {
     ...result,
@@ -76,7 +78,19 @@ function withDeadline(result: FailedResult, { isOutOfTime, timeout }: HandlerEnd
 }
 
 const BLOCKED =
-  'the event loop was blocked, and the handler has reached its timeoutSeconds; it runs again alone, and no attempt is used up'
+  'the event loop was blocked, and the handler has reached its timeoutSeconds; it runs again alone, and no attempt is used up. The cause is CPU-heavy code, or too little memory: Lambda allocates CPU in proportion to memorySize'
+
+const WRAPPED_RETRY_LATER =
+  'retryLater is only the cause of the thrown error, so an attempt is used up; throw it without wrapping it in another error'
+const WRAPPED_PERMANENT =
+  'permanentError is only the cause of the thrown error, so it does not stop the retries; throw it without wrapping it in another error'
+
+/** Only the thrown error itself decides the result, because a handler may wrap an error on purpose. */
+function warnOfWrapped(dependencies: AttemptDependencies, attempt: Attempt, error: unknown): void {
+  const causes = causesOf(error)
+  if (causes.some(isRetryLater)) warnOnce(dependencies, attempt, WRAPPED_RETRY_LATER)
+  if (causes.some((cause) => isOutboxError(cause, 'PERMANENT'))) warnOnce(dependencies, attempt, WRAPPED_PERMANENT)
+}
 
 const NO_PAGE =
   'The handler has more pages, and returned without a commit. Do not catch the errors of ctx.commit. To stop, commit without `next`.'

@@ -227,6 +227,12 @@ export type HandlerContext = {
   readonly logger: HandlerLogger
   /** The SQS record, and the other wrappers that the event came in. Workers and `processOnce` have none. */
   readonly envelope?: Envelope
+  /**
+   * The context that Lambda passed to the consumer, such as `awsRequestId`, with everything that your middy middleware has
+   * added. Undefined in a worker and in `processOnce`.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: only with `any` can it be assigned from, and cast to, an interface such as Lambda's Context
+  readonly lambdaContext?: Readonly<Record<string, any>>
 }
 
 /** The type of `ctx.commit`. `items` are your own actions, as in `writes` of a transaction. */

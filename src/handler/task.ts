@@ -6,6 +6,7 @@ import { type LedgerRow, nameEvent } from '../ledger/ledger-row.ts'
 import type { Ordered } from '../ledger/open-index.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
+import type { HandlerContext } from './handler.ts'
 import type { Invocation } from './invocation.ts'
 import type { Job } from './jobs.ts'
 import type { Reporter } from './local-report.ts'
@@ -18,6 +19,7 @@ export type AttemptDependencies = {
   readonly telemetry: Telemetry
   readonly report?: Reporter | undefined
   readonly logErrorMessages?: boolean | undefined
+  readonly lambdaContext?: HandlerContext['lambdaContext']
 }
 
 /** An event as it has reached this process: in a message, in a row, or from the caller of `processOnce`. */

@@ -2,6 +2,7 @@ import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../aws/marshal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { errorName, OutboxError } from '../../base/errors.ts'
+import { isObject } from '../../base/members.ts'
 import { checkOptions, given, inRange, invalidSetting } from '../../base/options.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
 import { EXIT } from '../../consumer/exit.ts'
@@ -34,9 +35,11 @@ export type RunHandlerOptions = {
    * to its time limit. 0–3,600,000. Default: 2,000.
    */
   readonly hangsAfterMs?: number
+  /** The handler gets it as `ctx.lambdaContext`. Default: a context with only `getRemainingTimeInMillis`. */
+  readonly lambdaContext?: object
 }
 
-const OPTIONS = { hangsAfterMs: true } satisfies Record<keyof RunHandlerOptions, true>
+const OPTIONS = { hangsAfterMs: true, lambdaContext: true } satisfies Record<keyof RunHandlerOptions, true>
 const HANGS_AFTER = { min: 0, max: 3_600_000, default: 2000, unit: 'ms' }
 /** How long a handler gets to react to its signal, in ms of real time. */
 const REACTION_MS = 100
@@ -61,6 +64,9 @@ export async function runOneHandler(
   checkOptions('runHandler', options, OPTIONS)
   const hangsAfterMs = inRange('hangsAfterMs', options.hangsAfterMs, HANGS_AFTER)
   if (typeof handler?.run !== 'function') throw invalidSetting('handler', 'must be made by on')
+  const { lambdaContext } = options
+  if (lambdaContext !== undefined && !isObject(lambdaContext))
+    throw invalidSetting('lambdaContext', 'must be an object')
   const { dynamo, outboxTable, ledgerTable } = aws
   const clock = skippingClock(aws.clock)
   const id = clock.id()
@@ -99,7 +105,8 @@ export async function runOneHandler(
       throw error
     }
   }
-  const handlers = [handler.when ? { ...handler, when } : handler]
+  const run: Handler['run'] = (own, context) => handler.run(own, { ...context, ...given({ lambdaContext }) })
+  const handlers = [handler.when || lambdaContext ? { ...handler, run, ...(handler.when && { when }) } : handler]
   // A new name for each run, so that a pause or a hold of one run does not stop the next.
   const name = `test-${id}`
   const ledger = withoutWaits(createLedger({ documentClient, tableName: ledgerTable, clock }), clock)

@@ -1,4 +1,6 @@
+import middy from '@middy/core'
 import { type } from 'arktype'
+import type { Context } from 'aws-lambda'
 import * as v from 'valibot'
 import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
@@ -65,6 +67,17 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
     expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
   })
 
+  it.each([
+    [{ subscribe() {} }],
+    [[{ subscribe() {} }]],
+    [{ [Symbol.for('effect/Effect')]: {} }],
+    [{ '~effect/Effect': {} }],
+  ])('an Observable or an Effect, it is handled with one warning: %#', async (result) => {
+    const kit = await consume(optionsOf(() => result))
+    expect(kit.row(EVENT, 'h')?.status).toBe('done')
+    expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('lastValueFrom') }])
+  })
+
   it('anything else, nothing is logged', async () => {
     const empty = { data: 1, error: null, errors: {}, Failed: [], FailedEntryCount: 0, UnprocessedItems: {} }
     const odd = [new Proxy({}, { getPrototypeOf: () => expect.fail() })]
@@ -78,9 +91,64 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
       { status: 'rejected' },
       [1, 2],
       odd,
+      { subscribe: true },
+      { [Symbol.for('effect/Effect')]: {}, _tag: 'Success' },
       () => {},
     ])
       expect((await consume(optionsOf(() => result))).lines).toEqual([])
+  })
+})
+
+it.each([
+  ['retryLater', () => new Error('x', { cause: later() })],
+  ['retryLater', () => new Error('x', { cause: new AggregateError([later()]) })],
+  ['permanentError', () => new Error('x', { cause: permanentError('no') })],
+])('a %s inside another error uses up all attempts, with one warning: %#', async (name, error) => {
+  const kit = await consume({ handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })] })
+  await kit.drain()
+  expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
+  expect(kit.lines.filter(({ message }) => message.startsWith(`${name} is only the cause`))).toHaveLength(1)
+})
+
+describe('ctx.lambdaContext', () => {
+  type Configured = Context & { config: number }
+  function recordContexts() {
+    const seen: Configured[] = []
+    return { seen, handler: on('order.placed', 'h', (_, ctx) => seen.push(ctx.lambdaContext as Configured)) }
+  }
+
+  it('is the context of the current invocation, with what a middy middleware has added', async () => {
+    const { seen, handler } = recordContexts()
+    const kit = createConsumerKit({ handlers: [handler] })
+    const wrapped = middy(kit.consumer).before(({ context }) => void Object.assign(context, { config: seen.length }))
+    for (const n of [1, 2]) {
+      await kit.send({ n })
+      await kit.invoke(1, wrapped as never)
+    }
+    expect(seen.map(({ config }) => config)).toEqual([0, 1])
+  })
+
+  it('is undefined in a worker', async () => {
+    const { seen, handler } = recordContexts()
+    const kit = openWiredWorkers()
+    await kit.write({})
+    const stop = new AbortController()
+    const running = runWorker({ ...kit.shared, name: 'jobs', handlers: [handler], signal: stop.signal })
+    await kit.drain()
+    stop.abort()
+    await kit.answered(running)
+    expect(seen).toEqual([undefined])
+  })
+
+  it('is the object that a test passes to runHandler', async () => {
+    await using aws = await startLocalAws()
+    const { seen, handler } = recordContexts()
+    const lambdaContext = { config: 7 }
+    await aws.runHandler(handler, { data: 1 }, { lambdaContext })
+    expect(seen[0]).toBe(lambdaContext)
+    await expect(aws.runHandler(handler, { data: 1 }, { lambdaContext: 7 as never })).rejects.toThrow(
+      'must be an object',
+    )
   })
 })
 
