@@ -55,6 +55,11 @@ export function startTimer(clock: Clock, ms: number, fire: () => void): () => vo
   return () => timer.abort(ENDED)
 }
 
+/** Milliseconds for measuring a duration, which fake timers do not change. A clock other than the system's gives its own time. */
+export function realUptime(clock: Clock): number {
+  return clock === systemClock ? process.uptime() * 1000 : clock.now()
+}
+
 /** Taken at import, because the fake timers of a test runner would replace it, and never call back. */
 const REAL = { setImmediate }
 

@@ -1,10 +1,9 @@
 import { type Clock, ENDED } from '../base/clock.ts'
+import { watchEventLoop } from './event-loop-lag.ts'
 import type { Task } from './task.ts'
 
 /** How long a handler may go on after its signal has aborted, in ms. */
 const GRACE_MS = 2000
-/** How often the timer of a limit wakes. A wake that is a whole step late shows that the event loop was blocked. */
-const STEPS = 10
 
 /** How a run has reached its time limit. */
 export type Timeout = {
@@ -31,14 +30,11 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
   const begun = clock.now()
   const wholeEnd = begun + seconds * 1000
   const end = Math.min(wholeEnd, time.deadline)
-  const step = (seconds * 1000) / STEPS
   const abort = new AbortController()
   const timer = new AbortController()
-  let wakeAt = begun
-  let wasBlocked = false
+  const wasBlocked = watchEventLoop(clock, seconds * 1000, timer.signal)
   let timeout: Timeout | undefined
 
-  const isLate = (): boolean => clock.now() >= wakeAt + step
   const expire = (): Timeout => {
     if (timeout !== undefined) return timeout
     const isCutShort = end < wholeEnd || (time.signal.aborted && clock.now() < end)
@@ -46,20 +42,12 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
       ? `the handler's time ended before its timeoutSeconds (${seconds} s)`
       : `the handler has not ended after ${seconds} s (timeoutSeconds)`
     const error = Object.assign(new Error(message), { name: 'TimeoutError' })
-    timeout = { error, isCutShort, wasBlocked: wasBlocked || isLate() }
+    timeout = { error, isCutShort, wasBlocked: wasBlocked() }
     abort.abort(error)
     return timeout
   }
-  const watch = async (): Promise<Timeout> => {
-    do {
-      wakeAt = Math.min(end, Math.max(wakeAt, clock.now()) + step)
-      await clock.sleep(Math.max(0, wakeAt - clock.now()), timer.signal)
-      wasBlocked ||= isLate()
-    } while (wakeAt < end)
-    return expire()
-  }
   // The timer starts before the handler, which may block at once.
-  const expired = watch()
+  const expired = clock.sleep(Math.max(0, end - begun), timer.signal).then(expire)
   const ignored: TimeLimit['ignored'] = async (committed) => {
     // The function or lease ends sooner than the grace would.
     if ((await expired).isCutShort) return never()
