@@ -36,21 +36,24 @@ export type TransactionParts = {
  */
 export function checkTransaction(parts: TransactionParts): void {
   const { writes, guards, rows, numbered, idleTimers = 0 } = parts
-  const count = writes.length + guards.length + rows.length + numbered + idleTimers
-  if (count > MAX_ACTIONS) {
-    const sum = [
-      `${writes.length} writes`,
-      ...(guards.length === 0 ? [] : [`${guards.length} of the ledger`]),
-      `${rows.length} for events and cancels (2 for an event with key and group)`,
-      ...(numbered === 0 ? [] : [`${numbered} for groups with "auto" numbers`]),
-      ...(idleTimers === 0 ? [] : [`${idleTimers} for the previous events of timers`]),
-    ].join(' + ')
-    throw refused(
-      `${sum} = ${count} actions. A transaction can have at most ${MAX_ACTIONS}. ${splitAdvice(guards.length > 0)}`,
-    )
-  }
+  checkActionCount({ writes: writes.length, guards: guards.length, rows: rows.length, numbered, idleTimers })
   checkSizes(parts)
   checkTargets(parts)
+}
+
+/** Throws `INVALID_TRANSACTION` if these numbers of actions do not fit into one transaction. */
+export function checkActionCount(counts: Readonly<Record<keyof TransactionParts, number>>): void {
+  const { writes, guards, rows, numbered, idleTimers } = counts
+  const count = writes + guards + rows + numbered + idleTimers
+  if (count <= MAX_ACTIONS) return
+  const sum = [
+    `${writes} writes`,
+    ...(guards === 0 ? [] : [`${guards} of the ledger`]),
+    `${rows} for events and cancels (2 for an event with key and group)`,
+    ...(numbered === 0 ? [] : [`${numbered} for groups with "auto" numbers`]),
+    ...(idleTimers === 0 ? [] : [`${idleTimers} for the previous events of timers`]),
+  ].join(' + ')
+  throw refused(`${sum} = ${count} actions. A transaction can have at most ${MAX_ACTIONS}. ${splitAdvice(guards > 0)}`)
 }
 
 /** What to do about a transaction that is too large. A handler commits once in each run. */

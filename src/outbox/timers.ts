@@ -48,9 +48,13 @@ function eventOf({
  *
  * A dead letter can outlive its pointer. Then nobody has decided anything, because that would have kept the pointer.
  */
-export function isSuperseded({ request: { handled } }: Call, { source, timer, event, pointer }: StoredTimer): boolean {
-  const isOwn = event !== undefined && handled?.source === source && handled.timer === timer
-  return isOwn && pointer !== undefined && pointer.eventId !== handled.id
+export function isSuperseded(call: Call, timer: StoredTimer): boolean {
+  return isOwnTimer(call, timer) && timer.pointer !== undefined && timer.pointer.eventId !== call.request.handled?.id
+}
+
+/** Whether a handler sets the timer that fired the event it is handling. */
+export function isOwnTimer({ request: { handled } }: Call, { source, timer, event }: TimerUse): boolean {
+  return event !== undefined && handled?.source === source && handled.timer === timer
 }
 
 /**

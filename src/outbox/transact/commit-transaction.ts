@@ -2,9 +2,10 @@ import { isDeepStrictEqual } from 'node:util'
 import { jitter } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isOutboxError, OutboxError } from '../../base/errors.ts'
+import { rowKey } from '../../table/row.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
-import { checkTransaction } from '../check-transaction.ts'
+import { checkActionCount, checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
 import { afterFailure, giveUp, type Resend } from '../failures/after-failure.ts'
 import { classifyError } from '../failures/classify-error.ts'
@@ -12,7 +13,7 @@ import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalActio
 import { type Numbering, numberingAfter } from '../number-events.ts'
 import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
 import { committed, duplicate } from '../result.ts'
-import { readTimers } from '../timers.ts'
+import { isOwnTimer, readTimers } from '../timers.ts'
 
 /**
  * Commits one transaction. After a conflict, throttling or no answer, it sends the same request again, with the same
@@ -27,9 +28,27 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
   const call = await openCall(deps, request)
   if (call === undefined)
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
+  checkBeforeReads(call)
   const names = contendedBy(call)
   if (deps.outbox === undefined || names.length === 0) return await sendCall(deps, call)
   return deps.outbox.inOrder(names, request.deadline, (rejoin) => sendCall(deps, call, rejoin))
+}
+
+/** Planning sends one query for each group. So a call that is certain to have too many actions is rejected first. */
+function checkBeforeReads(call: Call): void {
+  const { request, drafts, cancels, timers } = call
+  const { writes, guards = [] } = request
+  const keyRows = drafts.filter(({ event }) => event.key !== undefined && event.group !== undefined)
+  const canceled = new Set(cancels.flatMap((cancel) => ('timer' in cancel ? [] : rowKey(cancel).pk)))
+  // If a handler's own timer turns out to be superseded, neither its event nor its pointer is written.
+  const optional = timers.some((timer) => isOwnTimer(call, timer)) ? 2 : 0
+  checkActionCount({
+    writes: writes.length,
+    guards: guards.length,
+    rows: drafts.length + keyRows.length + canceled.size + timers.length - optional,
+    numbered: numberedGroups(call, NOTHING_FOUND).size,
+    idleTimers: timers.length,
+  })
 }
 
 /** The groups and timers whose earlier calls it waits for. Timers have no Region, because a cancel does not know it. */
