@@ -41,9 +41,10 @@ export async function runBatch(
   invocation: Invocation,
 ): Promise<readonly Message[]> {
   const { queue, clock, ledger, registry, logger } = dependencies
+  const jobs = messages.flatMap((message) => planJobs(message, registry))
   const [lost] = await Promise.all([
     holdMessages(queue, messages, invocation.lease - clock.now()),
-    ledger.pauses.refresh(registry.handlers.map(({ name }) => `${registry.name}/${name}`)),
+    ledger.pauses.refresh([...new Set(jobs.map(({ name }) => name))]),
   ])
   if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })
   const held = messages.filter((message) => !lost.has(message))

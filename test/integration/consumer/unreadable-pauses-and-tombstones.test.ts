@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createLedger, processOnce, retryLater } from '../../../src/consumer/index.ts'
+import { createLedger, on, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import { forget, listRetries, pause } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
@@ -166,4 +166,17 @@ it.each([
   shop.consumer.always(reads, refused())
   await shop.run(DAY)
   expect([shop.runs, await shop.listed()]).toEqual([[], ['k dead']])
+})
+
+it('reads only the pauses that a batch needs, and obeys the pause of another handler at its first event', async () => {
+  const ran: string[] = []
+  const handlers = KEYS.map((n) => on(`type${n}`, `h${n}`, ({ type }) => void ran.push(type)))
+  const shop = openWiredShop({ handlers })
+  await shop.write({ type: 'type1' })
+  await shop.run()
+  await pause(shop.direct, { ...ANN, name: 'c/h2' })
+  await shop.write({ type: 'type2' })
+  await shop.run()
+  const reads = shop.consumer.requests.filter(PAUSES).map(({ text }) => text.match(/(?<="! )[^"]+/g))
+  expect([reads, ran]).toEqual([[['c/h1', 'c'], ['c/h2']], ['type1']])
 })
