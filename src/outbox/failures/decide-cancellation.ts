@@ -42,7 +42,7 @@ export type Decision =
    * with new numbers.
    */
   | { readonly kind: 'change' }
-  /** Send the same actions again, with the same token. */
+  /** Send the same actions again. */
   | { readonly kind: 'again'; readonly code: string }
   /** Read the rows first, then decide. */
   | { readonly kind: 'look' }

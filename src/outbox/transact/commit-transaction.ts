@@ -16,8 +16,11 @@ import { committed, duplicate } from '../result.ts'
 import { isOwnTimer, readTimers } from '../timers.ts'
 
 /**
- * Commits one transaction. After a conflict, throttling or no answer, it sends the same request again, with the same
- * token.
+ * Commits one transaction. After a conflict, throttling or a lost response, it sends the same actions again.
+ *
+ * AWS does not document whether DynamoDB remembers a cancellation under its `ClientRequestToken`. If it does, every
+ * retry with that token fails too. So a retry after a cancellation gets a new token, unless a request with the old one
+ * may have been applied, or the caller has passed `token` or `send` and may rely on the token staying the same.
  *
  * If the actions change, they need a new token. Examples: a duplicate is left out, or an event gets a new number. The
  * old request may still be on its way then, and must not be applied as well. So the actions change only after DynamoDB
@@ -72,6 +75,9 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   let own = ownWrites(first).map(marshalAction)
   checkAttempt(call, first, writes, own)
   let maybeApplied = false
+  const ownsToken = request.token === undefined && request.send === undefined
+  /** A token that was sent in a request whose outcome is unknown. */
+  let tokenInDoubt: string | undefined
   for (;;) {
     if (writes.length + own.length === 0)
       return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
@@ -84,6 +90,10 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
       if ('status' in next) return next
       maybeApplied = next.maybeApplied
       if (!(await wait(next.pace))) return giveUp(session, { ...failed, maybeApplied }, next)
+      const { kind, sentBefore } = classifyError(error, 0)
+      if (maybeApplied || sentBefore) tokenInDoubt = attempt.token
+      if (kind === 'cancelled' && ownsToken && attempt.token !== tokenInDoubt)
+        attempt = { ...attempt, token: clock.id() }
       if (next.findings === undefined) continue
       if (CONFLICTS.has(next.reason)) await rejoin?.()
       const planned = await plan(deps, call, next.findings, wait)

@@ -1,4 +1,10 @@
-import { type AttributeValue, CreateTableCommand, GetItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import {
+  type AttributeValue,
+  CreateTableCommand,
+  type DynamoDBClient,
+  GetItemCommand,
+  ScanCommand,
+} from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocumentClient, type TranslateConfig } from '@aws-sdk/lib-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
 import type { ClientKind, ClientWrite } from '../../../src/outbox/item-forms.ts'
@@ -14,6 +20,7 @@ type Item = Record<string, unknown>
 export type Shop = {
   readonly outbox: Outbox
   readonly clock: TestClock
+  readonly client: DynamoDBClient
   readonly faults: Faults
   readonly outboxTable: string
   /** A second outbox for the same tables, as in another process. It has its own client without faults. */
@@ -55,6 +62,7 @@ export async function openShop(dynamo: TestDynamo, { kind, translate }: ShopOpti
   const scan = async () => (await dynamo.client.send(new ScanCommand({ TableName: outboxTable }))).Items ?? []
   return {
     clock,
+    client,
     faults,
     outboxTable,
     outbox: createOutbox({ ...choice(), ...options } as never),

@@ -58,17 +58,17 @@ describe('a transaction', () => {
   /** As if the SDK had sent it several times. */
   const throttledLate = { after: awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 3 } }) }
 
-  it.each<[title: string, faults: readonly Fault[]]>([
+  it.each<[title: string, faults: readonly Fault[], tokenCount?: number]>([
     ['if an answer is lost', [ANSWER_LOST]],
     ['if no try is answered, and its own row is there', [ANSWER_LOST, ...UNANSWERED]],
     ['if a later try is refused, and its own row is there', [ANSWER_LOST, expired]],
     ['if its condition fails in a later try, because of its own write', [ANSWER_LOST, CONDITION_FAILED]],
     ['if the SDK sent it before it was throttled', [throttledLate, ...times(MAX_TRIES.busy, THROTTLED)]],
-    ['if it is canceled once, with the reason in the message only', [canceledWithout('[TransactionConflict]')]],
-  ])('is stored once %s', proves('stored-by-retry', 'cancelled-retried'), async (_, faults) => {
+    ['if it is canceled once, with the reason in the message only', [canceledWithout('[TransactionConflict]')], 2],
+  ])('is stored once %s', proves('stored-by-retry', 'cancelled-retried'), async (_, faults, tokenCount = 1) => {
     shop.faults.next(WRITE, ...faults)
     expect(await place()).toMatchObject({ duplicate: false, events: [{ inserted: true }] })
-    expect(new Set(tokens()).size).toBe(1)
+    expect(new Set(tokens()).size).toBe(tokenCount)
     expect(await shop.rows()).toHaveLength(1)
   })
 
@@ -131,16 +131,35 @@ describe('a transaction', () => {
 
 describe('a conflict or a throttle', () => {
   it.each(['TransactionConflict', 'ThrottlingError', 'ProvisionedThroughputExceeded'])(
-    'is retried with the same token: %s',
+    'is retried with a new token, in case DynamoDB remembers the cancellation: %s',
     proves('cancelled-retried'),
     async (code) => {
       shop.faults.next(WRITE, ...times(3, canceled('None', code)))
       await place()
       expect(tokens()).toHaveLength(4)
-      expect(new Set(tokens()).size).toBe(1)
+      expect(new Set(tokens()).size).toBe(4)
       expect(shop.clock.sleeps).toEqual([5, 10, 20])
     },
   )
+
+  const CONFLICT = canceled('None', 'TransactionConflict')
+  const $metadata = { httpStatusCode: 400, attempts: 2 }
+  const conflictAfterSdkRetry = {
+    before: Object.assign(transactionCanceled('None', 'TransactionConflict'), { $metadata }),
+  }
+  const send = (input: unknown) => shop.client.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
+
+  it.each<[title: string, faults: readonly Fault[], options: object]>([
+    ['an earlier response was lost', [ANSWER_LOST, CONFLICT, CONFLICT], {}],
+    ['an earlier request is still in progress', [refused('TransactionInProgressException'), CONFLICT], {}],
+    ['the SDK has retried the request', [conflictAfterSdkRetry, CONFLICT], {}],
+    ['the caller has passed a token', [CONFLICT], { token: 'mine' }],
+    ['the caller has passed `send`', [CONFLICT], { send }],
+  ])('keeps its token if %s', async (_, faults, options) => {
+    shop.faults.next(WRITE, ...faults)
+    await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event], ...options })
+    expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
+  })
 
   it('is retried until the deadline if there is one', async () => {
     shop.faults.next(WRITE, ...times(500, THROTTLED))
