@@ -22,6 +22,7 @@ import { runBatch } from './batch.ts'
 import { exitOnLambda } from './exit.ts'
 import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
+import { createPollerCheck } from './own-poller.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
 import { defaultQueue } from './sqs-queue.ts'
 import { createMappingGuard } from './untrusted-mapping.ts'
@@ -124,6 +125,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   logPatterns(unfailing(options).logger, patternsInHandlers(options))
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
+  const checkPoller = createPollerCheck()
   // The client of a given ledger may have its connections already.
   let isCold = options.ledger === undefined
 
@@ -148,6 +150,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
     const isMapped =
       Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
+    const endPolledBatch = isMapped ? undefined : checkPoller(instruments.logger, messages)
     const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
     try {
@@ -161,6 +164,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
     } finally {
       invocation.end()
+      endPolledBatch?.()
     }
   }
   // Lambda would take a declared third parameter for a callback.

@@ -8,6 +8,7 @@ import { dueAfterOutage } from '../handler/waits.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import { deadLetter } from './dead-letter.ts'
 import type { Message, ReadingOptions } from './message.ts'
+import { SKIPPED_DEAD_LETTER } from './own-poller.ts'
 import type { ConsumerQueue } from './queue.ts'
 import { isExpiring, type Retention, runBeforeRetention } from './retention.ts'
 
@@ -70,6 +71,8 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
   if (ignoring !== undefined) await ignoring
   invocation.noteRun(clock.now() - begun)
   soFar.progress ||= ran.status === 'retry' && ran.because === 'page'
+  if (ran.status === 'dead' && !dependencies.isMapped && Object.keys(message.attributes).length === 0)
+    logger.warn(SKIPPED_DEAD_LETTER, { eventId: message.id, handler: job.name })
   const outcome = ran.status === 'exhausted' ? await deadLetter(dependencies, message, task, ran.exhausted) : ran
   if (outcome.status === 'retry') return outcome
   // Next time, the suspect is found before anything is claimed. That needs the ledger, so wait longer if it did not

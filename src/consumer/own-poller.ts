@@ -1,0 +1,54 @@
+import type { Logger } from '../base/telemetry.ts'
+import type { Message } from './message.ts'
+
+/* An event source mapping passes complete records, one batch at a time. A user's own poller may not, and nothing fails. */
+
+const ASK_FOR_SYSTEM_ATTRIBUTES = "the poller must receive with MessageSystemAttributeNames: ['All']"
+const ASK_FOR_MESSAGE_ATTRIBUTES =
+  "the poller must receive with MessageAttributeNames: ['All'], and pass them in Lambda's format"
+const CONCURRENT_BATCHES =
+  'several batches run in this process at once, so a crash can turn healthy events into dead letters; the poller must pass one batch at a time'
+
+/** Most messages have no attributes, so a poller that does not ask for them shows only when a redriven message arrives. */
+export const SKIPPED_DEAD_LETTER = `a message was skipped because its event is a dead letter; if it was redriven, ${ASK_FOR_MESSAGE_ATTRIBUTES}`
+
+function mistakesIn({ queueArn, envelope }: Message): readonly string[] {
+  const { attributes, messageAttributes } = envelope.sqs ?? {}
+  const mistakes: string[] = []
+  if (queueArn.endsWith('.fifo') && !attributes?.MessageGroupId)
+    mistakes.push(`a FIFO record has no MessageGroupId, so events can run out of order; ${ASK_FOR_SYSTEM_ATTRIBUTES}`)
+  else if (!attributes?.ApproximateReceiveCount || !attributes.SentTimestamp)
+    mistakes.push(
+      `a record lacks ApproximateReceiveCount or SentTimestamp, which retries need; ${ASK_FOR_SYSTEM_ATTRIBUTES}`,
+    )
+  if (!queueArn.endsWith('.fifo') && attributes?.SequenceNumber)
+    mistakes.push(
+      "a FIFO record does not name its queue, so events can run out of order; the poller must set eventSourceARN to the queue's ARN",
+    )
+  if (!messageAttributes || Object.values(messageAttributes).some((attribute) => !attribute?.dataType))
+    mistakes.push(
+      `a record has no readable messageAttributes, so redriven and replayed events are skipped; ${ASK_FOR_MESSAGE_ATTRIBUTES}`,
+    )
+  return mistakes
+}
+
+/** Call it when a batch starts, and call its result when the batch has ended. */
+type PollerCheck = (logger: Logger, messages: readonly Message[]) => () => void
+
+/** Logs each mistake of a poller once. The batch runs anyway. */
+export function createPollerCheck(): PollerCheck {
+  const logged = new Set<string>()
+  let running = 0
+  return (logger, messages) => {
+    const mistakes = messages.flatMap(mistakesIn)
+    if (running > 0) mistakes.push(CONCURRENT_BATCHES)
+    for (const mistake of mistakes) {
+      if (!logged.has(mistake)) logger.warn(mistake, {})
+      logged.add(mistake)
+    }
+    running += 1
+    return () => {
+      running -= 1
+    }
+  }
+}

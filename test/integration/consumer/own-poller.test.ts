@@ -1,0 +1,68 @@
+import { describe, expect, it } from 'vitest'
+import { permanentError } from '../../../src/base/errors.ts'
+import type { Consumer } from '../../../src/consumer/consumer.ts'
+import type { SqsRecord } from '../../../src/consumer/queue.ts'
+import { on } from '../../../src/handler/handler.ts'
+import { createConsumerKit } from '../../support/consumer-kit.ts'
+
+function setUp(change: (record: SqsRecord) => object = () => ({}), handle = (): void => {}) {
+  const kit = createConsumerKit({ handlers: [on('order.placed', 'ship', handle)] })
+  const poller: Consumer = ({ Records }, { getRemainingTimeInMillis }) =>
+    kit.consumer({ Records: Records.map((record) => ({ ...record, ...change(record) })) }, { getRemainingTimeInMillis })
+  return {
+    ...kit,
+    poll: () => kit.invoke(1, poller),
+    warnings: () => kit.lines.map(({ message }) => message).filter((message) => message.includes('poller')),
+  }
+}
+
+const without = (name: string) => (record: SqsRecord) => ({ attributes: { ...record.attributes, [name]: undefined } })
+
+describe("a user's own poller", () => {
+  it.each<[string, (record: SqsRecord) => object]>([
+    ['MessageGroupId', () => ({ attributes: undefined })],
+    ['MessageGroupId', without('MessageGroupId')],
+    ['ApproximateReceiveCount', without('ApproximateReceiveCount')],
+    ['SentTimestamp', without('SentTimestamp')],
+    [
+      'eventSourceARN',
+      ({ attributes }) => ({ eventSourceARN: '', attributes: { ...attributes, SequenceNumber: '1' } }),
+    ],
+    ['messageAttributes', () => ({ messageAttributes: undefined })],
+    ['messageAttributes', () => ({ messageAttributes: { tenant: { DataType: 'String', StringValue: 'a' } } })],
+  ])('gets one warning about %s, and its events are handled (%#)', async (name, change) => {
+    const kit = setUp(change)
+    await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
+    await kit.poll()
+    await kit.poll()
+    expect(kit.warnings()).toEqual([expect.stringContaining(name)])
+    expect(kit.counts.get('handled')).toBe(2)
+  })
+
+  it('gets a warning for concurrent batches, but not for consecutive ones or those of a mapping', async () => {
+    const kit = setUp()
+    await kit.send(...[1, 2, 3, 4, 5, 6, 7].map((n) => ({ n })))
+    await kit.poll()
+    await kit.poll()
+    await Promise.all([kit.invoke(1), kit.invoke(1)])
+    expect(kit.warnings()).toEqual([])
+    await Promise.all([kit.poll(), kit.poll(), kit.poll()])
+    expect(kit.warnings()).toEqual([expect.stringContaining('one batch at a time')])
+    expect(kit.counts.get('handled')).toBe(7)
+  })
+
+  it('gets a warning if a redriven message is skipped because its attributes are empty', async () => {
+    const kit = setUp(
+      () => ({ messageAttributes: {} }),
+      () => {
+        throw permanentError('no address')
+      },
+    )
+    await kit.send({ n: 1 })
+    await kit.poll()
+    expect(kit.warnings()).toEqual([])
+    await kit.redriveAll()
+    await kit.poll()
+    expect(kit.warnings()).toEqual([expect.stringMatching(/if it was redriven.*MessageAttributeNames/)])
+  })
+})
