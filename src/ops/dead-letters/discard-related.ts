@@ -17,7 +17,7 @@ import { type CheckedSystem, checkSystem, covers, type OutboxSystem } from '../s
 import { addOne, createTally } from '../tally.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { isAboutKnownHandlers } from '../wiring/owed.ts'
-import { readRecipients } from '../wiring/recipients.ts'
+import { deniedAmong, deniedText, readRecipients } from '../wiring/recipients.ts'
 import { shellWord } from '../words.ts'
 import { discardInTree } from './redrive.ts'
 import { createFindUnfinished } from './rows-to-close.ts'
@@ -124,8 +124,8 @@ async function stop(
   { by, reason, handler, dryRun = false, signal, onProgress }: DiscardRelatedOptions,
 ): Promise<DiscardRelatedSummary> {
   const { id } = first
-  const unchecked: Unchecked = new Set()
-  const recipients = await readRecipients(system, [], unchecked)
+  const recipients = await readRecipients(system)
+  const unchecked: Unchecked = new Set(deniedAmong(recipients).map(deniedText))
   const findUnfinished = createFindUnfinished(system, recipients, unchecked)
   const isSelected = ({ name }: Handling): boolean => handler === undefined || covers(handler, name)
   const [tally, types] = [createTally(), new Map<string, number>()]

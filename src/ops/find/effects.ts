@@ -8,9 +8,9 @@ import { readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
 import { joinLedgers, readEverywhere, type StoredEvent } from '../store/read-event.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { takers } from '../wiring/judge.ts'
 import { handlersOfType } from '../wiring/known-handlers.ts'
-import { type Recipients, readRecipients } from '../wiring/recipients.ts'
+import { deniedAmong, deniedText, type Recipients, readRecipients } from '../wiring/recipients.ts'
+import { ignores } from '../wiring/version-history.ts'
 import { shellWord } from '../words.ts'
 import { rowKeyOf } from './find-event.ts'
 
@@ -102,8 +102,9 @@ function keysOfNoHandler(recipients: Recipients, { id, names, row, handlings }: 
     .flatMap((hash) => recipients.of(hash, row?.summary.region))
     .flatMap(({ current, ledger, owns }) => {
       const hasRow = handlings.some((one) => one.ledger.tableName === ledger.tableName && owns(one.name))
-      const ignores = current?.ignore.includes(names.type) && takers([current], names.type).length === 0
-      return current === undefined || hasRow || ignores ? [] : { id, name: `${current.name}/-`, ledger }
+      return current === undefined || hasRow || ignores(current, names.type)
+        ? []
+        : { id, name: `${current.name}/-`, ledger }
     })
 }
 
@@ -124,10 +125,8 @@ export async function readTree(
   id: string,
   { unchecked, ...progress }: ProgressOptions & { readonly unchecked: Unchecked },
 ): Promise<ReadonlySet<string>> {
-  const [recipients, { handlings }] = await Promise.all([
-    readRecipients(system, [], unchecked),
-    readEverywhere(system, id),
-  ])
+  const [recipients, { handlings }] = await Promise.all([readRecipients(system), readEverywhere(system, id)])
+  for (const consumer of deniedAmong(recipients)) unchecked.add(deniedText(consumer))
   const walk = { ...progress, system, recipients, withOwed: false }
   const { ids } = await walkAllEffects(walk, handlings, (effects) => effects.flatMap((effect) => effect.handlings))
   if (handlings.length === 0)

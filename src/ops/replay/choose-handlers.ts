@@ -41,10 +41,10 @@ export function chooseUndiscarded(
   const names = [...new Set(handlers)]
   // The role of an older version may replay without reading the ledger.
   const denied = `which events were discarded, so none is left out: that needs dynamodb:BatchGetItem on table ${ledgerTable}`
+  let isDenied = false
   return async (row) => {
-    const rows = unchecked.has(denied)
-      ? undefined
-      : await ifAllowed(readHandlers(ledger, names, row), denied, unchecked)
+    const rows = isDenied ? undefined : await ifAllowed(readHandlers(ledger, names, row), denied, unchecked)
+    isDenied ||= rows === undefined
     if (rows === undefined) return { takers: names.map((name) => ({ name, state: 'unknown' })), discarded: [] }
     const discarded = withDiscarded ? [] : rows.filter(staysDiscarded)
     const takers = rows.filter((one) => !discarded.includes(one)).map(takerOf)

@@ -107,7 +107,7 @@ export async function showEvent(
   const { id, names, row, handlings, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
   if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
-  const recipients = await readRecipients(checked, [], new Set())
+  const recipients = await readRecipients(checked)
   const findProgress = progressAmong(checked, recipients, unchecked)
   const [chain, blockers, pauses, totals] = await Promise.all([
     readChain(checked, event, { ...options, ...paging }, findProgress),

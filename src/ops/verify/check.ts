@@ -2,7 +2,7 @@ import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { OVERDUE_MS, type Times } from '../wiring/judge.ts'
-import { type Recipient, readRecipients } from '../wiring/recipients.ts'
+import { deniedAmong, deniedText, type Recipient, readRecipients } from '../wiring/recipients.ts'
 import type { KeptEvent, Scope } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
 import { createQueueCheck, type IsBehind, type ReadTrace } from './look-up.ts'
@@ -39,12 +39,16 @@ export type Loss = {
   readonly lane: string
 }
 
-/** Reads the manifests and pauses. */
-export async function openCheck(system: CheckedSystem, options: CheckOptions): Promise<Check> {
+/** Reads the manifests and pauses. `isRequired` selects the consumers for which a denied read is reported. */
+export async function openCheck(
+  system: CheckedSystem,
+  options: CheckOptions,
+  isRequired: (consumer: Recipient) => boolean = () => true,
+): Promise<Check> {
   const { afterSeconds = AFTER_SECONDS.default, except = [] } = options
-  const unchecked: Unchecked = new Set()
   const times = (): Times => ({ now: system.clock.now(), afterMs: afterSeconds * 1000 })
-  const recipients = await readRecipients(system, except, unchecked)
+  const recipients = await readRecipients(system, except)
+  const unchecked: Unchecked = new Set(deniedAmong(recipients).filter(isRequired).map(deniedText))
   return { system, recipients, times, isBehind: createQueueCheck(times, unchecked), unchecked }
 }
 

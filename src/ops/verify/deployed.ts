@@ -1,7 +1,7 @@
 import { handlerNames } from '../../deployment/declaration.ts'
 import { isSameQueue } from '../../table/sent.ts'
-import { takers } from '../wiring/judge.ts'
 import type { Recipient } from '../wiring/recipients.ts'
+import { takers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
 
 export type Deployed = {

@@ -8,17 +8,7 @@ import { isActive, isClaimed, placeInHold, stateOf } from '../../ledger/state.ts
 import { openEntries } from '../store/open-lists.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import {
-  currentOf,
-  type Identity,
-  isOf,
-  judgeOpen,
-  lastChange,
-  seenSince,
-  type Times,
-  type Trace,
-  takers,
-} from '../wiring/judge.ts'
+import { type Identity, isOf, judgeOpen, lastChange, type Times, type Trace, takersSince } from '../wiring/judge.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import type { KeptEvent } from './deliveries.ts'
 
@@ -34,8 +24,7 @@ export async function glance(
   recipient: Recipient,
   events: readonly KeptEvent[],
 ): Promise<ReadonlyMap<KeptEvent, readonly Trace[]>> {
-  const namesOf = ({ first, type }: KeptEvent): readonly string[] =>
-    takers([...seenSince(recipient, first), ...currentOf(recipient)], type)
+  const namesOf = ({ first, type }: KeptEvent): readonly string[] => takersSince(recipient, first, type)
   const keys = events.flatMap((event) => namesOf(event).map((name) => ({ id: event.id, name })))
   const rows = recipient.current && (await ifAllowed(glanceAtRows(recipient.ledger, keys), '', new Set()))
   if (rows === undefined) return new Map()

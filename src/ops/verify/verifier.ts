@@ -1,6 +1,5 @@
 import { VERIFIER } from '../../deployment/deployed-settings.ts'
-import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { deniedText } from '../wiring/recipients.ts'
+import { checkSystem, type OutboxSystem } from '../system.ts'
 import { type Check, openCheck } from './check.ts'
 import {
   readVerifierState,
@@ -44,7 +43,8 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   const system = checkSystem('runVerifier', outbox)
   const { clock } = system
   const read = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
-  const check = await openOwnCheck(system, queueUrls)
+  // SSM lists the consumers of the whole account. Those behind a bus may belong to a team that has granted no access.
+  const check = await openCheck(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
   const state = await review(check, read.state)
   const isSame = JSON.stringify(state) === JSON.stringify(read.state)
   let stored = isSame ? read : await writeVerifierState(system, read, state)
@@ -61,16 +61,6 @@ function reportOf(state: VerifierState, now: number): VerifierReport {
   const { losses, last, running } = state
   const unchecked = last?.unchecked ?? []
   return { unaccounted: totalOf(losses), unchecked, seen: running?.pass.seen, isLate: isLate(state, now) }
-}
-
-/** SSM lists the consumers of the whole account. Those behind a bus may be of a team that has granted nothing. */
-async function openOwnCheck(system: CheckedSystem, queueUrls: readonly string[]): Promise<Check> {
-  const check = await openCheck(system, {})
-  const { all } = check.recipients
-  const strangers = all.filter(({ unknown, queueUrl }) => unknown === 'denied' && !queueUrls.includes(queueUrl))
-  const kept = all.filter((one) => !strangers.includes(one)).map(deniedText)
-  for (const text of strangers.map(deniedText)) if (!kept.includes(text)) check.unchecked.delete(text)
-  return check
 }
 
 /** Drops the losses that are over, and begins a pass if one is due. */

@@ -1,9 +1,10 @@
-import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
+import type { Manifest } from '../../ledger/dynamo-manifests.ts'
 import type { PauseEnd } from '../../ledger/dynamo-pauses.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { timeOutside } from '../../ledger/pause-spans.ts'
 import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../../ledger/state.ts'
 import { covers } from '../system.ts'
+import { historyOf, takers } from './version-history.ts'
 
 /* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/internals/verify.md has the reasons. */
 
@@ -75,23 +76,21 @@ export function judgeDelivery(
   versions: Versions,
   times: Times & Standing,
 ): Verdict {
-  if (traces.length === 0) {
-    const ran = seenSince(versions, event.first)
-    const ignores = (one: Manifest): boolean =>
-      one.ignore.includes(event.type) && takers([one], event.type).length === 0
-    const isHandled = takers([...ran, ...currentOf(versions)], event.type).length > 0
-    if (ran.some(ignores)) return { status: isHandled ? 'ignored' : 'finished', handlers: [] }
+  const history = historyOf(versions)
+  const { handlers: everTook, ignoredUntil } = history.ofType(event.type)
+  if (traces.length === 0 && ignoredUntil >= event.first) {
+    const isHandled = takersSince(versions, event.first, event.type).length > 0
+    return { status: isHandled ? 'ignored' : 'finished', handlers: [] }
   }
   const stored = new Set(traces.flatMap(({ row }) => row?.version ?? []))
-  const took = versions.manifests.filter(({ version }) => stored.has(version))
+  const took = [...stored].flatMap((version) => history.byVersion.get(version) ?? [])
   const owed = takers(stored.size === 0 ? currentOf(versions) : took, event.type)
-  const lacksManifest =
-    versions.current === undefined || [...stored].some((one) => !took.some(({ version }) => version === one))
+  const lacksManifest = versions.current === undefined || [...stored].some((one) => !history.byVersion.has(one))
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
   // A paused handler writes no row. So it may keep the message in the queue even if it does not owe the event.
-  const rowless = takers(versions.manifests, event.type).filter((name) => !traces.some((one) => one.name === name))
+  const rowless = everTook.map(({ name }) => name).filter((name) => !traces.some((one) => one.name === name))
   const blocks = !times.isPassed && waitsForPause(rowless, open, versions, standing)
   if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
 
@@ -169,8 +168,8 @@ function waitsForPause(
 ): boolean {
   if (versions.pauseEnds.length === 0) return false
   // The pause of a handler that was removed keeps no message in the queue.
-  const running = [...seenSince(versions, now - afterMs), ...currentOf(versions)]
-  const live = names.filter((name) => running.length === 0 || !/\/[^-]/.test(name) || takers(running).includes(name))
+  const running = takersSince(versions, now - afterMs)
+  const live = names.filter((name) => running.length === 0 || !/\/[^-]/.test(name) || running.includes(name))
   const pauses = versions.pauseEnds.filter((pause) => live.some((name) => covers(pause.name, name)))
   if (!pauses.some(({ end }) => now < end + afterMs)) return false
   const due = Math.max(since, ...open.map((trace) => expectedAt(trace) ?? 0))
@@ -188,8 +187,8 @@ function findSkipped(
   const rows = traces.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
   // A later round has overwritten the times of the first one.
   const takenAt = Math.min(...rows.map((row) => (row.round > 0 ? first : (row.since ?? row.changed))))
-  const wasKnown = (name: string): boolean =>
-    versions.manifests.some((one) => one.firstSeen <= takenAt && takers([one], type).includes(name))
+  const { handlers } = historyOf(versions).ofType(type)
+  const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
   const had = (name: string): boolean => traces.some((one) => one.name === name || one.name.endsWith('/-'))
   const owed = takers(took, type)
   return took.length === 0
@@ -197,21 +196,15 @@ function findSkipped(
     : takers(currentOf(versions), type).filter((name) => !owed.includes(name) && !had(name) && wasKnown(name))
 }
 
-/** The versions that may have run at this time or later. */
-export function seenSince({ manifests }: Pick<Versions, 'manifests'>, time: number): readonly Manifest[] {
-  return manifests.filter(({ lastSeen }) => lastSeen + MANIFEST_EVERY_MS >= time)
+/** The handlers that take a type in the current version, or in one that may have run since `time`. Without a type: all. */
+export function takersSince(versions: Versions, time: number, type?: string): readonly string[] {
+  const { handlers } = historyOf(versions).ofType(type)
+  const recent = handlers.filter(({ until }) => until >= time).map(({ name }) => name)
+  return [...new Set([...recent, ...takers(currentOf(versions), type)])]
 }
 
 export function currentOf({ current }: Pick<Versions, 'current'>): readonly Manifest[] {
   return current === undefined ? [] : [current]
-}
-
-/** The handlers of these versions that take a type, as `consumer/handler`. Without a type: all. */
-export function takers(manifests: readonly Manifest[], type?: string): readonly string[] {
-  const names = manifests.flatMap(({ name, handlers }) =>
-    handlers.filter(({ types }) => type === undefined || types.includes(type)).map((one) => `${name}/${one.name}`),
-  )
-  return [...new Set(names)]
 }
 
 export type Identity = {

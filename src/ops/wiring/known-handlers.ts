@@ -1,7 +1,7 @@
 import type { Manifest } from '../../ledger/dynamo-manifests.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
-import { takers } from './judge.ts'
 import type { Recipients } from './recipients.ts'
+import { takers } from './version-history.ts'
 
 /** `isCurrent`: the newest version of its consumer or worker has it. */
 export type KnownHandler = { readonly name: string; readonly ledger: LedgerTable; readonly isCurrent: boolean }

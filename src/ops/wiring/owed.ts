@@ -10,9 +10,10 @@ import type { StoredEvent } from '../store/read-event.ts'
 import { eventIn, firstDelivery } from '../store/row-event.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import { ifAny, type Unchecked } from '../unchecked.ts'
-import { currentOf, isOf, judgeDelivery, openHandlers, type Trace, takers, type Versions } from './judge.ts'
+import { currentOf, isOf, judgeDelivery, openHandlers, type Trace, type Versions } from './judge.ts'
 import { type Recipient, type Recipients, readRecipients, whyUnknown } from './recipients.ts'
 import { routesOf } from './unrouted.ts'
+import { takers } from './version-history.ts'
 
 /*
  * Who still owes one event. The rule is that of `verify`, in `judge.ts`. This file only finds the consumers to ask it
@@ -73,7 +74,7 @@ const LONGEST_IN_QUEUE_MS = 14 * 86_400_000
  * `unchecked`.
  */
 export async function readProgress(system: CheckedSystem, unchecked: Unchecked): Promise<FindProgress> {
-  return progressAmong(system, await readRecipients(system, [], new Set()), unchecked)
+  return progressAmong(system, await readRecipients(system), unchecked)
 }
 
 /** The same for recipients that were read before. */

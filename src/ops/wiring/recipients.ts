@@ -2,9 +2,9 @@ import { readPauseEnds } from '../../ledger/dynamo-pauses.ts'
 import { queueHash } from '../../table/sent.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import type { Versions } from './judge.ts'
-import { currentOf, type SentEvent, seenSince } from './judge.ts'
+import type { SentEvent, Versions } from './judge.ts'
 import { unroutedNotes } from './unrouted.ts'
+import { historyOf } from './version-history.ts'
 import { readWiring, type WiredConsumer, type Wiring } from './wiring.ts'
 
 /** A consumer as `verify` follows it. */
@@ -24,12 +24,8 @@ export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
   readonly of: (hash: string, region: string | undefined) => readonly Recipient[]
 }
 
-/** Reads the manifests and pauses of all consumers. */
-export async function readRecipients(
-  system: CheckedSystem,
-  except: readonly string[],
-  unchecked: Unchecked,
-): Promise<Recipients> {
+/** Reads the manifests and pauses of all consumers. If IAM denies that for a consumer, its `unknown` says so. */
+export async function readRecipients(system: CheckedSystem, except: readonly string[] = []): Promise<Recipients> {
   const denied: Unchecked = new Set()
   const wiring = await readWiring(system, denied)
   const { consumers, others } = wiring
@@ -37,7 +33,6 @@ export async function readRecipients(
     const { name, ledger, manifests } = consumer
     const isExcepted = except.includes(name)
     const pauseEnds = isExcepted ? [] : manifests && (await ifAllowed(readPauseEnds(ledger), name, denied))
-    if (pauseEnds === undefined) unchecked.add(deniedText(consumer))
     const names = namesOf(consumer)
     const foreign = [
       ...consumers.filter((one) => one !== consumer && one.ledgerTable === ledger.tableName).flatMap(namesOf),
@@ -61,6 +56,11 @@ export async function readRecipients(
       return regions.get(region)?.get(hash) ?? []
     },
   }
+}
+
+/** The consumers whose ledger the role may not read. */
+export function deniedAmong({ all }: Recipients): readonly Recipient[] {
+  return all.filter(({ unknown }) => unknown === 'denied')
 }
 
 export function deniedText({ name, ledgerTable }: Pick<Recipient, 'name' | 'ledgerTable'>): string {
@@ -106,6 +106,7 @@ export function whyUnknown(
   recipient: Recipient,
   now: number,
 ): UnknownReason | undefined {
-  if ([...seenSince(recipient, first), ...currentOf(recipient)].some(({ decodeFirst }) => decodeFirst)) return 'decoded'
-  return recipient.manifests.some(({ keepSeconds }) => now - first > keepSeconds * 1000) ? 'too-old' : undefined
+  const { decodedUntil, shortestKeepSeconds } = historyOf(recipient)
+  if (recipient.current?.decodeFirst || decodedUntil >= first) return 'decoded'
+  return now - first > shortestKeepSeconds * 1000 ? 'too-old' : undefined
 }

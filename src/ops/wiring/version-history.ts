@@ -1,0 +1,75 @@
+import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
+
+/*
+ * A ledger keeps the manifest of each version for 400 days, so a consumer can have hundreds. This file summarizes them
+ * once, so that the work for one event does not grow with their number. Times are in epoch milliseconds.
+ */
+
+/** The period in which versions with this handler may have run. */
+type HandlerLifetime = { readonly name: string; readonly from: number; readonly until: number }
+
+type TypeHistory = {
+  /** Each handler that takes the type in any version. */
+  readonly handlers: readonly HandlerLifetime[]
+  /** Until when a version that ignores the type may have run. */
+  readonly ignoredUntil: number
+}
+
+export type VersionHistory = {
+  readonly byVersion: ReadonlyMap<string, readonly Manifest[]>
+  /** Until when a version with `decodeFirst` may have run. */
+  readonly decodedUntil: number
+  readonly shortestKeepSeconds: number
+  /** Without a type, it has all handlers. */
+  readonly ofType: (type?: string) => TypeHistory
+}
+
+const histories = new WeakMap<readonly Manifest[], VersionHistory>()
+
+/** The result is cached for each array of manifests. */
+export function historyOf({ manifests }: { readonly manifests: readonly Manifest[] }): VersionHistory {
+  const history = histories.get(manifests) ?? summarize(manifests)
+  histories.set(manifests, history)
+  return history
+}
+
+function summarize(manifests: readonly Manifest[]): VersionHistory {
+  const types = new Map<string | undefined, TypeHistory>()
+  return {
+    byVersion: Map.groupBy(manifests, ({ version }) => version),
+    decodedUntil: ranUntil(manifests.filter(({ decodeFirst }) => decodeFirst)),
+    shortestKeepSeconds: Math.min(...manifests.map(({ keepSeconds }) => keepSeconds)),
+    ofType: (type) => {
+      const history = types.get(type) ?? summarizeType(manifests, type)
+      types.set(type, history)
+      return history
+    },
+  }
+}
+
+function summarizeType(manifests: readonly Manifest[], type: string | undefined): TypeHistory {
+  const uses = manifests.flatMap((manifest) => takers([manifest], type).map((name) => ({ name, manifest })))
+  const handlers = [...Map.groupBy(uses, ({ name }) => name)].map(([name, own]): HandlerLifetime => {
+    const versions = own.map(({ manifest }) => manifest)
+    return { name, from: Math.min(...versions.map(({ firstSeen }) => firstSeen)), until: ranUntil(versions) }
+  })
+  return { handlers, ignoredUntil: ranUntil(manifests.filter((one) => type !== undefined && ignores(one, type))) }
+}
+
+/** Negative infinity if there is no version. */
+function ranUntil(manifests: readonly Manifest[]): number {
+  return Math.max(...manifests.map(({ lastSeen }) => lastSeen)) + MANIFEST_EVERY_MS
+}
+
+/** Whether this version drops events of the type. A handler for the type takes precedence over `ignore`. */
+export function ignores(manifest: Manifest | undefined, type: string): boolean {
+  return manifest?.ignore.includes(type) === true && takers([manifest], type).length === 0
+}
+
+/** The handlers of these versions that take a type, as `consumer/handler`. Without a type: all. */
+export function takers(manifests: readonly Manifest[], type?: string): readonly string[] {
+  const names = manifests.flatMap(({ name, handlers }) =>
+    handlers.filter(({ types }) => type === undefined || types.includes(type)).map((one) => `${name}/${one.name}`),
+  )
+  return [...new Set(names)]
+}

@@ -1,0 +1,40 @@
+import { expect, it } from 'vitest'
+import type { Manifest } from '../../../../src/ledger/dynamo-manifests.ts'
+import { judgeDelivery, takersSince } from '../../../../src/ops/wiring/judge.ts'
+import { type Recipient, whyUnknown } from '../../../../src/ops/wiring/recipients.ts'
+
+const NOW = 1_800_000_000_000
+
+/** Counts how often the check of one event reads a property of a manifest, after a first event was checked. */
+function countReads(versions: number): number {
+  let reads = 0
+  const handlers = Array.from({ length: 80 }, (_, n) => ({ name: `h${n}`, types: [`t${n}`] }))
+  const manifests = Array.from({ length: versions }, (_, n) => {
+    const manifest = { name: 'c', handlers, ignore: [], version: `v${n}`, keepSeconds: 60, firstSeen: 0, lastSeen: NOW }
+    return new Proxy<Manifest>(manifest, {
+      get: (target, key) => {
+        reads += 1
+        return Reflect.get(target, key)
+      },
+    })
+  })
+  const pauseEnds = [{ name: 'c/h1', end: NOW, spans: [] }]
+  const consumer = { manifests, current: manifests[0], names: ['c'], pauseEnds } as unknown as Recipient
+  const event = { type: 't7', first: NOW, expires: Number.POSITIVE_INFINITY }
+  const handled = { name: 'c/h7', row: { status: 'done', version: 'v0', round: 0, changed: NOW } as never }
+  const check = (): void => {
+    const statuses = [[], [handled]].map(
+      (rows) => judgeDelivery(event, rows, consumer, { now: NOW, afterMs: 0 }).status,
+    )
+    expect(statuses).toEqual(['unaccounted', 'finished'])
+    expect([whyUnknown(event, consumer, NOW), takersSince(consumer, NOW, 't7')]).toEqual([undefined, ['c/h7']])
+  }
+  check()
+  reads = 0
+  check()
+  return reads
+}
+
+it('checks an event with the same work after 300 versions of a consumer as after one', () => {
+  expect(countReads(300)).toBe(countReads(1))
+})
