@@ -29,6 +29,8 @@ type Request = HandlerRun & {
   readonly eventId: string
   /** The latest one of an event can make its message visible again. */
   readonly receiptHandle: string
+  /** The versions of the event's ledger rows after this invocation. Absent while it runs. */
+  readonly rowVersions?: readonly string[]
 }
 
 export type Journal = {
@@ -45,11 +47,17 @@ export type Journal = {
 
 /**
  * Records what the handlers of one consumer did with each event. Each invocation has only one event, so all its output
- * belongs to that event.
+ * belongs to that event. It keeps only the latest `maxRequests` invocations.
  */
-export function createJournal(ledger: LedgerTable, terminal: Terminal, onReport?: Reporter): Journal {
+export function createJournal(
+  ledger: LedgerTable,
+  terminal: Terminal,
+  onReport?: Reporter,
+  maxRequests = MAX_REQUESTS,
+): Journal {
   const requests = new Map<string, Request>()
-  const versions = new Set<string>()
+  /** When the latest invocation that was dropped from `requests` had ended, in epoch milliseconds. */
+  let droppedUntil = 0
 
   /** For each event: the end of its latest invocation, once that is recorded. */
   const recording = new Map<string, Promise<unknown>>()
@@ -58,14 +66,20 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal, onReport?
    * The rows that an invocation has changed. Token and state identify one version of a row. If the invocation has answered,
    * a row that still runs has not crashed: another invocation has it, or the ledger did not take its result.
    */
-  const changedRows = async (id: string, hasAnswered: boolean): Promise<readonly LedgerRow[]> => {
+  const changedRows = async (
+    requestId: string,
+    { eventId, at }: Request,
+    hasAnswered: boolean,
+  ): Promise<readonly LedgerRow[]> => {
     const versionOf = (row: LedgerRow): string => `${row.token} ${stateOf(row)}`
-    const rows = (await readEvent(ledger, id)).handlings.flatMap(({ row }) => row ?? [])
-    const changed = rows.filter(
-      (row) => !versions.has(versionOf(row)) && !(hasAnswered && nameOfRow(row) === 'running'),
-    )
-    for (const row of changed) versions.add(versionOf(row))
-    return changed
+    const rows = (await readEvent(ledger, eventId)).handlings
+      .flatMap(({ row }) => row ?? [])
+      .filter((row) => !(hasAnswered && nameOfRow(row) === 'running'))
+    const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
+    change(requestId, { rowVersions: rows.map(versionOf) })
+    if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
+    // The event's earlier invocations may have been dropped. They have already printed the older rows.
+    return rows.filter(({ changed }) => changed >= at || changed > droppedUntil)
   }
   const change = (requestId: string, changes: Partial<Request>): void => {
     const known = requests.get(requestId)
@@ -93,8 +107,13 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal, onReport?
   ): Promise<unknown> => {
     const { requestId, ended } = invocation
     const at = ledger.clock.now()
-    requests.set(requestId, { eventId, receiptHandle, at, ms: 0, output: '', handlers: [] })
-    for (const oldest of requests.keys()) if (requests.size > MAX_REQUESTS) requests.delete(oldest)
+    const request: Request = { eventId, receiptHandle, at, ms: 0, output: '', handlers: [] }
+    requests.set(requestId, request)
+    for (const [id, oldest] of requests) {
+      if (requests.size <= maxRequests) break
+      droppedUntil = Math.max(droppedUntil, oldest.at + oldest.ms)
+      requests.delete(id)
+    }
     const commits = new Map<string, Committed>()
     const times = new Map<string, number>()
     const report = (said: Report): void => {
@@ -118,7 +137,7 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal, onReport?
         0,
         [...times.values()].reduce((left, used) => left - used, ms),
       )
-      const handlers = (await changedRows(eventId, hasAnswered)).map((row) => {
+      const handlers = (await changedRows(requestId, request, hasAnswered)).map((row) => {
         // Read this late, because output can come after the response.
         const result = describeState(row, { timedOut, output: requests.get(requestId)?.output ?? '' })
         const failure = result.failure && withHint(result.failure)
@@ -137,7 +156,10 @@ export function createJournal(ledger: LedgerTable, terminal: Terminal, onReport?
       const lines = text.split(/(?<=\n)/).filter((line) => !isResult(line, requests.get(requestId)?.eventId))
       if (lines.length > 0) terminal.print(lines.join(''))
     },
-    runs: (id) => requestsOf(id).filter(({ handlers, error }) => handlers.length > 0 || error !== undefined),
+    runs: (id) =>
+      requestsOf(id)
+        .filter(({ handlers, error }) => handlers.length > 0 || error !== undefined)
+        .map(({ rowVersions: _, ...run }) => run),
     receiptHandle: (id) => requestsOf(id)[0]?.receiptHandle,
     crashed: () => {
       const last = new Map([...requests.values()].map((request) => [request.eventId, request]))

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts'
+import type { Thrown } from '../../base/thrown.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
-import { type HandlerResult, stackOf, withoutPages } from '../views/describe-state.ts'
+import { type HandlerResult, stackOf } from '../views/describe-state.ts'
 import { createRepeats } from './repeats.ts'
 
 /** What `dev` prints. After `stop`, it prints nothing: `dev` then ends handlers that are running, and that is expected. */
@@ -34,19 +35,21 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
   return {
     // The stream of a program's output may end in the middle of a line.
     print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
-    result: (eventId, ms, { name, text, failure, thrown, stateName }) => {
+    result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName }) => {
       // Scripts wait for `: done`, which earlier releases print here.
-      const end = text.replace(/^handled/, 'done')
+      const printed = (result: string): string =>
+        stateName === 'handled' ? `done${result.slice(stateName.length)}` : result
       const why = failure === undefined ? '' : `: ${failure}`
       // The stored reason does not name a class that only extends `Error`.
       const { name: kind = 'Error' } = thrown ?? {}
       const thrownAs = /^(Outbox)?Error$/.test(kind) || failure?.startsWith(kind) ? '' : `  thrown as ${kind}\n`
-      const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${end}${why}\n${thrownAs}`
+      const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${printed(text)}${why}\n${thrownAs}`
       const cause = failure === undefined ? '' : `: ${failureKind(failure.split('\n')[0] ?? '')}`
       const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
       const isPlanned = stateName === 'waiting' && failure === undefined
-      if (stack.length > 0 && isNew(`${name}${cause}${stack.map(withoutMessage)}`)) print(line + stack.join(''))
-      else if (folds || isPlanned) repeats.print(`${name}: ${withoutPages(end)}${cause}`, line)
+      if (stack.length > 0 && isNew(`${name}${cause}${stackOf(thrown && withoutIds(thrown))}`))
+        print(line + stack.join(''))
+      else if (folds || isPlanned) repeats.print(`${name}: ${printed(textWithoutPages)}${cause}`, line)
       else print(line)
     },
     stop: () => {
@@ -60,7 +63,7 @@ function isOneLine(text: string): boolean {
   return text.indexOf('\n') === text.length - 1 && text.trim() !== ''
 }
 
-/** The message of a cause may differ in its ids, as that of the error. */
-function withoutMessage(frame: string): string {
-  return frame.startsWith('  at ') ? frame : failureKind(frame)
+/** Two errors have the same stack even if the messages of their causes name different ids. */
+function withoutIds(thrown: Thrown): Thrown {
+  return { ...thrown, causes: thrown.causes.map((cause) => ({ ...cause, message: failureKind(cause.message) })) }
 }

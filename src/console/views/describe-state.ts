@@ -19,6 +19,8 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   readonly stateName: NameInHandler
   /** Begins with `stateName`. */
   readonly text: string
+  /** `text` without the number of pages. Absent if the handler has written none. */
+  readonly textWithoutPages?: string
   /** Why it failed or waits. Absent after a success, although the row keeps the reason of an earlier attempt. */
   readonly failure?: string
   readonly thrown?: Thrown
@@ -62,6 +64,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
     token,
     ...statesOf(as),
     text: as + detail + written,
+    ...(pages !== undefined && { textWithoutPages: as + detail }),
   })
   const why = given({ failure, thrown })
   switch (state) {
@@ -94,11 +97,6 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
       if (ending.timedOut) return result(', the last run timed out', 'retrying')
       return { ...result(' after a minute, its process crashed', 'retrying'), state: 'crashed' }
   }
-}
-
-/** The `text` of a result, without its number of pages. */
-export function withoutPages(text: string): string {
-  return text.replace(/,? [\d,]+ pages? written/, '')
 }
 
 const WORST_STATES = ['dead', 'crashed', 'failed', 'parked', 'waits', 'running', 'closed', 'done'] as const

@@ -7,7 +7,7 @@ import type { EventView } from '../../ops/show/show-event.ts'
 import { nameInOutbox } from '../../ops/state-names.ts'
 import { progressText, withoutRow } from '../../ops/wiring/owed.ts'
 import type { DevFile, DevTools, EventStory, HandlerRun, HandlerStory, Step } from './api.ts'
-import { describeState, stackOf, statesOf, withoutPages, worstState } from './describe-state.ts'
+import { describeState, type HandlerResult, stackOf, statesOf, worstState } from './describe-state.ts'
 
 /** In `dev`: no consumer has got the event. */
 export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
@@ -110,13 +110,15 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
   }
 }
 
+type RunStep = Step & Pick<HandlerResult, 'textWithoutPages'>
+
 /** Only the handler's own line counts the pages. An older number beside it would look like another count. */
-function asPageStep(step: Step): Step {
-  return { ...step, text: withoutPages(step.text), hasPages: true }
+function asPageStep({ textWithoutPages, ...step }: RunStep): Step {
+  return { ...step, text: textWithoutPages ?? step.text, hasPages: true }
 }
 
 /** The ledger keeps the last failed attempts, and the last change. */
-function storedSteps(row: HandlerState): readonly Step[] {
+function storedSteps(row: HandlerState): readonly RunStep[] {
   const failed = (row.errors ?? []).map((error) => ({
     at: error.at,
     state: 'failed',
@@ -124,8 +126,10 @@ function storedSteps(row: HandlerState): readonly Step[] {
     failure: `${error.name}: ${error.message}`,
     stack: stackOf(error),
   }))
-  const { state, text, failure, thrown } = describeState(row)
-  return thrown === undefined ? [...failed, { at: row.changed, state, text, ...given({ failure }) }] : failed
+  const { state, text, textWithoutPages, failure, thrown } = describeState(row)
+  return thrown === undefined
+    ? [...failed, { at: row.changed, state, text, ...given({ textWithoutPages, failure }) }]
+    : failed
 }
 
 function actStep({ at, action, by, reason }: HistoryEntry): Step {

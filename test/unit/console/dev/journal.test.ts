@@ -12,11 +12,11 @@ import { type SqsEvent, sqsRecord } from '../../../../src/testing/lambda-events.
 import { bodyOf } from '../../../support/consumer-kit.ts'
 import { createFailureKit } from '../../../support/failure-kit.ts'
 
-function open() {
+function open(maxRequests?: number) {
   const kit = createFailureKit({ handlers: [on('order.placed', 'pay', () => {})] })
   const lines: string[] = []
   const terminal = createTerminal(kit.clock, (text) => lines.push(text.slice(9).trim()), false)
-  const journal = createJournal(kit.table, terminal)
+  const journal = createJournal(kit.table, terminal, undefined, maxRequests)
   const ledger = kit.newLedger()
   const claim = async (): Promise<Claim> => {
     const rules = { round: 0, lease: kit.clock.now() + 1000, alone: false, maxAttempts: 3, backoff: DEFAULT_BACKOFF }
@@ -89,4 +89,14 @@ it('terminal and page give each handler its own time, also beside a crash', asyn
   const handlers = (await readEvent(table, id)).handlings.flatMap(({ row }) => row ?? [])
   const story = storyOf({ id, handlers, owedBy: [] } as never, [], { runs: journal.runs, unhandled: () => [] } as never)
   expect(story.handlers.map(({ steps }) => steps.map(({ ms }) => ms))).toEqual([[700], [0], [5000]])
+})
+
+it('drops the oldest invocations, and does not print their results again for a duplicate message', async () => {
+  const { clock, ledger, lines, journal, key, claim, invoke } = open(2)
+  const { id } = key({ n: 1 })
+  await invoke(async () => ledger.complete(await claim()))
+  expect(journal.runs(id)).toHaveLength(1)
+  await clock.advance(1000)
+  for (const n of [2, 3, 1]) await invoke(async () => {}, sqsRecord({ body: bodyOf({ n }) }))
+  expect([journal.runs(id), lines]).toEqual([[], ['shop/pay (0 ms): done']])
 })
