@@ -1,4 +1,4 @@
-import { type NumberReading, type ReadJson, readJson } from './read-json.ts'
+import { MAX_DEPTH, NOT_JSON, type NumberReading, type ReadJson, readJson } from './read-json.ts'
 
 const BASE64 = /^[\w+/-]*={0,2}$/
 const JSON_TYPE = /^[^;]*[/+]json\s*(?:;|$)/i
@@ -20,7 +20,9 @@ export function readBase64Data(encoded: unknown, contentType: unknown, largeNumb
   if (text === undefined) return { ok: false, reason: 'data_base64 is not text in the charset of its datacontenttype' }
   if (!isJson) return { ok: true, value: text }
   const json = readJson(text, largeNumbers)
-  return json.ok ? json : { ok: false, reason: json.reason.replace('the body', 'data_base64') }
+  if (json.ok) return json
+  const fault = json === NOT_JSON ? 'is not JSON' : `is nested more than ${MAX_DEPTH} levels deep`
+  return { ok: false, reason: `data_base64 ${fault}` }
 }
 
 /** Undefined if the bytes are not text in the charset of the content type. The default is UTF-8. */

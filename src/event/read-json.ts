@@ -20,7 +20,7 @@ export function checkLargeNumbers(value: LargeNumbers = 'string'): void {
  * The deepest nesting of a message. EventBridge has this limit too. Much deeper data would overflow the stack of any code
  * that copies, checks or prints it.
  */
-const MAX_DEPTH = 1000
+export const MAX_DEPTH = 1000
 
 /** `reason` contains nothing of the text. */
 export type ReadJson = { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string }

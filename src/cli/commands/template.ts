@@ -8,6 +8,7 @@ import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-tem
 import { deriveRoutes, describeShortTimeout } from '../../deployment/declaration.ts'
 import { findGaps } from '../../deployment/gaps.ts'
 import { describePattern, patternsInHandlers } from '../../deployment/patterns.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { type Io, usageError } from '../io.ts'
 import { exact } from '../report.ts'
@@ -56,7 +57,7 @@ export function templateCommand(io: Io): Command {
       const warnings = [
         ...describeLostStores(before, template),
         ...(!verify && before.includes('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
-        ...(ownFunctions && before.includes('"Runs your handlers"') ? [WITHOUT_FUNCTIONS] : []),
+        ...(ownFunctions && before.includes(`"${VARIABLES.deadLetterQueueUrl}"`) ? [WITHOUT_FUNCTIONS] : []),
         ...(!ownFunctions && before.includes('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),
         ...describe(consumers, template),
       ]

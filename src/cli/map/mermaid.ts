@@ -25,8 +25,7 @@ export function toMermaid(map: EventMap): string {
     const consumer = status === 'destination' ? undefined : name
     const targets = without === undefined ? handlers.map(handler) : [node(`[/"${label(name)}: ${without}"/]`, consumer)]
     const isSure = status === 'worker' || (routes.length > 0 && status !== 'indirect')
-    const way = wayText(map, receiver)
-    const text = way === 'from any source' ? '' : `|"${label(way)}"|`
+    const text = isRoutedByTypeOnly(map, receiver) ? '' : `|"${label(wayText(map, receiver))}"|`
     for (const to of targets) arrows.add(`${from} ${isSure ? '-->' : '-.->'}${text} ${to}`)
   }
   for (const { type, receivers, writtenBy } of map.types) {
@@ -61,4 +60,11 @@ export function describeLargeChart(chart: string): string | undefined {
 function label(text: string): string {
   const unsafe = /[^\p{L}\p{N} ./-]|(?<![\p{L}\p{N}])[ ./-]|[ ./-](?![\p{L}\p{N}])|(?<=www)\.|(?<=direction) /giu
   return text.replace(unsafe, (character) => `#${character.codePointAt(0)};`)
+}
+
+/** The usual route takes certain types from any source. Its arrow needs no label. */
+function isRoutedByTypeOnly(map: EventMap, { status, routes }: Receiver): boolean {
+  if (status === 'worker' || status === 'route-unknown' || status === 'indirect') return false
+  const own = routes.flatMap((n) => map.routes?.[n] ?? [])
+  return own.some(({ source }) => source === undefined) && own.some(({ type }) => type !== undefined)
 }

@@ -69,11 +69,9 @@ function detach(id: string, { Type, Properties }: Resource): void {
       // Its last command reads the function's log. `doctor` finds the function.
       const { 'Fn::Join': join } = Properties['AlarmDescription'] as { 'Fn::Join': [string, unknown[]] }
       const text = join[1].map((part) => (typeof part === 'string' ? part : placeholder(part))).join('')
-      const description = text.replace(
-        /(?<=dynamodb-outbox )status([^;]*); aws logs tail .*/,
-        'status$1; dynamodb-outbox doctor$1',
-      )
-      Properties['AlarmDescription'] = joinText(description)
+      const [systemFlags = ''] = / --system [^;]*/.exec(text) ?? []
+      const parts = text.split('; ').map((part) => (isLeftOut(part) ? `dynamodb-outbox doctor${systemFlags}` : part))
+      Properties['AlarmDescription'] = joinText(parts.join('; '))
       return
     }
     default:

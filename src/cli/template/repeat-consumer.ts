@@ -52,7 +52,7 @@ export function repeatConsumer(
       )
     for (const [key, output] of outputs) addOutput(template, key, outputKey(consumer, key), copyFor(consumer, output))
   }
-  template.Description = template.Description.replace('one consumer', 'its consumers')
+  template.Description = 'Transactional outbox with its consumers, made by dynamodb-outbox'
   template.Parameters['CodeBucket'] = {
     ...template.Parameters['CodeBucket'],
     Description: 'S3 bucket with the zip files',
