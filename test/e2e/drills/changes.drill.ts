@@ -120,7 +120,7 @@ it('a schema is changed', async () => {
   const version = (schema: z.ZodType) => ({
     handlers: [handler('send-confirmation', defineEvent({ type: 'order.placed', schema }))],
   })
-  const drill = await open('change-a-schema', version(z.object({})).handlers)
+  const drill = await open('schema-evolution-and-event-versioning', version(z.object({})).handlers)
   await drill.write({ key: 'old' })
   await drill.relayPending()
   drill.release(version(z.object({ currency: z.string() })))

@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { context, propagation, trace } from '@opentelemetry/api'
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
-import { expect, it, onTestFinished } from 'vitest'
-import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { createConsumer, on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
 import { bodyFor } from '../../support/identity.ts'
@@ -81,4 +81,17 @@ it('a consumer on middy logs with the request id, and counts what it has handled
     { message: 'shipped', carrier: 'post', function_request_id: expect.any(String) },
     { service: 'shipping', Table: aws.ledgerTable, Handled: 1 },
   ])
+})
+
+it("reports a handler's error to the error tracker, skips retryLater, and retries the event after both", async () => {
+  const { reportErrors } = await import(join(await writePage(PAGE), 'report-errors.ts'))
+  const error = new Error('no carrier')
+  const ship = vi.fn().mockRejectedValueOnce(retryLater()).mockRejectedValueOnce(error)
+  const capture = vi.fn()
+  const handlers = [on('order.placed', 'ship', ship)]
+  const kit = createConsumerKit({ handlers, consumer: { around: reportErrors(capture) } })
+  kit.sqs.queue.accept({ MessageBody: bodyFor(rowNames({ n: 1 })), MessageGroupId: 'a' })
+  await kit.drain()
+  expect(capture.mock.calls).toEqual([[error, { extra: { id: expect.any(String), type: 'order.placed', attempt: 1 } }]])
+  expect(ship).toHaveBeenCalledTimes(3)
 })
