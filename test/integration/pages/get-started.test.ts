@@ -24,4 +24,5 @@ it('the app sends the events of each function to the next', async () => {
   const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
   expectShop(template, 'OutboxMailQueue.Arn → SendMail')
   expect(environmentOf(template, 'ShipOrder')['OUTBOX_TABLE']).toBe('OutboxTable')
+  template.hasResourceProperties('AWS::DynamoDB::Table', { TableName: 'shop', BillingMode: 'PAY_PER_REQUEST' })
 })
