@@ -45,7 +45,7 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       [
         'retryLater',
         'makes an event wait without using up an attempt',
-        '[Other services](../guides/handle-events.md#call-other-services)',
+        '[Other services](../guides/handle-events.md#call-external-apis)',
       ],
       ['permanentError', 'makes an event a dead letter at once', HANDLE],
     ],
