@@ -1,7 +1,7 @@
 import type { Release } from '../../support/released.ts'
 
 /**
- * Where released commits differ, so that one type cannot be that of all. CHANGELOG.md says what to do. Add
+ * Where released commits differ, so that one type cannot be that of all. docs/operate/upgrading.md says what to do. Add
  * nothing here: a new difference breaks a program.
  */
 export const DIFFERENCES: Record<Release, string[]> = {
