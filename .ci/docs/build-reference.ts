@@ -28,7 +28,7 @@ export function buildReference(): ReadonlyMap<string, string> {
   const pages: (readonly [string, Parts])[] = [
     ['errors.md', ['# Errors', ...writeErrors(errors)]],
     ['metrics.md', ['# Metrics', ...writeMetrics(metrics)]],
-    ['message.md', ['# A message', ...writeMessage(), '## Types', ...sectionsOf('message.md')]],
+    ['message.md', ['# Message format', ...writeMessage(), '## Types', ...sectionsOf('message.md')]],
     ['deprecated.md', ['# Deprecated names', ...writeDeprecated(deprecated, sections)]],
     ...ENTRY_PAGES.flatMap((page) => writeEntryPage(page, sections, writeSection)),
   ]
@@ -125,7 +125,7 @@ function writeDeprecated(byEntry: ReadonlyMap<string, readonly Deprecated[]>, se
     return rows.length === 0 ? [] : [`## ${importName(entry)}`, writeRows(['deprecated', 'what to do instead'], rows)]
   })
   return [
-    'These names still work, and will not be removed. [The changelog](../../CHANGELOG.md#deprecated-names) also has the old values and flags.',
+    'These names still work, and will not be removed. [The upgrade page](../operate/upgrading.md#deprecated-values-and-flags) also has the old values and flags.',
     ...tables,
   ]
 }
@@ -135,8 +135,11 @@ function writeErrors(codes: readonly Member[]): Parts {
     return [quote(name), RETRYABLE[name as keyof typeof RETRYABLE] ? 'yes' : 'no', about]
   })
   return [
-    `Every error of this package is an [OutboxError](outbox.md#outboxerror) with a \`code\`.
-[isOutboxError](outbox.md#isoutboxerror) recognizes it.`,
+    `The package reports a failure as an [OutboxError](outbox.md#outboxerror) with one of the codes below. Check for it with
+[isOutboxError](outbox.md#isoutboxerror). To look up an error by its message, see [Troubleshooting](../operate/troubleshooting.md).
+
+Some errors are not an \`OutboxError\`, so check their \`name\` instead. A handler that exceeds its time limit fails with a \`TimeoutError\`, and
+\`retryLater\` creates a \`RetryLater\`. The functions of \`dynamodb-outbox/ops\` can also throw the exceptions of the AWS SDK unchanged.`,
     writeRows(['code', '`retryable`', 'what it means, and what to do'], rows),
   ]
 }
@@ -170,7 +173,7 @@ function writeMessage(): Parts {
   return [
     'The body of a message is the event as CloudEvents 1.0 JSON. This event has a key, a group and the header `tenant`:',
     fence('json', JSON.stringify(JSON.parse(body), null, 2)),
-    `\`subject\` is the key, and \`partitionkey\` is the group. [decodeBody](outbox.md#decodebody) reads such a text. Dead letters, redrives and
+    `\`subject\` is the key, and \`partitionkey\` is the group. [decodeBody](outbox.md#decodebody) parses this JSON. Dead letters, redrives and
 replays also have the message attribute \`${RERUN_ATTRIBUTE}\`, a [Rerun](#rerun) as JSON.`,
   ]
 }

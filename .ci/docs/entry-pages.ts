@@ -90,7 +90,7 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       [
         'OutboxSystem',
         'names your tables and queues. It is the first argument of each function',
-        '[From your own code](commands.md#from-your-own-code)',
+        '[From your own code](commands.md#run-operations-from-code)',
       ],
       ['readStatus', 'says what needs attention', OPERATE],
       ['showEvent', 'says what has happened to one event', OPERATE],

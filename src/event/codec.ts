@@ -166,8 +166,9 @@ const MAX_ID_BYTES = 2048
 /** Says which handlers a dead letter, a redrive or a replay is for. */
 export type Rerun = {
   /**
-   * When the redrive or replay began, in ms since 1970. Each later one of the event has a higher value, and runs the
-   * handlers again. The first delivery has 0.
+   * Distinguishes a deliberate rerun from a duplicate: a handler runs again only for a higher round than its last one.
+   * The first delivery has 0, and a redrive adds 1. A replay uses its start time in epoch milliseconds, or 0 with
+   * `--missing`.
    */
   readonly round: number
   /** Names in the form `consumer/handler`. Only these handlers get the message. Never empty. */

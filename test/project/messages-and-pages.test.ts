@@ -1,0 +1,54 @@
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { anchorsOf, readPages } from '../support/pages.ts'
+
+const ROOT = join(import.meta.dirname, '../..')
+const RUNBOOK = 'docs/operate/runbook.md'
+const pages = await readPages()
+const source = globSync('{src,functions,cdk}/**/*.{ts,tsx}', { cwd: ROOT })
+  .map((file) => readFileSync(join(ROOT, file), 'utf8'))
+  .join('\n')
+
+/**
+ * The pages and sections that messages of any release refer to. Those releases stay deployed, so never remove an entry.
+ * The runbook's section for each alarm is checked in test/integration/cdk/runbook.test.ts.
+ */
+const REFERENCED: readonly string[] = [
+  'docs/deploy.md',
+  'docs/guides/deploy.md#upgrades',
+  'docs/own-resources.md',
+  'docs/reference.md',
+  'docs/upgrading.md',
+  'docs/operate/lost-events.md#events-that-verify-cannot-follow',
+  'docs/operate/upgrading.md',
+  `${RUNBOOK}#a-redrive-waits-behind-a-later-event`,
+  `${RUNBOOK}#verifierlate`,
+  'docs/reference/deployment.md#renames-and-moves',
+  'docs/reference/errors.md',
+  'docs/reference/metrics.md',
+  'docs/reference/own-resources.md',
+]
+
+it('every page and section that a released message refers to still exists', () => {
+  const existing = [...pages].flatMap(([page, text]) => [page, ...anchorsOf(text).map((anchor) => `${page}#${anchor}`)])
+  expect(REFERENCED.filter((target) => !existing.includes(target))).toEqual([])
+})
+
+it('every section that a current message refers to is listed in REFERENCED', () => {
+  const withoutComments = source.replace(/^\s*(\/\/|\/?\*).*/gm, '')
+  const sections = Array.from(
+    withoutComments.matchAll(/"([^"\n]+)" in (?:the runbook|(docs\/[\w/-]+\.md))/g),
+    ([, heading, page = RUNBOOK]) => `${page}#${anchorsOf(`# ${heading}`)[0]}`,
+  )
+  expect(sections).not.toEqual([])
+  expect(sections.filter((section) => !REFERENCED.includes(section))).toEqual([])
+})
+
+it.each(['docs/operate/troubleshooting.md', RUNBOOK])('%s quotes only messages that are in the source', (page) => {
+  const prose = (pages.get(page) ?? '').replace(/^```.*?^```$/gms, '')
+  const quoted = [...prose.matchAll(/"([^"\n]+)"/g)].flatMap(([, text = '']) => text.toLowerCase().split('…'))
+  const searched = source.toLowerCase()
+  expect(quoted).not.toEqual([])
+  expect(quoted.filter((part) => !searched.includes(part.trim()))).toEqual([])
+})
