@@ -3,6 +3,7 @@ import type { Failure } from '../ledger/decide-claim.ts'
 import { failureOf } from '../ledger/ledger.ts'
 import { hasLetter } from '../ledger/state.ts'
 import { unavailable } from '../ledger/unavailable.ts'
+import { countFailedCall, endFailureStreak } from './failure-streak.ts'
 import { dropLetter, nextPage, notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from './task.ts'
 import { allowedTexts, readBeforeTexts } from './tombstone.ts'
@@ -48,6 +49,7 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   if (result.status === 'failed') return storeFailure(dependencies, attempt, result)
   if (result.status === 'waits' || result.status === 'asked') return storeWait(dependencies, attempt, result)
   if (result.status === 'suspect') return storeSuspect(dependencies, attempt)
+  if (result.status !== 'declined') endFailureStreak(dependencies, attempt)
   if (result.status === 'paged') return nextPage(dependencies)
   if (result.status === 'succeeded' || result.status === 'declined') {
     const end = result.status === 'declined' ? 'decline' : 'complete'
@@ -76,7 +78,12 @@ async function storeFailure(
   const retryAt = isLast ? undefined : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
   const tombstone = await readBeforeTexts(dependencies, attempt)
   if (tombstone.status === 'unavailable') return releaseUnchecked(dependencies, attempt, claim, tombstone)
-  const failure = failureOf({ attempts, retryAt, ...allowedTexts(texts, tombstone) })
+  const failure = failureOf({
+    attempts,
+    retryAt,
+    ...allowedTexts(texts, tombstone),
+    ...countFailedCall(dependencies, attempt),
+  })
   const written = await persist(dependencies, time.deadline, () => ledger.fail(claim, failure))
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
   telemetry.count('failed')
@@ -102,11 +109,12 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
   const { ledger, telemetry } = dependencies
   const { claim, logger, time } = attempt
   const { due, pauseUntil } = wait
+  const call = countFailedCall(dependencies, attempt, wait.status === 'asked')
   const { reason } = wait.status === 'asked' ? allowedTexts(wait, await readBeforeTexts(dependencies, attempt)) : wait
   const written = await persist(dependencies, time.deadline, async () => {
     const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
     if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
-    return ledger.release(claim, { due, reason })
+    return ledger.release(claim, { due, reason, ...call })
   })
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
   telemetry.count('deferred')

@@ -1,7 +1,8 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
-import { invalidSetting } from '../base/options.ts'
+import { given, invalidSetting } from '../base/options.ts'
 import { type KeyedRate, toleranceOf } from '../ledger/dynamo-limits.ts'
-import type { Rate } from '../ledger/ledger-row.ts'
+import type { Rate, Turn } from '../ledger/ledger-row.ts'
+import { extendSeries } from '../ledger/series.ts'
 import { unavailable } from '../ledger/unavailable.ts'
 import { failure } from './decide-result.ts'
 import { endAttempt } from './end-attempt.ts'
@@ -58,7 +59,7 @@ async function takeSlot(
   // Every event takes a turn, so that a new one does not pass those that wait.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
   if (turn > clock.now() + (claim.turn === undefined ? sleepMs / 2 : sleepMs))
-    return awaitTurn(dependencies, attempt, rate, turn)
+    return awaitTurn(dependencies, attempt, rate, { ...claim.turn, at: turn })
   for (let slots = 0, slept = 0; slots < MAX_SLOTS && slept <= sleepMs && clock.now() <= latest; slots++) {
     const slot = await ledger.limits.takeSlot(rate, clock.now() + sleepMs - slept)
     if (slot === undefined) warnOfFasterLimit(dependencies, attempt, rate)
@@ -74,7 +75,9 @@ async function takeSlot(
   }
   // An event that keeps losing its turn must not use up the receives that SQS allows.
   const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
-  return awaitTurn(dependencies, attempt, rate, await ledger.limits.takeTurn(rate), least)
+  const missed = ledger.limits.fasterTaker(rate) && extendSeries(claim.turn?.missed, clock.now())
+  const next = { at: await ledger.limits.takeTurn(rate), ...given({ missed }) }
+  return awaitTurn(dependencies, attempt, rate, next, least)
 }
 
 /** A slot comes a whole step after the last one. So while a faster handler keeps taking them, a slower one gets none. */
@@ -93,14 +96,15 @@ async function awaitTurn(
   dependencies: AttemptDependencies,
   attempt: Attempt,
   { key: _, ...rate }: KeyedRate,
-  turn: number,
+  turn: Pick<Turn, 'at' | 'missed'>,
   leastMs = 0,
 ): Promise<TaskOutcome> {
   const { ledger, clock, telemetry } = dependencies
   const { claim, time } = attempt
-  const at = Math.ceil(turn)
+  const at = Math.ceil(turn.at)
+  const stored = { ...rate, at, ...given({ missed: turn.missed }) }
   const due = Math.ceil(Math.max(clock.now() + leastMs, at - (time.sleepMs ?? 0) / 2))
-  const written = await persist(dependencies, time.deadline, () => ledger.limits.awaitTurn(claim, { ...rate, at }, due))
+  const written = await persist(dependencies, time.deadline, () => ledger.limits.awaitTurn(claim, stored, due))
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
   endOutage(dependencies)
   telemetry.count('deferred')

@@ -3,6 +3,7 @@ import type { Thrown } from '../base/thrown.ts'
 import { sourcedId } from '../event/event.ts'
 import { isExpired, type LedgerKey, type LedgerRow, NEVER, type Rate, type Turn } from './ledger-row.ts'
 import type { Ordered } from './open-index.ts'
+import type { Series } from './series.ts'
 import { turnOf } from './state.ts'
 
 /** A request to run one handler for one event. */
@@ -59,6 +60,8 @@ export type Failure = {
   readonly reason: string
   /** What the handler threw. The row keeps it for the last attempts. */
   readonly thrown?: Thrown
+  /** Set if the handler was called under a rate limit. The row keeps this for `status`. */
+  readonly limitedCall?: { readonly streak: Series; readonly isRequested: boolean }
 }
 
 /**

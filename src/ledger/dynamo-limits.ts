@@ -78,6 +78,21 @@ function leadOf([last, before]: readonly [number, number]): number {
   return Math.min(LONGEST_LEAD_MS.twice, 1.5 * Math.max(last, before))
 }
 
+const hashOf = ({ name, key }: KeyedRate): string => sha256(JSON.stringify([name, key])).slice(0, 32)
+
+/**
+ * Empties the waiting line of a rate limit. Each event that still waits takes a new turn when it is next received. The gate
+ * is not changed, so the limit holds. Does nothing if the line does not exist.
+ */
+export async function restartLine({ client, tableName, clock }: LedgerTable, rate: KeyedRate): Promise<void> {
+  const change = { set: marshalItem({ last: 0, began: clock.now() }), condition: 'attribute_exists(#last)' }
+  try {
+    await client.send(new UpdateItemCommand(asUpdate(tableName, marshalItem(lineKey(hashOf(rate), rate)), change)))
+  } catch (error) {
+    if (errorName(error) !== 'ConditionalCheckFailedException') throw error
+  }
+}
+
 export function createLimits(table: LedgerTable): Limits {
   const { client, tableName, clock } = table
   const known = new Map<string, Schedule & { readonly take: (take: Take) => Promise<number | undefined> }>()
@@ -176,7 +191,7 @@ export function createLimits(table: LedgerTable): Limits {
     return schedule
   }
   const itemsOf = (rate: KeyedRate) => {
-    const hash = sha256(JSON.stringify([rate.name, rate.key])).slice(0, 32)
+    const hash = hashOf(rate)
     return { gate: open(gateKey(hash), rate), line: open(lineKey(hash, rate), rate) }
   }
 

@@ -2,6 +2,7 @@ import { given, isText } from '../base/options.ts'
 import type { Thrown } from '../base/thrown.ts'
 import { causeOf } from '../event/cause.ts'
 import { type Event, sha256, uniqueId } from '../event/event.ts'
+import type { Series } from './series.ts'
 
 /**
  * One row of the ledger. It says what happened to one event in one handler. In the table, `pk` is the event id (of a
@@ -88,13 +89,31 @@ type RowDetails = {
   readonly turn: Turn
   /** The token of a claim whose handler still ran when the time of its function ended. */
   readonly outOfTime: string
+  /** Only under a rate limit, where the wait for the next turn overwrites `failure`. Read it with `deferralOf`. */
+  readonly deferral: Deferral
+  /** Only under a rate limit: the handler's consecutive failed calls in one process, up to this event's last one. */
+  readonly streak: Series
+}
+
+/** The calls for one event that failed without using up an attempt. The other properties describe the last of them. */
+export type Deferral = Series & {
+  readonly reason: string
+  /** True for `retryLater`. False for a commit that DynamoDB denied or throttled, for example. */
+  readonly isRequested: boolean
+  readonly round: number
+  readonly runs: number
 }
 
 /** At most `runs` handlers start in `perSeconds`. All that have the same `name` count together. */
 export type Rate = { readonly name: string; readonly runs: number; readonly perSeconds: number }
 
 /** `at` is in ms since 1970. It only holds while the row has this `token`. */
-export type Turn = Rate & { readonly at: number; readonly token: string }
+export type Turn = Rate & {
+  readonly at: number
+  readonly token: string
+  /** The turns that the event has missed in a row, because a handler with a higher limit of the same name took the slots. */
+  readonly missed?: Series
+}
 
 /** `token`, `round` and `runs` are those of the page's claim. */
 export type Paged = {
@@ -203,6 +222,9 @@ const isNames = (value: unknown): boolean => isText(Object(value).source) && isT
 const isAttempt = (value: unknown): boolean =>
   Array.isArray(Object(value).frames) && Array.isArray(Object(value).causes)
 
+const isSeries = (value: unknown): boolean =>
+  ['count', 'since', 'at'].every((name) => Number.isFinite(Object(value)[name]))
+
 const DETAILS = Object.entries({
   event: isNames,
   takes: isText,
@@ -228,6 +250,8 @@ const DETAILS = Object.entries({
   paged: (value) => Number.isSafeInteger(Object(value).count),
   turn: (value) => Number.isFinite(Object(value).at),
   outOfTime: isText,
+  deferral: (value) => isSeries(value) && isText(Object(value).reason),
+  streak: isSeries,
 } satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
 
 /** Reads the details of a row or a letter. Leaves out those that have another form. */

@@ -1,6 +1,6 @@
 import { sha256 } from '../event/event.ts'
 import type { Item } from './items.ts'
-import { FOREVER, type LedgerRow, NEVER, type Turn } from './ledger-row.ts'
+import { type Deferral, FOREVER, type LedgerRow, NEVER, type Turn } from './ledger-row.ts'
 
 /*
  * Older versions run beside this one, and only know five statuses. So the state of a row is not stored. This file derives
@@ -111,6 +111,13 @@ export function placeInHold(
 /** The turn that a row waits for. The row of a suspect is `running` meanwhile. The index has no turns. */
 export function turnOf(row: LedgerRow | undefined): Turn | undefined {
   return isActive(row) && row?.turn?.token === row?.token ? row?.turn : undefined
+}
+
+/** The calls that deferred this event under a rate limit. Those of an earlier round or page do not count. Not in the index. */
+export function deferralOf(row: LedgerRow | undefined): Deferral | undefined {
+  if (row?.deferral === undefined || !isActive(row)) return undefined
+  const { deferral, round, paged } = row
+  return deferral.round === round && deferral.runs > (paged?.runs ?? 0) ? deferral : undefined
 }
 
 /** Whether a replay starts at the first page. The row may still have a cursor, of an older version or a discarded replay. */

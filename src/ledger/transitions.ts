@@ -8,6 +8,7 @@ import type { HandlerState, Handling } from './handlings.ts'
 import { type Item, partKey, rowKey, tombstoneKey } from './items.ts'
 import {
   type Change,
+  type Deferral,
   type FailedAttempt,
   FOREVER,
   isExpired,
@@ -21,8 +22,10 @@ import {
 import type { Letter } from './letter.ts'
 import { changeRow, dropLetter, type Found, removed, storeLetter } from './letter-parts.ts'
 import { OPEN_KEYS, openKeys, placeOf } from './open-index.ts'
+import { extendSeries } from './series.ts'
 import {
   cursorOf,
+  deferralOf,
   goesRound,
   hashCursor,
   isActive,
@@ -105,14 +108,25 @@ export function toDeclined(claim: Claim, now: number): LedgerWrite {
 
 /** From `running` or `alone` to `retrying`, or after the last attempt to `exhausted`. */
 export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWrite {
-  const { attempts, thrown } = failure
+  const { attempts, thrown, limitedCall } = failure
   const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: times.now, attempt: attempts })
-  return givenBack(claim, failure, { attempts, ...given({ errors }), ...(claim.row?.waits && { waits: null }) }, times)
+  const details = given({ errors, streak: limitedCall?.streak })
+  return givenBack(claim, failure, { attempts, ...details, ...(claim.row?.waits && { waits: null }) }, times)
 }
 
 /** From `running` or `alone`, without using up an attempt. */
 export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
-  return givenBack(claim, wait, { waits: true }, times)
+  if (wait.limitedCall === undefined) return givenBack(claim, wait, { waits: true }, times)
+  const { streak, isRequested } = wait.limitedCall
+  const { round, runs, row } = claim
+  const deferral: Deferral = {
+    ...extendSeries(deferralOf(row), times.now),
+    reason: wait.reason,
+    isRequested,
+    round,
+    runs,
+  }
+  return givenBack(claim, wait, { waits: true, deferral, streak }, times)
 }
 
 /** How long a suspect that waits for its turn keeps its lease at most, in ms. No handler runs under it, so a timeout may be longer. */
@@ -181,7 +195,7 @@ function listed(
 
 /** What changes when an event starts in a row that is there already. */
 function reopened(row: LedgerRow, now: number, life = 0): Item {
-  const ended = { closed: null, since: null, waits: null, ...UNLISTED }
+  const ended = { closed: null, since: null, waits: null, ...(row.deferral && { deferral: null }), ...UNLISTED }
   const anew = row.cursor !== undefined && { cursor: null }
   if (isExpired(row, now) || row.round < life) return { ...ended, errors: null, wrote: null, finished: null, ...anew }
   if (!isDone(row)) return {}
@@ -306,7 +320,7 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
       round: closingRound(found, as, now),
       changed: now,
     }),
-    ...(as !== 'discarded' && removed('failure', 'errors', 'cursor', 'firstCursor')),
+    ...(as !== 'discarded' && removed('failure', 'errors', 'deferral', 'cursor', 'firstCursor')),
     ...set,
   })
   return [{ ...change, ...(as !== 'moved' && whilePaging(row)) }, ...parts]

@@ -1,9 +1,11 @@
 import { once } from 'node:events'
-import { DynamoDBClient, PutItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
+import { DynamoDBClient, PutItemCommand, QueryCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocument, NumberValue } from '@aws-sdk/lib-dynamodb'
 import { afterAll, describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { createLimits, restartLine } from '../../../src/ledger/dynamo-limits.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
 import { processFunction, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { checkLimitsAndPages } from '../../e2e/deploy/assumptions.ts'
 
@@ -18,6 +20,21 @@ const data = {}
 
 it('an engine evaluates the conditions of the gate and of a page', () =>
   checkLimitsAndPages({ ...aws, client: aws.dynamo }))
+
+it('an engine restarts the waiting line of a rate limit, keeps its gate, and creates no missing line', async () => {
+  const table = { client: aws.dynamo, tableName: aws.ledgerTable, clock: createManualClock() }
+  const rate = { name: 'restarted', runs: 1, perSeconds: 3600, key: '' }
+  const now = table.clock.now()
+  const countItems = async () => (await aws.dynamo.send(new ScanCommand({ TableName: aws.ledgerTable }))).Count
+  const before = await countItems()
+  await restartLine(table, rate)
+  expect(await countItems()).toBe(before)
+  const limits = createLimits(table)
+  expect([await limits.takeTurn(rate), await limits.takeSlot(rate, now)]).toEqual([now, now])
+  expect(await limits.takeTurn(rate)).toBeGreaterThan(now)
+  await restartLine(table, rate)
+  expect([await limits.takeTurn(rate), await createLimits(table).takeSlot(rate, now)]).toEqual([now, undefined])
+})
 
 describe('runHandler', () => {
   it('runs all pages without waiting for a rate limit, and a key of DynamoDB is the cursor', async () => {
