@@ -63,7 +63,7 @@ export function doctorCommand(io: Io): Command {
           nextStep(findings, options),
           notes,
         ],
-        ok: open.every((finding) => finding.advice && !options.strict),
+        ok: open.every(({ advice, note }) => note || (advice && !options.strict)),
       }
     },
   )
@@ -79,10 +79,10 @@ function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
 }
 
 function describeFinding(finding: Finding): Block {
-  const { severity, advice, resource, wrong, effect, property, shell, fix, ownFunction } = finding
+  const { severity, advice, note, resource, wrong, effect, property, shell, fix, ownFunction } = finding
   const sentence = [fix && '`doctor` with --fix, or:', sentenceOf(finding)].filter(Boolean).join(' ')
   return [
-    `${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${advice ? ' (advice)' : ''}`,
+    `${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${note ? ' (note)' : advice ? ' (advice)' : ''}`,
     fields([
       ['  effect', effect],
       [ownFunction ? '  setting' : '  in CDK ', property],
@@ -104,12 +104,12 @@ function describeFix({ finding: { resource, wrong, ownFunction }, outcome, reaso
 function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options): Block {
   if (findings.length === 0 || (fix && yes)) return ''
   const fixable = findings.filter((finding) => finding.fix !== undefined).length
-  const advice = findings.filter((finding) => finding.advice).length
-  const problems = findings.length - advice
+  const advice = findings.filter((finding) => finding.advice && !finding.note).length
+  const problems = findings.filter((finding) => !finding.advice).length
   const sentences = [
     `${problems === 0 ? 'No problems' : count(problems, 'problem')} found.`,
     advice > 0 && `${count(advice, 'finding is', 'findings are')} advice.`,
-    problems === 0 && !strict && 'To exit with 1 for advice, add --strict.',
+    problems === 0 && advice > 0 && !strict && 'To exit with 1 for advice, add --strict.',
   ]
   const fixAll = [`This fixes ${fixable} of them, and changes nothing else:`, toPaste('doctor --fix --yes')]
   return [sentences.filter(Boolean).join(' '), fixable > 0 && fixAll]

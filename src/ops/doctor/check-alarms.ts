@@ -87,12 +87,12 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
   const unheard = [...byMetric.values()].filter((same) => same.every(({ actions }) => actions?.length === 0)).flat()
   const silent = [...new Set(unheard.map(({ name }) => name))]
   if (silent.length === 0) return []
-  const names = silent.join(', ')
   return [
     {
       severity: 'warning',
       advice: true,
-      resource: silent.length === 1 ? `alarm ${names}` : `alarms ${names}`,
+      // The command below lists their names.
+      resource: silent.length === 1 ? `alarm ${silent[0]}` : `${silent.length} alarms`,
       wrong: `${silent.length === 1 ? 'notifies' : 'notify'} no one: there is no action, or actions are disabled`,
       effect: UNHEARD,
       property: 'alarms: { topic } of TransactionalOutbox and OutboxConsumer',

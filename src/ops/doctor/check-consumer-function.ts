@@ -6,7 +6,7 @@ import type { ConsumerFacts, Finding } from './deployment.ts'
 export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding[] {
   const { name, handlerName, handler, timeLimit, ownFunction, mappings, queue } = consumer
   if (handler === undefined) return []
-  const advise = (finding: Pick<Finding, 'wrong' | 'effect' | 'property' | 'command'>): Finding => {
+  const advise = (finding: Pick<Finding, 'wrong' | 'effect' | 'property' | 'command' | 'note'>): Finding => {
     return { severity: 'warning', advice: true, resource: `consumer ${name} (${handlerName})`, ...finding }
   }
   const findings: Finding[] = []
@@ -22,6 +22,7 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
   if (handler.onManagedInstances)
     findings.push(
       advise({
+        note: true,
         wrong: 'runs on Lambda Managed Instances',
         effect: ON_MANAGED_INSTANCES,
         property: 'capacity provider of the function',

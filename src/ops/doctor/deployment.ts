@@ -136,6 +136,8 @@ export type Finding = {
    * with 1 for it only with `--strict`.
    */
   readonly advice?: true
+  /** Advice that no change of a setting resolves, so `--strict` ignores it. */
+  readonly note?: true
   readonly resource: string
   readonly wrong: string
   /** What happens because of it. */
