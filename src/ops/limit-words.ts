@@ -5,8 +5,10 @@ import { count, duration } from './words.ts'
 
 /** The backlog under a rate limit. Times are in ms since 1970. */
 export type Backlog = {
-  /** The events that wait for a turn, and those that are still queued. */
+  /** The events that wait for a turn, and those that are still queued or pending. */
   readonly backlog: number
+  /** Those of `backlog` that are still pending in the outbox table. Absent if there are none. */
+  readonly pending?: number
   /** `at most`: it is not known whether all queued events need a turn in the same line. `at least`: not all were counted. */
   readonly bound?: 'at most' | 'at least'
   /** When the last of them starts. Absent if there are none, or if they do not move. */
@@ -32,6 +34,10 @@ export function endText({ endAt = 0, bound, stopped }: Backlog, now: number): st
 }
 
 /** For an item of `listRetries`: whether it has failed, and its retry waits for a turn. */
-export function failedBeforeTurn({ turn, planned }: { readonly turn?: Rate; readonly planned?: string }): boolean {
-  return turn !== undefined && planned === undefined
+export function failedBeforeTurn(retry: {
+  readonly turn?: Rate
+  readonly planned?: string
+  readonly putOff?: true
+}): boolean {
+  return retry.turn !== undefined && (retry.planned === undefined || retry.putOff === true)
 }

@@ -4,6 +4,7 @@ import type { HandlerState } from '../ledger/handlings.ts'
 import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
 import {
   cursorOf,
+  deferralOf,
   hasWaited,
   isBetweenPages,
   isClaimed,
@@ -66,8 +67,17 @@ export function nextRunOf(row: LedgerRow | undefined): number | undefined {
   return turnOf(row) === undefined ? nextTry(row) : row && lastDue(row)
 }
 
-/** The error after which a row had to wait for its turn. The ledger stores that wait in place of it. */
+/** Why the last call failed, for a row that now waits for its turn. That wait has overwritten the row's `failure`. */
 export function failureBeforeTurn(row: LedgerRow): string | undefined {
+  const error = errorBeforeTurn(row)
+  const deferral = plannedWait(row) === 'turn' ? deferralOf(row) : undefined
+  const isSuspect = isClaimed(row) && turnOf(row) !== undefined
+  if (deferral === undefined || isSuspect) return error
+  return error !== undefined && deferral.at < (row.errors?.at(-1)?.at ?? 0) ? error : deferral.reason
+}
+
+/** Like {@link failureBeforeTurn}, but only for a failed attempt or a crash. */
+export function errorBeforeTurn(row: LedgerRow): string | undefined {
   if (plannedWait(row) !== 'turn') return undefined
   const isSuspect = isClaimed(row) && turnOf(row) !== undefined
   if (row.attempts === 0 && !isSuspect) return undefined
@@ -86,6 +96,9 @@ export function failingSince({ turn, paged, errors, since, changed }: LedgerRow)
 /** Why a row last failed or had to wait. A turn or a page that is over is no reason. */
 export function reasonOf(row: LedgerRow): string | undefined {
   if (isBetweenPages(row)) return 'more pages follow'
+  // Only a suspect runs alone. If it had to wait for a turn first, `failure` describes that wait.
+  if (stateOf(row) === 'alone' && hasWaited(row) && (row.turn !== undefined || row.attempts > 0))
+    return 'its process ended while it ran'
   const wasPlanned = isDone(row)
     ? hasWaited(row) && (row.turn ?? row.paged)
     : turnOf(row) === undefined && plannedWait(row)
@@ -94,8 +107,8 @@ export function reasonOf(row: LedgerRow): string | undefined {
 
 /** A row as results have it. Its cursor is often the key of a person, so it comes only with the event's data. */
 export function shownRow(row: HandlerState, data = false): HandlerState {
-  const { cursor, firstCursor: _, turn, failure, ...rest } = row
-  const current = { failure: reasonOf(row), turn: turnOf(row), pages: pagesWritten(row) }
+  const { cursor, firstCursor: _, streak: __, turn, failure, deferral, ...rest } = row
+  const current = { failure: reasonOf(row), deferral: deferralOf(row), turn: turnOf(row), pages: pagesWritten(row) }
   return {
     ...rest,
     ...(isDeclined(row) && { declined: true }),

@@ -32,6 +32,8 @@ type Deployment = Partial<ConsumerOptions> & {
   readonly handler?: Parameters<typeof on>[3]
   /** Like a released consumer, it only sends copies. */
   readonly withoutLetters?: boolean
+  /** Options that differ between the consumers, by name. */
+  readonly each?: Readonly<Record<string, Partial<ConsumerOptions>>>
 }
 
 type Options = Deployment & { readonly consumers?: readonly string[]; readonly fifo?: boolean }
@@ -97,7 +99,7 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
   })
 
   const start = (deployment: Deployment) => {
-    const { names: handlerNames = ['pay'], handler, withoutLetters, ...options } = deployment
+    const { names: handlerNames = ['pay'], handler, withoutLetters, each, ...options } = deployment
     const crashed = Promise.withResolvers<undefined>()
     let isAlive = true
     const client = consumer.tap(dynamo, () => isAlive)
@@ -124,6 +126,7 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
         ledger: withoutLetters ? released : whole,
         queue: createSqsQueue({ client: consumer.tap(sqs, () => isAlive), ...urls }),
         ...options,
+        ...each?.[name],
       })
     })
     const crash = (): void => {

@@ -14,7 +14,7 @@ export const StatusContext = createContext<{
 export function retriesIn(status: Status): number {
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   return (status.planned ?? []).reduce(
-    (sum, { failed, putOff = 0 }) => sum + (failed?.count ?? 0) + putOff,
+    (sum, { failed, putOff = 0 }) => sum + (failed?.count ?? 0) - (failed?.putOff ?? 0) + putOff,
     retrying + waiting,
   )
 }

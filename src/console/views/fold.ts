@@ -72,16 +72,16 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
 export type FoldedRetries = { readonly key: string; readonly first: Retry; readonly all: readonly Retry[] }
 
 /** Whether it works through its pages without a failure. That is not a retry, even if a page waits for its turn. */
-export function isPaging({ planned, pages, attempts }: Retry): boolean {
-  return planned !== undefined && pages !== undefined && attempts === 0
+export function isPaging({ planned, pages, attempts, putOff }: Retry): boolean {
+  return planned !== undefined && pages !== undefined && attempts === 0 && !putOff
 }
 
 /** Failures come before waits, and then the largest first. */
 export function foldRetries(retries: readonly Retry[]): readonly FoldedRetries[] {
   const causes = Map.groupBy(
     retries.toSorted((a, b) => a.nextAt - b.nextAt),
-    ({ handler, state, turn, planned, reason }) =>
-      JSON.stringify([handler, state, turn?.name, planned ?? failureKind(reason)]),
+    ({ handler, state, turn, planned, putOff, reason }) =>
+      JSON.stringify([handler, state, turn?.name, planned && !putOff ? planned : failureKind(reason)]),
   )
   return [...causes]
     .flatMap(([key, all]) => all.slice(0, 1).map((first) => ({ key, first, all })))

@@ -35,7 +35,7 @@ export async function readHealth(
     ([type, { length }]) => `No handler takes the type ${type} (${count(length, 'event')}). Add one, and it gets them.`,
   )
   const planned = status.notes
-    .filter(({ kind }) => kind === 'planned' || kind === 'put-off')
+    .filter(({ kind }) => ['planned', 'put-off', 'different-limits'].includes(kind))
     .map((note) => noticeText(note, systemFlags))
   // The local sweeper first runs after a minute, and there is no CloudWatch to ask.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')

@@ -5,7 +5,15 @@ import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/list-open.ts'
 import { isActive, isDone, openState, turnOf } from '../../ledger/state.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
-import { failureBeforeTurn, type Headway, headwayOf, nextRunOf, plannedWait, reasonOf } from '../planned-waits.ts'
+import {
+  errorBeforeTurn,
+  failureBeforeTurn,
+  type Headway,
+  headwayOf,
+  nextRunOf,
+  plannedWait,
+  reasonOf,
+} from '../planned-waits.ts'
 import { checkSeveral, handlerRanges } from '../several.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
@@ -25,8 +33,10 @@ export type Retry = Names &
     readonly nextAt: number
     /** If it has failed, and then had to wait for its turn: that error. */
     readonly reason: string
-    /** It has not failed. It waits for its turn or its next page, or runs after such a wait. */
+    /** It has no failed attempt. It waits for its turn or its next page, or runs after such a wait. */
     readonly planned?: 'turn' | 'page'
+    /** With `planned`: its last call failed without using up an attempt, as after `retryLater`. `reason` says why. */
+    readonly putOff?: true
   }
 
 export type RetryOptions = PageOptions & {
@@ -97,6 +107,7 @@ export function retryOf(entry: OpenEntry, row = entry.row): Retry {
   const { id, name, since, event } = entry
   const { attempts = 0, failure = 'its process ended while it ran' } = row ?? {}
   const state = row === undefined ? entry.state : turnOf(row) === undefined ? openState(row) : 'waiting'
+  const planned = row && errorBeforeTurn(row) === undefined ? plannedWait(row) : undefined
   return {
     id,
     handler: name,
@@ -105,7 +116,8 @@ export function retryOf(entry: OpenEntry, row = entry.row): Retry {
     attempts,
     nextAt: nextRunOf(row) ?? 0,
     reason: (row && reasonOf(row)) ?? failure,
-    ...given({ planned: row && failureBeforeTurn(row) === undefined ? plannedWait(row) : undefined }),
+    ...given({ planned }),
+    ...(row && planned && failureBeforeTurn(row) !== undefined && { putOff: true }),
     ...headwayOf(row),
     ...namesOf(event),
   }

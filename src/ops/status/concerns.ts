@@ -5,6 +5,7 @@ import type { HeldGroup } from '../letters/stored-letters.ts'
 import type { Concern, NotedConcern, Notice } from '../notice.ts'
 import { aboutFillingQueues, aboutLongQueues } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
+import type { RowSummary } from '../row-summary.ts'
 import {
   LONGEST_RETENTION_MS,
   type QueueDepth,
@@ -15,6 +16,7 @@ import {
 import { type CheckedSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
+import { noRouteText } from '../wiring/unrouted.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
 import type { PlannedWaits } from './planned.ts'
 import { judgePlanned, REPAIR } from './planned-notes.ts'
@@ -74,12 +76,16 @@ const SWEEPER_LATE_MS = 180_000
 const OLD_MESSAGE_MS = 300_000
 const NAMED_HOLDS = 5
 
-/** Decides what needs attention. `leftover`: messages in the dead-letter queues that are copies of resolved dead letters. */
+/**
+ * Decides what needs attention. `leftover`: messages in the dead-letter queues that are copies of resolved dead letters.
+ * `unrouted`: one pending event of each source and type that no route takes.
+ */
 export function judgeStatus(
   facts: StatusFacts,
   backlogs: readonly Backlog[],
   system: Pick<OutboxSystem, 'outboxTable'>,
   leftover = 0,
+  unrouted: readonly RowSummary[] = [],
 ): NotedVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
@@ -87,7 +93,7 @@ export function judgeStatus(
   const planned = judgePlanned(facts)
   return {
     concerns: [
-      ...aboutOutbox(facts, system),
+      ...aboutOutbox(facts, system, unrouted),
       ...aboutHandlers(facts, leftover),
       ...planned.concerns,
       ...aboutQueues(facts, backlogs),
@@ -95,6 +101,7 @@ export function judgeStatus(
       ...aboutVerified(facts.verified),
     ],
     notes: [
+      ...unrouted.map((row) => ({ kind: 'no-route', text: noRouteText(row) })),
       ...planned.notes,
       ...aboutLongQueues(facts),
       ...aboutLeftovers(leftover),
@@ -111,7 +118,11 @@ export function judgeStatus(
   }
 }
 
-function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'outboxTable'>): Generator<NotedConcern> {
+function* aboutOutbox(
+  facts: StatusFacts,
+  { outboxTable }: Pick<OutboxSystem, 'outboxTable'>,
+  unrouted: readonly RowSummary[],
+): Generator<NotedConcern> {
   const { at, sweepers, pending, waiting, workers, dead } = facts
   if (sweepers.length === 0 && outboxTable !== undefined)
     yield {
@@ -137,7 +148,10 @@ function* aboutOutbox(facts: StatusFacts, { outboxTable }: Pick<OutboxSystem, 'o
             command: `list --state ${state}`,
           },
         ]
-  yield* overdue(pending, 'a pending event', 'pending')
+  const names = unrouted.map(({ source = '', type = '' }) => `${shellWord(type)} of ${shellWord(source)}`)
+  const noRoute = names.length === 0 ? '' : `. No route takes ${names.join(', or ')}`
+  for (const concern of overdue(pending, 'a pending event', 'pending'))
+    yield { ...concern, text: concern.text + noRoute }
   yield* overdue(waiting, 'a scheduled event', 'scheduled')
   for (const rows of workers)
     yield* overdue(

@@ -1,86 +1,132 @@
+import { given } from '../../base/options.ts'
 import { stepOf } from '../../ledger/dynamo-limits.ts'
-import type { LedgerRow, Rate } from '../../ledger/ledger-row.ts'
-import type { OpenEntry } from '../../ledger/list-open.ts'
-import { isClaimed, isKeptForever, lastDue } from '../../ledger/state.ts'
+import type { Rate } from '../../ledger/ledger-row.ts'
+import { countSince, meanGap, type Series } from '../../ledger/series.ts'
+import { deferralOf, lastDue } from '../../ledger/state.ts'
 import { failureKind } from '../failure-kind.ts'
+import { hasFailed, type OpenEvent, OVERDUE_MS, wasPutOff } from './open-events.ts'
 
 /*
- * Under a backlog, a retry waits at the end of the line. So every call can fail for hours before one event has used three
- * attempts. This file compares the failures with the starts of the same time.
+ * Under a rate limit, a retry waits at the end of the backlog. So every call can fail for hours before any event is overdue.
+ * Successful calls leave nothing in the index, so this file has three other ways to tell that most calls fail:
+ *
+ * 1. Failed attempts are compared with the calls that the limit allowed in the same time.
+ * 2. So are deferrals: calls that failed without using up an attempt, as with `retryLater` or a denied commit.
+ * 3. A process has stored a long streak of failed calls. This also finds a handler that uses only a small part of its limit.
  */
 
-/** An event that waits for its turn or its next page. `row` may be its item in the index. `error`: why it has failed before. */
-export type Waiting = {
-  readonly entry: OpenEntry
-  readonly row: LedgerRow
-  readonly limit?: Rate
-  readonly error?: string | undefined
-}
-
-/** Events that have failed, and whose retry waits for its turn. */
+/** Events whose last call failed, and whose retry waits for its turn. */
 export type FailedWaits = {
   readonly count: number
-  /** When the first of them has failed, in ms since 1970. */
+  /** Those of `count` that have used up no attempt, and are also counted in `putOff`. Absent if there are none. */
+  readonly putOff?: number
+  /** When the first of them failed, in epoch milliseconds. */
   readonly since: number
   /** The most frequent error, and an event that has it. */
   readonly failure: string
   readonly example: string
-  /** More than half of the recent starts under this rate limit have failed. */
+  /** More than half of the recent calls have failed. */
   readonly isMost: boolean
 }
 
-const LEAST_FAILURES = 5
-/** As without a limit, a trouble of less than a minute needs no attention. In ms. */
-const SHORTEST_MS = 60_000
+/** One handler under one rate limit. */
+export type LimitedHandler = {
+  readonly limit: Rate
+  /** Its events that wait for a turn, and its other open events. */
+  readonly waits: readonly OpenEvent[]
+  readonly retries: readonly OpenEvent[]
+  /** The waiting events of all handlers that share the limit. `isSample`: not all of them were listed. */
+  readonly line: readonly OpenEvent[]
+  readonly isSample: boolean
+}
+
+const LEAST_FAILED_ATTEMPTS = 5
+const LEAST_CALLS = 10
+/** A handler whose calls have all failed for this long needs attention, even if it may only be polling. */
+const OUTAGE_MS = 600_000
+/** The number of calls is an estimate, so this share of it counts as all. */
+const NEARLY_ALL = 0.85
 /** So many turns show how fast a slow line moves. */
 const LEAST_TURNS = 50
 
-/** For a row that waits for its turn. That of a suspect, whose process has crashed, is claimed before it is due. */
-export const hasFailed = (row: LedgerRow, now: number): boolean =>
-  row.attempts > 0 || (isClaimed(row) && lastDue(row) > now)
-
-/** For a row that waits for its turn. Earlier rounds and pages count as runs too, so such rows are left out. */
-export const wasPutOff = (row: LedgerRow, now: number): boolean =>
-  row.runs > 0 && row.round === 0 && !isKeptForever(row) && !isClaimed(row) && !hasFailed(row, now)
-
-/** The index has no errors. There, the time at which the retry took its turn stands for the failure. */
-const failedAt = ({ row }: Waiting): number => (row.attempts > 0 ? row.errors?.at(-1)?.at : undefined) ?? row.changed
-
-/** `all`: the waits of one ledger. `capped`: handlers of which they are a sample. Returns a summary for some of them. */
-export function judgeFailedWaits(
-  all: readonly Waiting[],
-  capped: ReadonlySet<string>,
-  now: number,
-): (some: readonly Waiting[]) => FailedWaits | undefined {
-  const byLimit = Map.groupBy(all, ({ limit }) => limit?.name)
-  const failing = new Set([...byLimit].flatMap(([name, line]) => (mostHaveFailed(line, capped, now) ? [name] : [])))
-  return (some) => {
-    const failed = some.filter(({ error }) => error !== undefined)
-    const kinds = [...Map.groupBy(failed, ({ error = '' }) => failureKind(error)).values()]
-    const main = kinds.sort((a, b) => b.length - a.length)[0]?.[0]
-    if (main?.error === undefined) return undefined
-    const since = failed.reduce((first, one) => Math.min(first, one.row.errors?.[0]?.at ?? failedAt(one)), now)
-    const isMost = failing.has(main.limit?.name)
-    return { count: failed.length, since, failure: main.error, example: main.entry.id, isMost }
+/** Undefined if none of the handler's waiting events has failed. */
+export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWaits | undefined {
+  const failed = handler.waits.filter(({ error }) => error !== undefined)
+  const kinds = [...Map.groupBy(failed, ({ error = '' }) => failureKind(error)).values()]
+  const main = kinds.sort((a, b) => b.length - a.length)[0]?.[0]
+  if (main?.error === undefined) return undefined
+  return {
+    count: failed.length,
+    ...given({ putOff: failed.filter(({ row }) => wasPutOff(row, now)).length || undefined }),
+    since: failed.reduce((first, one) => Math.min(first, one.row.errors?.[0]?.at ?? callsOf(one).since), now),
+    failure: main.error,
+    example: main.entry.id,
+    isMost: mostAttemptsFail(handler, now) || mostCallsAreDeferred(handler, now) || hasFailureStreak(handler, now),
   }
 }
 
-/** It tries each failure as the beginning, so that hours of success do not hide an outage that follows them. */
-function mostHaveFailed(line: readonly Waiting[], capped: ReadonlySet<string>, now: number): boolean {
-  const limit = line[0]?.limit
-  if (limit === undefined) return false
-  // Each `key` has a line of its own, so together they are faster than the limit. A sample is slower.
-  const isSample = line.some(({ entry }) => capped.has(entry.name))
-  const startsPerMs = Math.max(turnsPerMs(line, now), isSample ? 0 : 1 / stepOf(limit))
-  const newestFirst = line.flatMap((one) => (one.error === undefined ? [] : failedAt(one))).sort((a, b) => b - a)
+/** Tries each failure as the start of the outage, so that hours of success before it do not hide it. */
+function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
+  const isFailed = ({ error, row }: OpenEvent): boolean => error !== undefined && hasFailed(row, now)
+  if (!handler.waits.some(isFailed)) return false
+  const perMs = callsPerMs(handler, now)
+  const newestFirst = handler.line
+    .filter(isFailed)
+    .map(failedAt)
+    .sort((a, b) => b - a)
   return newestFirst.some(
-    (at, n) => n + 1 >= LEAST_FAILURES && n + 1 > (Math.max(SHORTEST_MS, now - at) * startsPerMs) / 2,
+    (at, n) => n + 1 >= LEAST_FAILED_ATTEMPTS && n + 1 > (Math.max(OVERDUE_MS, now - at) * perMs) / 2,
   )
 }
 
-/** How close together the next turns are. */
-function turnsPerMs(line: readonly Waiting[], now: number): number {
+function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
+  const events = eventsOf(handler)
+  const failed = events.filter(({ error, row }) => error !== undefined || deferralOf(row) !== undefined).map(callsOf)
+  const perMs = callsPerMs(handler, now)
+  const failedShare = (leastMs: number): number => {
+    const ms = Math.max(leastMs, LEAST_CALLS / perMs)
+    return failed.reduce((sum, calls) => sum + countSince(calls, now - ms), 0) / (ms * perMs)
+  }
+  const since = events.reduce((first, { row }) => Math.min(first, deferralOf(row)?.since ?? now), now)
+  if (now - since <= OVERDUE_MS || failedShare(OVERDUE_MS) <= 0.5) return false
+  return !mayBePolling(events) || (now - since >= OUTAGE_MS && failedShare(OUTAGE_MS) >= NEARLY_ALL)
+}
+
+function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
+  const events = eventsOf(handler)
+  const leastMs = mayBePolling(events) ? OUTAGE_MS : OVERDUE_MS
+  const nextCallAt = handler.waits.reduce((first, { row }) => Math.min(first, lastDue(row)), Number.POSITIVE_INFINITY)
+  return events.some(({ row: { streak } }) => {
+    if (streak === undefined || streak.count < LEAST_CALLS) return false
+    // A success ends a streak without a trace. So it counts while it grows, or while other handlers have all the turns.
+    const quietMs = Math.max(OVERDUE_MS, 3 * meanGap(streak))
+    const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
+    return isCurrent && streak.at - streak.since > OVERDUE_MS && now - streak.since >= leastMs
+  })
+}
+
+/**
+ * A handler that polls with `retryLater` defers the first call for every event of a backlog, just as in an outage. The two
+ * differ once an event is deferred again more than a minute later. Without a rate limit, that event would be overdue.
+ */
+function mayBePolling(events: readonly OpenEvent[]): boolean {
+  const deferrals = events.flatMap(({ row }) => deferralOf(row) ?? [])
+  const requested = deferrals.filter(({ isRequested }) => isRequested)
+  return requested.length > deferrals.length / 2 && requested.every(({ since, at }) => at - since <= OVERDUE_MS)
+}
+
+const eventsOf = ({ waits, retries }: LimitedHandler): readonly OpenEvent[] => [...waits, ...retries]
+
+/** The index has no errors. There, the time at which the retry took its turn stands for the failure. */
+const failedAt = ({ row }: OpenEvent): number => (row.attempts > 0 ? row.errors?.at(-1)?.at : undefined) ?? row.changed
+
+const callsOf = (event: OpenEvent): Series =>
+  deferralOf(event.row) ?? { count: 1, since: failedAt(event), at: failedAt(event) }
+
+/** Estimates the call rate from the next turns. With a `key` it is higher than the limit, and in a sample it is lower. */
+function callsPerMs({ limit, line, isSample }: LimitedHandler, now: number): number {
   const ahead = line.flatMap(({ row }) => (lastDue(row) > now ? lastDue(row) - now : [])).sort((a, b) => a - b)
-  const next = ahead.filter((ms, n) => n < LEAST_TURNS || ms < SHORTEST_MS)
-  return next.length / Math.max(SHORTEST_MS, next.at(-1) ?? 0)
+  const next = ahead.filter((ms, n) => n < LEAST_TURNS || ms < OVERDUE_MS)
+  const turnsPerMs = next.length / Math.max(OVERDUE_MS, next.at(-1) ?? 0)
+  return isSample && turnsPerMs > 0 ? turnsPerMs : Math.max(turnsPerMs, 1 / stepOf(limit))
 }

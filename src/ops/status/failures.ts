@@ -5,8 +5,8 @@ import { type HeldGroup, heldGroups, readStored } from '../letters/stored-letter
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { ifAny, type Unchecked } from '../unchecked.ts'
-import type { Waiting } from './failed-waits.ts'
-import { type Explains, type JudgedRetry, LATE_MS, type PlannedWaits, readOpenEvents } from './planned.ts'
+import type { OpenEvent } from './open-events.ts'
+import { type Explains, type JudgedRetry, LATE_MS, type PlannedWaits, readRetriesAndWaits } from './planned.ts'
 
 /** The events that a handler has not finished because something failed. Times are in ms since 1970. */
 export type HandlerStatus = {
@@ -42,7 +42,7 @@ export type Failures = {
 }
 
 /** The events behind an item of `planned`. */
-export type WaitingOf = (waits: PlannedWaits) => readonly Waiting[]
+export type WaitingOf = (waits: PlannedWaits) => readonly OpenEvent[]
 
 /** Reads both lists of the index `open` in all ledgers. */
 export async function readFailures(
@@ -52,7 +52,7 @@ export async function readFailures(
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
   const [{ letters }, ...open] = await Promise.all([
     readStored(system, { unchecked }),
-    ...ledgers(system).map((ledger) => readOpenEvents(ledger, unchecked)),
+    ...ledgers(system).map((ledger) => readRetriesAndWaits(ledger, unchecked)),
   ])
   const lists = open.map((one) => one.retries)
   const planned = open.flatMap((one) => [...one.planned.keys()]).sort((a, b) => a.name.localeCompare(b.name))

@@ -3,6 +3,7 @@ import { eachAtOnce } from '../../base/pool.ts'
 import { WAITING_PART } from '../../consumer/retention.ts'
 import { stepOf } from '../../ledger/dynamo-limits.ts'
 import type { DeclaredLimit, Manifest } from '../../ledger/dynamo-manifests.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
 import type { Rate } from '../../ledger/ledger-row.ts'
 import { lastDue } from '../../ledger/state.ts'
 import { rowKey } from '../../table/row.ts'
@@ -12,8 +13,10 @@ import type { QueueDepth, QueueTimes } from '../store/sqs-queues.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import type { Wiring } from '../wiring/wiring.ts'
-import type { Waiting } from './failed-waits.ts'
 import type { Failures, WaitingOf } from './failures.ts'
+import { readStarvedSince } from './missed-turns.ts'
+import type { OpenEvent } from './open-events.ts'
+import type { PendingKind } from './pending-kinds.ts'
 import type { PlannedWaits } from './planned.ts'
 
 /** A handler with a rate limit, and its backlog. */
@@ -24,6 +27,10 @@ export type LimitStatus = Backlog & {
   readonly givenUpAfterMs?: number
   /** At least so many events will not have had their turn by then. Absent if none is known. */
   readonly tooLate?: number
+  /** A handler in the same ledger that has a higher limit of the same name, and can take all slots. Absent if there is none. */
+  readonly faster?: { readonly name: string; readonly limit: Rate }
+  /** Since when its events have lost their turns to `faster`, in epoch milliseconds. Absent for the first ten minutes. */
+  readonly starvedSince?: number
 }
 
 type Queue = QueueDepth & Partial<QueueTimes> & { readonly planned?: readonly PlannedWaits[] }
@@ -31,6 +38,7 @@ type Queue = QueueDepth & Partial<QueueTimes> & { readonly planned?: readonly Pl
 type Known = {
   readonly facts: Failures & {
     readonly at: number
+    readonly pending: { readonly capped: boolean }
     readonly pauses: readonly { readonly name: string }[]
     readonly workers: readonly { readonly source: string; readonly count: number }[]
   }
@@ -38,34 +46,54 @@ type Known = {
   /** The queues that are not empty. */
   readonly queues: readonly Queue[]
   readonly waitingOf: WaitingOf
+  readonly pendingKinds: readonly PendingKind[]
 }
 
 /** What is known of one handler and limit: from its waiting events, from its manifest, or from both. */
 type Line = Pick<LimitStatus, 'name' | 'limit'> & {
   readonly waits?: PlannedWaits
   readonly declared?: DeclaredLimit
+  readonly types?: readonly string[]
   readonly manifest?: Manifest
+  readonly ledger?: LedgerTable
   readonly queue: Queue | undefined
 }
 
 /** Says for each rate limit how long its backlog is, when it ends, and whether that is in time. */
 export function readLimits(system: CheckedSystem, known: Known): Promise<readonly LimitStatus[]> {
-  return Promise.all(findLines(known).map((line) => readLine(system, line, known)))
+  const lines = findLines(known)
+  return Promise.all(lines.map((line) => readLine(system, line, findFaster(line, lines), known)))
+}
+
+/** Compares only the limits in current manifests. After a deployment, events wait under the former limit for some minutes. */
+function findFaster({ ledger, limit }: Line, lines: readonly Line[]): LimitStatus['faster'] {
+  if (ledger === undefined) return undefined
+  const sharing = lines.filter(
+    (other) => other.ledger?.tableName === ledger.tableName && other.limit.name === limit.name,
+  )
+  const faster = sharing.find((other) => stepOf(other.limit) < stepOf(limit))
+  return faster && { name: faster.name, limit: faster.limit }
 }
 
 function findLines({ facts: { planned = [] }, wiring, queues }: Known): readonly Line[] {
   const workers = wiring.others.filter(({ queueUrl }) => queueUrl === undefined)
   const running = [
     ...wiring.consumers,
-    ...Array.from(Map.groupBy(workers, ({ name }) => name).values(), ([current]) => ({ current, queueUrl: undefined })),
+    ...Array.from(Map.groupBy(workers, ({ name }) => name).values(), ([current]) => ({
+      current,
+      ledger: current?.ledger,
+      queueUrl: undefined,
+    })),
   ]
   const lines = new Map<string, Line>()
   const keyOf = (name: string, limit: Rate): string => `${name} ${limit.name} ${limit.runs} ${limit.perSeconds}`
-  for (const { current: manifest, queueUrl } of running)
+  for (const { current: manifest, ledger, queueUrl } of running)
     for (const declared of manifest?.limits ?? []) {
       const { handler: name, limit } = declared
       const queue = queues.find((one) => one.queueUrl === queueUrl)
-      lines.set(keyOf(name, limit), { name, limit, declared, queue, ...given({ manifest }) })
+      // Several handlers may have one name, each for its own types.
+      const types = [...(lines.get(keyOf(name, limit))?.types ?? []), ...declared.types]
+      lines.set(keyOf(name, limit), { name, limit, declared, types, queue, ...given({ manifest, ledger }) })
     }
   for (const waits of planned) {
     const { name, limit } = waits
@@ -76,38 +104,61 @@ function findLines({ facts: { planned = [] }, wiring, queues }: Known): readonly
   return [...lines.values()].sort((a, b) => a.name.localeCompare(b.name))
 }
 
-async function readLine(system: CheckedSystem, line: Line, { facts, waitingOf }: Known): Promise<LimitStatus> {
-  const { name, limit, waits, queue } = line
+async function readLine(
+  system: CheckedSystem,
+  line: Line,
+  faster: LimitStatus['faster'],
+  { facts, waitingOf, pendingKinds }: Known,
+): Promise<LimitStatus> {
+  const { name, limit, waits, queue, ledger } = line
   const waiting = waits === undefined ? [] : waitingOf(waits)
   const queued = countQueued(line, waiting, facts)
-  const backlog = waiting.length + queued
-  const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
-  const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late ? 'late' : undefined
-  if (backlog === 0) return { name, limit, backlog }
+  const pending = countPending(line, pendingKinds)
+  const backlog = waiting.length + queued + pending
+  if (backlog === 0) return { name, limit, backlog, ...given({ faster }) }
 
+  const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
+  const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
+  const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
   const lastAt = Math.max(facts.at, waits?.lastAt ?? 0)
   // Events that a sample has left out have their turns already.
-  const endAt = Math.max(lastAt, waits?.capped ? facts.at + backlog * stepOf(limit) : lastAt + queued * stepOf(limit))
+  const endAt = Math.max(
+    lastAt,
+    waits?.capped ? facts.at + (waiting.length + queued) * stepOf(limit) : lastAt + queued * stepOf(limit),
+  )
   const givenUpAfterMs = queue?.retentionMs === undefined ? undefined : queue.retentionMs * WAITING_PART
   const tooLate =
     givenUpAfterMs === undefined || waits === undefined
       ? 0
       : await countTooLate(system, line, { waiting, queued, lastAt, endAt, givenUpAfterMs })
-  const bound: Backlog['bound'] =
-    queued > 0 ? (needAllTurns(line) ? undefined : 'at most') : waits?.capped && 'at least'
-  const end: Pick<Backlog, 'endAt' | 'stopped'> = stopped === undefined ? { endAt: Math.round(endAt) } : { stopped }
+  const bound = boundOf(line, queued, pending, facts)
+  const end: Pick<Backlog, 'endAt' | 'stopped'> =
+    stopped === undefined ? { endAt: Math.round(endAt + pending * stepOf(limit)) } : { stopped }
   return {
     name,
     limit,
     backlog,
     ...end,
     ...(bound && { bound }),
-    ...given({ givenUpAfterMs, tooLate: tooLate || undefined }),
+    ...given({ givenUpAfterMs, tooLate: tooLate || undefined, pending: pending || undefined, faster, starvedSince }),
   }
 }
 
+function boundOf(line: Line, queued: number, pending: number, facts: Known['facts']): Backlog['bound'] {
+  if ((pending > 0 && facts.pending.capped) || (queued === 0 && line.waits?.capped)) return 'at least'
+  // A pending event may be in the queue already, or be routed elsewhere.
+  return pending > 0 || (queued > 0 && !needAllTurns(line)) ? 'at most' : undefined
+}
+
+/** The events that the relay may still send to this handler. Workers get none from the relay. */
+function countPending({ manifest, types, queue }: Line, kinds: readonly PendingKind[]): number {
+  if (manifest?.queueUrl === undefined && queue === undefined) return 0
+  const mayTake = (type: string): boolean => manifest?.decodeFirst ?? types?.includes(type) ?? true
+  return kinds.reduce((sum, { type, count }) => sum + (mayTake(type) ? count : 0), 0)
+}
+
 /** The events that have no turn yet: behind the first of their group, or not received. Only the queue or the outbox counts them. */
-function countQueued({ queue, waits }: Line, waiting: readonly Waiting[], { workers }: Known['facts']): number {
+function countQueued({ queue, waits }: Line, waiting: readonly OpenEvent[], { workers }: Known['facts']): number {
   const sources = new Set(waiting.map(({ entry }) => entry.event?.source))
   const rows = workers.reduce((sum, { source, count }) => sum + (sources.has(source) ? count : 0), 0)
   const all = queue === undefined ? rows : queue.visible + queue.inFlight
@@ -124,7 +175,7 @@ function needAllTurns({ declared, manifest, queue }: Line): boolean {
 }
 
 type Plan = {
-  readonly waiting: readonly Waiting[]
+  readonly waiting: readonly OpenEvent[]
   readonly queued: number
   /** The last turn that was given, and the last one if all `queued` need one. */
   readonly lastAt: number
@@ -150,7 +201,7 @@ async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Prom
 }
 
 /** When its message was sent at the latest. After a redrive or replay, the row still has the times of an earlier message. */
-function sentAt({ entry, row }: Waiting): number {
+function sentAt({ entry, row }: OpenEvent): number {
   return row.round === 0 ? Math.min(entry.since, entry.sentAt ?? entry.since) : row.changed
 }
 
@@ -162,7 +213,7 @@ const GROUPS_AT_ONCE = 8
 async function readFollowers(
   system: CheckedSystem,
   { types }: DeclaredLimit,
-  waiting: readonly Waiting[],
+  waiting: readonly OpenEvent[],
 ): Promise<number[]> {
   const heads = waiting.flatMap(({ entry: { event }, row }) =>
     event?.group === undefined || event.sequence === undefined || row.round > 0

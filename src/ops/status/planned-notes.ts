@@ -27,17 +27,35 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
     if (failed?.isMost && !isPaused) {
       const text = `most calls of ${waits.name} fail. ${failedText(waits)}`
       concerns.push({ kind: 'retrying', text, since: failed.since, command })
-    } else if (failed !== undefined) notes.push({ kind: 'failed-waits', text: `${waits.name}: ${failedText(waits)}` })
+    } else if (failed !== undefined && failed.count !== failed.putOff)
+      notes.push({ kind: 'failed-waits', text: `${waits.name}: ${failedText(waits)}` })
     if (putOff !== undefined) {
-      const text = `${waits.name} has put off ${count(putOff, 'event')} without using up an attempt, as after retryLater. Each needs a new turn.`
+      const reason = failed !== undefined && failed.count === failed.putOff ? ` Reason: ${failed.failure}` : ''
+      const text = `${waits.name} has put off ${count(putOff, 'event')} without using up an attempt, as after retryLater. Each needs a new turn.${reason}`
       notes.push({ kind: 'put-off', text })
     }
     if (isPaused) notes.push({ kind: 'planned', text: `${waitText(waits)}. Nothing runs until its pause ends.` })
+    else if (line?.starvedSince !== undefined) concerns.push(aboutStarved(line, at))
     else if (waits.late > 0) concerns.push(aboutLate(waits, at))
     else if (line?.tooLate !== undefined) concerns.push(aboutTooLate(waits, line, at))
     else notes.push(aboutPlan(waits, line, at))
   }
+  for (const line of limits.filter(({ faster, starvedSince }) => faster && starvedSince === undefined))
+    notes.push({ kind: 'different-limits', text: `${differenceText(line)}.` })
   return { concerns, notes }
+}
+
+function differenceText({ name, limit, faster = { name, limit } }: LimitStatus): string {
+  return `The rate limit ${limit.name} is ${rateText(limit)} in ${name}, but ${rateText(faster.limit)} in ${faster.name}. While ${faster.name} is busy, ${name} cannot run. Give both the same runs and perSeconds, or different names`
+}
+
+function aboutStarved(line: LimitStatus, now: number): NotedConcern {
+  const { name, starvedSince: since = now } = line
+  return {
+    kind: 'late',
+    text: `${name} has missed its turns for ${duration(now - since)}. ${differenceText(line)}`,
+    since,
+  }
 }
 
 function failedText({ failed, capped }: PlannedWaits): string {
@@ -60,11 +78,15 @@ function aboutPlan(waits: PlannedWaits, line: LimitStatus | undefined, now: numb
   return { kind: 'planned', text: `${text} This one has written ${count(pages, 'page')}:`, command }
 }
 
-function endOf(waits: PlannedWaits, { backlog, bound, endAt = 0, givenUpAfterMs }: LimitStatus, now: number): string {
+function endOf(
+  waits: PlannedWaits,
+  { backlog, pending, bound, endAt = 0, givenUpAfterMs }: LimitStatus,
+  now: number,
+): string {
   const end = `at about ${time(endAt)}, in ${duration(endAt - now)}.`
   if (backlog === waits.count) return `The last turn is ${end}`
   const all =
-    givenUpAfterMs === undefined
+    givenUpAfterMs === undefined || pending !== undefined
       ? `In all, ${count(backlog, 'event')} wait`
       : `Its queue has ${count(backlog, 'message')}`
   if (bound === undefined) return `${all}, so the backlog ends ${end}`
@@ -78,12 +100,13 @@ function aboutTooLate(waits: PlannedWaits, line: LimitStatus, now: number): Note
   return { kind: 'queue', text, since: waits.since }
 }
 
-function aboutLate({ name, limit, late, capped, nextAt }: PlannedWaits, now: number): NotedConcern {
+function aboutLate({ name, limit, late, capped, nextAt, failed }: PlannedWaits, now: number): NotedConcern {
   const events = `${capped ? 'at least ' : ''}${count(late, 'event')}`
   const what =
     limit === undefined
       ? `has not gone on with the pages of ${events}`
       : `has not run ${events} at their turn under the rate limit ${limit.name}`
   const text = `${name} ${what}, for ${duration(now - nextAt)}: its function is behind or does not start, or the messages are gone, as after a purge (then use ${REPAIR})`
-  return { kind: 'late', text, since: nextAt, command: 'doctor' }
+  const failure = failed === undefined ? '' : `. Earlier calls have failed: ${failed.failure}`
+  return { kind: 'late', text: text + failure, since: nextAt, command: 'doctor' }
 }

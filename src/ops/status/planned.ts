@@ -1,16 +1,13 @@
 import { given } from '../../base/options.ts'
-import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
-import type { LedgerRow, Rate } from '../../ledger/ledger-row.ts'
-import { behindHandler, type OpenEntry } from '../../ledger/list-open.ts'
-import { hasWaited, isActive, isClaimed, lastDue, stateOf } from '../../ledger/state.ts'
+import type { Rate } from '../../ledger/ledger-row.ts'
+import { isClaimed, lastDue } from '../../ledger/state.ts'
 import { rowKey } from '../../table/row.ts'
-import { failureBeforeTurn, headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
-import { NEEDS_ROWS, type Retry, retryOf } from '../show/list-retries.ts'
+import { type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
-import { openEntries } from '../store/open-lists.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { type FailedWaits, hasFailed, judgeFailedWaits, type Waiting, wasPutOff } from './failed-waits.ts'
+import type { Unchecked } from '../unchecked.ts'
+import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
+import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPutOff } from './open-events.ts'
 
 /** The events of one handler that wait for a turn or a page, or run after such a wait. Times are in ms since 1970. */
 export type PlannedWaits = {
@@ -42,64 +39,94 @@ export type JudgedRetry = Retry & { readonly isOverdue: boolean }
 /** Whether the outbox row of a worker is that of a planned wait, or stands behind one in its group. */
 export type Explains = (source: string, row: IndexedRow) => boolean
 
-type OpenEvents = {
+type RetriesAndWaits = {
   readonly retries: readonly JudgedRetry[]
-  /** Each with its events. */
-  readonly planned: ReadonlyMap<PlannedWaits, readonly Waiting[]>
+  /** One summary for each handler and rate limit, with its events. */
+  readonly planned: ReadonlyMap<PlannedWaits, readonly OpenEvent[]>
   readonly explains: Explains
 }
 
-type Plan = Pick<PlannedWaits, 'limit' | 'pages'>
-type Planned = Plan & Waiting
-
-export const LATE_MS = 120_000
-const OVERDUE_MS = 60_000
-const OVERDUE_ATTEMPTS = 3
-/** For each handler. A shard is sorted by a hash, so its first entries are an even sample. */
-const MOST_PLANNED_IN_SHARD = 1000
-const MOST_ROWS = 500
-const ROWS_AT_ONCE = 100
-
-/**
- * Reads the list `retrying` of a ledger, and tells planned waits from retries. For one handler, it reads at most 500 rows,
- * 500 more of events that have failed before their turn, and about 8,000 planned waits from the index.
- */
-export async function readOpenEvents(ledger: LedgerTable, unchecked: Unchecked): Promise<OpenEvents> {
-  const sorter = createSorter(ledger, unchecked)
-  const capped = new Set<string>()
-  /** Returns where to go on, if it has stopped at a backlog. */
-  const readFrom = async (after: string | undefined): Promise<string | undefined> => {
-    let [range, before] = ['', 0]
-    for await (const entry of openEntries(ledger, { list: 'retrying', after }, unchecked)) {
-      const end = behindHandler(entry)
-      if (end !== range) {
-        await sorter.flush()
-        ;[range, before] = [end, sorter.planned.length]
-      }
-      if (sorter.planned.length - before >= MOST_PLANNED_IN_SHARD) {
-        capped.add(entry.name)
-        return end
-      }
-      await sorter.add(entry)
-    }
-    return undefined
-  }
-  for (let after = await readFrom(undefined); after !== undefined; ) after = await readFrom(after)
-  await sorter.flush()
-  for (const name of capped)
-    unchecked.add(`most waiting events of ${name}, because there are so many: \`list\` with --state retrying has all`)
-  const groups = Map.groupBy(sorter.planned, ({ entry, limit }) => JSON.stringify([entry.name, limit]))
-  const now = ledger.clock.now()
-  const failed = judgeFailedWaits(sorter.planned, capped, now)
-  const planned = new Map(Array.from(groups.values(), (some) => [summarize(some, capped, now, failed(some)), some]))
-  return { retries: sorter.retries, planned, explains: explainsRows(sorter.planned, capped) }
+/** The open events of one ledger. `capped`: the handlers of whose waits only a sample was listed. */
+type Listed = {
+  readonly waits: readonly OpenEvent[]
+  readonly retries: readonly OpenEvent[]
+  readonly capped: ReadonlySet<string>
 }
 
-/** Beyond a sample, nothing says which rows of that source wait. The sample shows whether they are late. */
-function explainsRows(planned: readonly Planned[], capped: ReadonlySet<string>): Explains {
-  const events = planned.flatMap(({ entry: { id, name, event } }) =>
-    event === undefined ? [] : { id, ...event, name },
-  )
+/** An event is late if it has not run this long after it was due. */
+export const LATE_MS = 120_000
+
+/** Splits the open events of a ledger into retries, and planned waits for a turn or a page. */
+export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Unchecked): Promise<RetriesAndWaits> {
+  const { events, capped } = await readOpenEvents(ledger, unchecked)
+  for (const name of capped)
+    unchecked.add(`most waiting events of ${name}, because there are so many: \`list\` with --state retrying has all`)
+  const now = ledger.clock.now()
+  const listed = { waits: events.filter(isPlanned), retries: events.filter((event) => !isPlanned(event)), capped }
+  const backlogs = Map.groupBy(listed.waits, ({ entry, plan }) => JSON.stringify([entry.name, plan?.limit]))
+  return {
+    retries: listed.retries.map((event) => judgeRetry(event, now)),
+    planned: new Map(Array.from(backlogs.values(), (waits) => [summarize(waits, listed, now), waits])),
+    explains: explainsRows(listed),
+  }
+}
+
+function judgeRetry(event: OpenEvent, now: number): JudgedRetry {
+  return { ...retryOf(event.entry, event.row), ...given({ reason: event.error }), isOverdue: isOverdue(event, now) }
+}
+
+function isOverdue({ entry, row }: OpenEvent, now: number): boolean {
+  if (row.attempts >= OVERDUE_ATTEMPTS) return true
+  if (row.turn === undefined && row.paged === undefined) return now - entry.since > OVERDUE_MS
+  // Time spent on turns and pages is not a failure, so the age of such an event says nothing.
+  const runsSinceLastPage = row.runs - (row.paged?.runs ?? 0)
+  const failedAt = row.errors?.[0]?.at ?? row.changed
+  return runsSinceLastPage >= OVERDUE_ATTEMPTS || now - failedAt > OVERDUE_MS
+}
+
+/** A running event has until its lease ends. The lease of a suspect ends before its turn. */
+function isLate({ row }: OpenEvent, now: number): boolean {
+  return now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
+}
+
+const pagesOf = ({ plan }: OpenEvent): number => plan?.pages ?? 0
+
+/** `waits`: the events of one handler and rate limit. The one with the most pages is the example. */
+function summarize(waits: readonly OpenEvent[], listed: Listed, now: number): PlannedWaits {
+  const { entry, plan } = waits.reduce((most, one) => (pagesOf(one) > pagesOf(most) ? one : most))
+  const dueTimes = waits.map(({ row }) => lastDue(row)).sort((a, b) => a - b)
+  return {
+    name: entry.name,
+    count: waits.length,
+    late: waits.filter((event) => isLate(event, now)).length,
+    since: waits.reduce((first, one) => Math.min(first, one.entry.since), now),
+    nextAt: dueTimes[0] ?? now,
+    lastAt: dueTimes.at(-1) ?? now,
+    example: entry.id,
+    ...plan,
+    ...(plan?.limit && failuresUnder(plan.limit, waits, listed, now)),
+    ...(listed.capped.has(entry.name) && { capped: true }),
+  }
+}
+
+function failuresUnder(
+  limit: Rate,
+  waits: readonly OpenEvent[],
+  listed: Listed,
+  now: number,
+): Pick<PlannedWaits, 'failed' | 'putOff'> {
+  const retries = listed.retries.filter(({ entry }) => entry.name === waits[0]?.entry.name)
+  const line = listed.waits.filter(({ plan }) => plan?.limit?.name === limit.name)
+  const isSample = line.some(({ entry }) => listed.capped.has(entry.name))
+  return given({
+    failed: judgeFailedWaits({ limit, waits, retries, line, isSample }, now),
+    putOff: waits.filter(({ row }) => wasPutOff(row, now)).length || undefined,
+  })
+}
+
+/** If only a sample of a handler's waits was listed, all rows of their sources count as explained. The sample shows if they are late. */
+function explainsRows({ waits, capped }: Listed): Explains {
+  const events = waits.flatMap(({ entry: { id, name, event } }) => (event === undefined ? [] : { id, ...event, name }))
   const partitions = new Set(
     events.map(({ source, id, key = id, group }) =>
       group === undefined ? rowKey({ source, key }).pk : rowKey({ source, group, sequence: 0 }).pk,
@@ -107,93 +134,4 @@ function explainsRows(planned: readonly Planned[], capped: ReadonlySet<string>):
   )
   const sampled = new Set(events.flatMap(({ name, source }) => (capped.has(name) ? source : [])))
   return (source, { pk }) => partitions.has(pk) || sampled.has(source)
-}
-
-/** Takes the entries of one handler between two calls of `flush`. */
-function createSorter(ledger: LedgerTable, unchecked: Unchecked) {
-  const retries: JudgedRetry[] = []
-  const planned: Planned[] = []
-  const rowsRead = new Map<string, number>()
-  /** The last error that was read of each handler. It stands for those of the rows that are not read. */
-  const errors = new Map<string, string>()
-  /** Waits of one handler with the same stored reason have the same plan, so one row stands for all. */
-  const plans = new Map<string, Plan>()
-  const keyOf = ({ name, failure }: LedgerRow): string => `${name} ${failure}`
-  let unread: OpenEntry[] = []
-
-  const sort = (entry: OpenEntry, row: LedgerRow, plan: Plan | undefined): void => {
-    const now = ledger.clock.now()
-    const own = failureBeforeTurn(row)
-    if (own !== undefined) errors.set(row.name, own)
-    const error = plan?.limit && hasFailed(row, now) ? errors.get(row.name) : undefined
-    if (plan !== undefined && row.attempts < OVERDUE_ATTEMPTS) planned.push({ ...plan, entry, row, error })
-    else
-      retries.push({ ...retryOf(entry, row), ...given({ reason: error }), isOverdue: isOverdue(row, entry.since, now) })
-  }
-  const flush = async (): Promise<void> => {
-    const entries = unread
-    unread = []
-    const rows = entries.length === 0 ? [] : await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)
-    for (const [n, entry] of entries.entries()) {
-      const row = rows === undefined ? entry.row : rows[n]
-      // The index is a moment old.
-      if (row === undefined || !isActive(row)) continue
-      const plan = planOf(row)
-      if (plan !== undefined && stateOf(row) === 'waiting')
-        plans.set(keyOf(row), plan.limit ? { limit: plan.limit } : plan)
-      sort(entry, row, plan)
-    }
-  }
-  const add = async (entry: OpenEntry): Promise<void> => {
-    const { name, row, since } = entry
-    if (row === undefined) return
-    const known = hasWaited(row) ? plans.get(keyOf(row)) : undefined
-    const now = ledger.clock.now()
-    const mayHaveWaited = hasWaited(row) || (row.attempts < OVERDUE_ATTEMPTS && now - since > OVERDUE_MS)
-    // Only its row has the error. Such reads are counted apart, so that they leave enough for the plans.
-    const needsError = known?.limit !== undefined && hasFailed(row, now)
-    const budget = `${name} ${needsError}`
-    const read = rowsRead.get(budget) ?? 0
-    if ((known !== undefined && !needsError) || !mayHaveWaited || read === MOST_ROWS) return sort(entry, row, known)
-    rowsRead.set(budget, read + 1)
-    if (unread.push(entry) === ROWS_AT_ONCE) await flush()
-  }
-  return { add, flush, retries, planned }
-}
-
-function planOf(row: LedgerRow): Plan | undefined {
-  const wait = plannedWait(row)
-  const limit = wait === 'turn' && row.turn !== undefined ? rateOf(row.turn) : undefined
-  return wait && given({ limit, pages: headwayOf(row).pages })
-}
-
-/** Turns and pages take time without any trouble. After them, only the runs since then count. */
-function isOverdue(row: LedgerRow, since: number, now: number): boolean {
-  if (row.attempts >= OVERDUE_ATTEMPTS) return true
-  if (row.turn === undefined && row.paged === undefined) return now - since > OVERDUE_MS
-  const vainRuns = row.runs - (row.paged?.runs ?? 0)
-  return vainRuns >= OVERDUE_ATTEMPTS || now - (row.errors?.[0]?.at ?? row.changed) > OVERDUE_MS
-}
-
-function summarize(
-  all: readonly Planned[],
-  capped: ReadonlySet<string>,
-  now: number,
-  failed: FailedWaits | undefined,
-): PlannedWaits {
-  const { entry, limit, pages } = all.reduce((most, one) => ((one.pages ?? 0) > (most.pages ?? 0) ? one : most))
-  // The lease of a suspect ends before its turn. That of a run ends after it.
-  const isLate = ({ row }: Planned): boolean => now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
-  const times = all.map(({ row }) => lastDue(row)).sort((a, b) => a - b)
-  const putOff = all.filter(({ row }) => limit !== undefined && wasPutOff(row, now)).length
-  return {
-    name: entry.name,
-    count: all.length,
-    late: all.filter(isLate).length,
-    since: all.reduce((first, one) => Math.min(first, one.entry.since), now),
-    nextAt: times[0] ?? now,
-    lastAt: times.at(-1) ?? now,
-    example: entry.id,
-    ...given({ limit, pages, failed, putOff: putOff || undefined, capped: capped.has(entry.name) || undefined }),
-  }
 }

@@ -13,6 +13,7 @@ import { readWiring } from '../wiring/wiring.ts'
 import { judgeStatus, type NotedVerdict, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
 import { readLimits } from './limits.ts'
+import { addPending, type PendingKind, readUnrouted } from './pending-kinds.ts'
 import type { Explains } from './planned.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
@@ -65,7 +66,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
   const readingFailures = readFailures(checked, unchecked)
   const [
     pulse,
-    pending,
+    { kinds: pendingKinds, ...pending },
     waiting,
     workers,
     { overdueMs: _, ...dead },
@@ -75,7 +76,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     wiring,
   ] = await Promise.all([
     readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
-    countShards(checked, ALL_PENDING_SHARDS),
+    countPending(checked),
     countWaiting(checked),
     readingFailures.then(({ explains }) => countWorkers(checked, explains, unchecked)),
     countShards(checked, ALL_DEAD_SHARDS),
@@ -86,14 +87,15 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     readWiring(checked, new Set()),
   ])
   const counted = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...given({ verified }) }
-  const [backlogs, leftover, wiringNotes] = await Promise.all([
+  const [backlogs, leftover, wiringNotes, unrouted] = await Promise.all([
     readBacklogs(checked, counted, unchecked),
     countResolvedCopies(checked, counted),
     readWiringNotes(checked, wiring, unchecked),
+    readUnrouted(checked, pendingKinds, wiring.routes),
   ])
-  const limits = await readLimits(checked, { facts: counted, wiring, queues: backlogs, waitingOf })
+  const limits = await readLimits(checked, { facts: counted, wiring, queues: backlogs, waitingOf, pendingKinds })
   const facts = { ...counted, ...given({ limits: ifAny(limits) }) }
-  const verdict = judgeStatus(facts, backlogs, checked, leftover)
+  const verdict = judgeStatus(facts, backlogs, checked, leftover, unrouted)
   const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
   const stuck = await findStuck(checked, unexplained, unchecked)
   return {
@@ -138,7 +140,7 @@ async function countWorkers(
   return Promise.all(
     sources.map(async (source) => ({
       source,
-      ...(await countShards(system, workerShards(source), (row) => explains(source, row))),
+      ...(await countShards(system, workerShards(source), { mayWait: (row) => explains(source, row) })),
     })),
   )
 }
@@ -161,10 +163,17 @@ export async function readPulse(system: OutboxSystem): Promise<Pulse> {
   return { at, sweepers: beats.map((beat) => ({ ...beat, agoMs: at - beat.at })), consumers: depths }
 }
 
-type MayWait = (row: IndexedRow) => boolean
+/** A row that `mayWait` is not overdue. `onRow` gets each row that is counted. */
+type RowHooks = { readonly mayWait?: (row: IndexedRow) => boolean; readonly onRow?: (row: IndexedRow) => void }
 
-async function countShards(system: CheckedSystem, shards: readonly string[], mayWait?: MayWait): Promise<RowCount> {
-  const { first, ...counted } = await readShards(system, shards, createdAt, mayWait)
+async function countPending(system: CheckedSystem): Promise<RowCount & { readonly kinds: readonly PendingKind[] }> {
+  const kinds = new Map<string, PendingKind>()
+  const counted = await countShards(system, ALL_PENDING_SHARDS, { onRow: (row) => addPending(kinds, row) })
+  return { ...counted, kinds: [...kinds.values()] }
+}
+
+async function countShards(system: CheckedSystem, shards: readonly string[], hooks?: RowHooks): Promise<RowCount> {
+  const { first, ...counted } = await readShards(system, shards, createdAt, hooks)
   return { ...counted, ...(first === undefined ? {} : { oldestMs: Math.max(0, system.clock.now() - first) }) }
 }
 
@@ -173,12 +182,12 @@ async function countWaiting(system: CheckedSystem): Promise<OutboxStatus['waitin
   return { ...counted, ...given({ nextAt: first }) }
 }
 
-/** `first`: the earliest time that `timeOf` returns. A row that `mayWait` is not overdue. */
+/** `first`: the earliest time that `timeOf` returns. */
 async function readShards(
   system: CheckedSystem,
   shards: readonly string[],
   timeOf: (row: IndexedRow) => number,
-  mayWait?: MayWait,
+  { mayWait, onRow }: RowHooks = {},
 ) {
   let count = 0
   let capped = false
@@ -193,6 +202,7 @@ async function readShards(
       }
       pages += 1
       count += rows.length
+      for (const row of rows) onRow?.(row)
       due = Math.min(due, rows.find((row) => !mayWait?.(row))?.due ?? due)
       if (rows.length > 0) first = Math.min(first ?? Number.POSITIVE_INFINITY, ...rows.map(timeOf))
     }

@@ -24,6 +24,7 @@ export type IndexedRow = RowKey & {
   readonly id?: string
   readonly due: number
   readonly created?: number
+  readonly type?: string
 }
 
 export type FoundRow = {
@@ -75,7 +76,7 @@ function indexedRow(item: Item): IndexedRow[] {
   const due = numberOf(item['due'])
   if (key === undefined || due === undefined) return []
   const id = item['id'] && identify(item, key).id
-  return [{ ...key, due, ...given({ id, created: numberOf(item['created']) }) }]
+  return [{ ...key, due, ...given({ id, created: numberOf(item['created']), type: item['type']?.S }) }]
 }
 
 /**

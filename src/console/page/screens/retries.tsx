@@ -113,7 +113,7 @@ function Totals() {
 function Alike({ first, all }: { readonly first: Retry; readonly all: readonly Retry[] }) {
   const { isDev } = useAbout()
   const { handler, state, reason, turn } = first
-  const isPlanned = first.planned !== undefined
+  const isPlanned = first.planned !== undefined && !first.putOff
   const isSame = isPlanned || all.every((one) => one.reason === reason)
   return (
     <section>

@@ -1,3 +1,4 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, test } from 'vitest'
 import { describeStatus } from '../../../../src/cli/commands/status.ts'
 import { describeEvent } from '../../../../src/cli/render-event.ts'
@@ -5,9 +6,11 @@ import { type Block, render } from '../../../../src/cli/report.ts'
 import { findCauses } from '../../../../src/console/views/causes.ts'
 import { foldRetries } from '../../../../src/console/views/fold.ts'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
-import { listRetries, pause, showEvent, verify } from '../../../../src/ops/index.ts'
+import { listRetries, pause, redrive, showEvent, verify } from '../../../../src/ops/index.ts'
 import { aboutLongQueues } from '../../../../src/ops/pause/in-flight.ts'
 import { readNotedStatus } from '../../../../src/ops/status/status.ts'
+import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
+import { routesHash, routesUpdate } from '../../../../src/table/stored-routes.ts'
 import { upTo } from '../../../support/up-to.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
 
@@ -112,12 +115,14 @@ describe('calls that fail behind a backlog', () => {
     expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
   })
 
-  test('are a note if the handler asks to retry later', async () => {
+  test('are a note for ten minutes if the handler asks to retry later', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = () => Promise.reject(retryLater())
     await shop.order(upTo(20))
-    await shop.run(10 * MINUTE)
+    await shop.run(9.9 * MINUTE)
     expect((await statusOf(shop)).text).toMatch(/None is overdue yet.\nc\/pay has put off 10 events/)
+    await shop.run(0.2 * MINUTE)
+    expect(await statusOf(shop)).toMatchObject({ concerns: [{ kind: 'retrying' }], planned: [{ putOff: 10 }] })
   })
 })
 
@@ -168,6 +173,17 @@ describe('a backlog that outlasts its events', () => {
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
+  test('counts from the redrive, not from the first message', async () => {
+    const shop = openWiredShop()
+    const ids = await shop.order(upTo(5))
+    shop.skip(12 * DAY)
+    shop.deploy({ handler: { rateLimit: PER_DAY } })
+    shop.fix()
+    await redrive(shop.system, { ...ANN, select: { ids } })
+    await shop.run()
+    expect(await statusOf(shop)).toMatchObject({ concerns: [], limits: [{ backlog: 4 }] })
+  })
+
   test('counts only the events in a group that the handler takes', async () => {
     const handlers = [on('order.placed', 'pay', () => {}, { rateLimit: PER_DAY }), on('order.seen', 'log', () => {})]
     const shop = openWiredShop({ handlers })
@@ -207,6 +223,16 @@ describe('the table of rate limits', () => {
     expect((await statusOf(shop)).limits).toEqual([{ name: 'c/pay', limit: expect.anything(), backlog: 0 }])
   })
 
+  test('includes the pending events of the types that the handler takes', async () => {
+    const shop = limited(PER_MINUTE)
+    shop.fix()
+    await shop.order(upTo(5))
+    for (const n of upTo(12)) await shop.write({ type: n % 2 ? 'order.placed' : 'order.seen' })
+    const { limits, text } = await statusOf(shop)
+    expect(limits).toMatchObject([{ backlog: 10, pending: 6, bound: 'at most' }])
+    expect(text).toMatch(/at most 10 +│ in at most 10 min [23]\d s/)
+  })
+
   test('has events that are only queued, and forgets a limit that was removed', async () => {
     const shop = limited(PER_MINUTE)
     shop.fix()
@@ -219,6 +245,24 @@ describe('the table of rate limits', () => {
     await shop.run()
     expect((await statusOf(shop)).limits).toBeUndefined()
   })
+})
+
+test('status names pending events that no route takes: in a note, and in the concern once they are overdue', async () => {
+  const shop = openWiredShop()
+  const { dynamo, outboxTable } = shop.direct
+  const routes = [{ source: ['shop'], type: ['order.placed'], to: [] }]
+  const beat = { at: shop.clock.now() + HOUR, pending: 0, oldestPendingMs: 0, routesHash: routesHash(routes) }
+  for (const input of [routesUpdate(outboxTable, routes), heartbeatUpdate(outboxTable, 'us-east-1', beat)])
+    await dynamo.send(new UpdateItemCommand(input))
+  await shop.write({})
+  expect((await statusOf(shop)).text).not.toContain('No route')
+  await shop.write({ type: 'order.lost', group: 'g' })
+  await shop.write({ source: 'a/b' })
+  expect(await statusOf(shop)).toMatchObject({ concerns: [], notes: [{ kind: 'no-route' }, { kind: 'no-route' }] })
+  shop.skip(5 * MINUTE)
+  const [overdue] = (await statusOf(shop)).concerns
+  expect(overdue?.text).toMatch(/overdue.*No route takes.* order.lost of shop/)
+  expect(overdue?.text).toContain('order.placed of a/b')
 })
 
 test('after a purge, the options that status names find every event', async () => {

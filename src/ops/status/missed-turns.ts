@@ -1,0 +1,49 @@
+import { stepOf } from '../../ledger/dynamo-limits.ts'
+import { readRows } from '../../ledger/dynamo-reads.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
+import type { Rate } from '../../ledger/ledger-row.ts'
+import { countSince } from '../../ledger/series.ts'
+import { lastDue, turnOf } from '../../ledger/state.ts'
+import { ifAllowed } from '../unchecked.ts'
+import type { OpenEvent } from './open-events.ts'
+
+/*
+ * Handlers with the same limit name share one gate. If their rates differ, the faster one can keep that gate busy. Each
+ * event of the slower one then misses its turn and takes a new one, so its backlog looks punctual but never moves.
+ */
+
+const STARVED_MS = 600_000
+/** The share of the recent turns that must have been missed. */
+const MOST = 0.75
+const MISSES_IN_A_ROW = 10
+const SAMPLE_ROWS = 500
+
+/** Since when these events have been missing their turns, in epoch milliseconds. Undefined unless that is ten minutes ago. */
+export async function readStarvedSince(
+  ledger: LedgerTable,
+  limit: Rate,
+  waiting: readonly OpenEvent[],
+): Promise<number | undefined> {
+  const now = ledger.clock.now()
+  const windowMs = Math.max(STARVED_MS, 2 * stepOf(limit))
+  const from = now - windowMs
+  // A failure or a changed limit also gives an event a new turn. Only the full row says that it missed one.
+  const requeued = waiting
+    .filter(({ entry, row }) => row.changed > entry.since)
+    .sort((a, b) => a.row.changed - b.row.changed)
+  const every = Math.ceil(requeued.length / SAMPLE_ROWS)
+  const sample = requeued.filter((_, n) => n % every === 0).map(({ entry }) => entry)
+  if (sample.length === 0) return undefined
+  const rows = (await ifAllowed(readRows(ledger, sample), '', new Set())) ?? []
+  const misses = rows.flatMap((row) => turnOf(row)?.missed ?? [])
+  const since = Math.min(now, ...misses.map((one) => one.since))
+  if (now - since < STARVED_MS) return undefined
+
+  const recentMisses = every * misses.reduce((sum, one) => sum + countSince(one, from), 0)
+  // In a long backlog, the turns of the next window show how many there were in the last one.
+  const upcoming = waiting.filter(({ row }) => lastDue(row) <= now + windowMs).length
+  const turns = upcoming < waiting.length ? upcoming : Math.max(upcoming, windowMs / stepOf(limit))
+  // A short backlog takes fewer turns than its limit allows.
+  const keepsMissing = misses.some(({ count, at }) => count >= MISSES_IN_A_ROW && at >= from)
+  return keepsMissing || recentMisses > MOST * turns ? since : undefined
+}

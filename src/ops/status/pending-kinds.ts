@@ -1,0 +1,41 @@
+import { rowNames } from '../../table/row.ts'
+import type { RouteOutline } from '../../table/stored-routes.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { type IndexedRow, readSummaries } from '../store/dynamo-outbox-rows.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAllowed } from '../unchecked.ts'
+import { lacksRoute, routesOf } from '../wiring/unrouted.ts'
+
+/** The pending events of one source and type. */
+export type PendingKind = {
+  readonly source: string
+  readonly type: string
+  readonly example: IndexedRow
+  count: number
+}
+
+/** Counts a row of the index. The index has its type and source, so this costs no request. */
+export function addPending(kinds: Map<string, PendingKind>, row: IndexedRow): void {
+  const names = { source: rowNames(row)?.source ?? '', type: row.type ?? '' }
+  const key = JSON.stringify(names)
+  const kind = kinds.get(key) ?? { ...names, example: row, count: 0 }
+  kind.count += 1
+  kinds.set(key, kind)
+}
+
+const MOST_READ = 100
+const MOST_NAMED = 5
+
+/** Reads one event of each kind that no route takes, up to five. Empty if the routes are not known. */
+export async function readUnrouted(
+  system: CheckedSystem,
+  kinds: readonly PendingKind[],
+  routes: readonly RouteOutline[] | undefined,
+): Promise<readonly RowSummary[]> {
+  const unrouted = kinds.filter((kind) => routes !== undefined && routesOf(kind, routes).length === 0)
+  if (unrouted.length === 0) return []
+  // Only the row itself says whether it is still pending, and not forgotten.
+  const keys = unrouted.slice(0, MOST_READ).map(({ example }) => example)
+  const rows = (await ifAllowed(readSummaries(system, keys), '', new Set())) ?? []
+  return rows.filter((row) => lacksRoute(row, routes)).slice(0, MOST_NAMED)
+}

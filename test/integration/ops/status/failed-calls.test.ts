@@ -1,0 +1,92 @@
+import { describe, expect, test } from 'vitest'
+import { describeEvent } from '../../../../src/cli/render-event.ts'
+import { render } from '../../../../src/cli/report.ts'
+import { findCauses } from '../../../../src/console/views/causes.ts'
+import { foldRetries } from '../../../../src/console/views/fold.ts'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { forget, listRetries, redrive, showEvent } from '../../../../src/ops/index.ts'
+import { readNotedStatus } from '../../../../src/ops/status/status.ts'
+import { volume } from '../../../model/runs.ts'
+import { upTo } from '../../../support/up-to.ts'
+import { asks, refused } from '../../../support/wire.ts'
+import { ANN, fail, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+
+const limited = (runs: number, perSeconds: number) => openWiredShop({ handler: { rateLimit: { runs, perSeconds } } })
+const down = () => Promise.reject(retryLater({ reason: 'HTTP 503' }))
+const concernsOf = async ({ system }: WiredShop): Promise<string[]> =>
+  (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
+
+/** Unlike `shop.run`, this also ends while the queue is busy. */
+async function deliverFor(shop: WiredShop, ms: number): Promise<void> {
+  for (const end = shop.clock.now() + ms; shop.clock.now() < end; ) if (!(await shop.deliver())) shop.skip(100)
+}
+
+describe('calls under a rate limit that fail without using up an attempt', () => {
+  test('are a concern once retryLater repeats for an event, and until the provider is back', async () => {
+    const shop = limited(volume(50, 5), 10)
+    shop.handle = down
+    for (const _ of upTo(volume(900, 90))) await shop.write({})
+    await shop.relayPending()
+    await Promise.all(upTo(90).map(() => shop.deliver()))
+    await deliverFor(shop, 3.5 * MINUTE)
+    expect(await concernsOf(shop)).toEqual([expect.stringMatching(/^most calls of c\/pay fail.*HTTP 503/)])
+    const causes = findCauses(await readNotedStatus(shop.system))
+    expect(causes.find(({ failure }) => failure)).toMatchObject({ mood: 'bad', failure: { text: 'HTTP 503' } })
+    shop.fix()
+    await deliverFor(shop, 1.2 * MINUTE)
+    expect(await concernsOf(shop)).toEqual([])
+    expect((await readNotedStatus(shop.system)).notes).toContainEqual({
+      kind: 'put-off',
+      text: expect.stringContaining('HTTP 503'),
+    })
+  })
+
+  test('name a denied commit in status, list and show, and keep the released fields', async () => {
+    const shop = limited(1, 5)
+    shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('AccessDeniedException'))
+    shop.handle = ({ ctx }) => ctx.commit([{ Put: { TableName: 'payments', Item: { id: { S: 'a' } } } }])
+    const [id] = await shop.order(upTo(50))
+    await shop.run(1.5 * MINUTE)
+    const reason = expect.stringContaining('AccessDeniedException (table payments)')
+    expect(await concernsOf(shop)).toEqual([reason])
+    const { items } = await listRetries(shop.system)
+    expect(items.find((one) => one.id === id)).toMatchObject({ reason, attempts: 0, planned: 'turn', putOff: true })
+    expect(foldRetries(items)[0]?.first).toMatchObject({ reason, putOff: true })
+    const view = await showEvent(shop.system, { id })
+    expect(view && render(describeEvent(view), { width: 400, systemFlags: '' })).toEqual(reason)
+    expect(shop.rows.items().find(({ pk }) => pk?.S === id)?.['failure']?.S).toMatch(/^waits for its turn/)
+  })
+
+  test.each([1, 10])('lose their stored reason if the event is forgotten after %i minutes', async (minutes) => {
+    const shop = limited(1, 60)
+    shop.handle = down
+    const [id] = await shop.order(upTo(3))
+    shop.fix()
+    await shop.run(minutes * MINUTE)
+    expect(shop.inTables('HTTP 503')).toEqual([shop.ledgerTable])
+    await forget(shop.system, { id }, { ...WHY, undelivered: true })
+    expect(shop.inTables('HTTP 503')).toEqual([])
+  })
+
+  test('no longer count after a redrive', async () => {
+    const shop = limited(1, 60)
+    shop.handle = (run) => (shop.runs.length === 1 ? down() : fail(run))
+    const [id] = await shop.order([1])
+    await shop.run(1.5 * MINUTE)
+    await redrive(shop.system, { ...ANN, select: { ids: [id] } })
+    await shop.run()
+    expect((await listRetries(shop.system)).items).toMatchObject([
+      { reason: expect.stringMatching(/^waits for its turn/) },
+    ])
+  })
+
+  test('no longer count after a page was committed', async () => {
+    const shop = limited(1, 60)
+    shop.handle = ({ ctx }) => (shop.runs.length === 1 ? down() : ctx.commit([], { next: shop.runs.length }))
+    await shop.order([1])
+    await shop.run(1.5 * MINUTE)
+    expect((await listRetries(shop.system)).items).toMatchObject([
+      { pages: 1, reason: expect.stringMatching(/^waits for its turn/) },
+    ])
+  })
+})
