@@ -211,6 +211,7 @@ export class OutboxConsumer extends Construct {
       ...given({
         timeLimit: props.consumer && longestTimeLimit(props.consumer),
         takes: this.outline && declaredTypes(this.outline),
+        decodeFirst: this.outline?.decodeFirst,
         emits: this.outline && declaredEmits(this.outline),
       }),
     })

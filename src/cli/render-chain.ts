@@ -3,7 +3,7 @@ import type { Chain, ChainEvent } from '../ops/find/chain.ts'
 import type { Names } from '../ops/letters/dead-item.ts'
 import { headwayText, nameOfRow, plannedWait } from '../ops/planned-waits.ts'
 import { nameInOutbox } from '../ops/state-names.ts'
-import { progressText, withoutRow } from '../ops/wiring/owed.ts'
+import { PAUSED, progressText, withoutRow } from '../ops/wiring/owed.ts'
 import { count, shellWord } from '../ops/words.ts'
 import type { Field } from './render.ts'
 import { type Block, exact, fields } from './report.ts'
@@ -82,7 +82,8 @@ function kindOf(event: ChainEvent): string {
   return JSON.stringify([cause, source, type, state, forgotten, rows, withoutRow(event).map(({ name }) => name)])
 }
 
-const isPaused = ({ owedBy }: ChainEvent): boolean => owedBy.some(({ reason }) => reason === 'paused')
+const isPaused = ({ owedBy }: ChainEvent): boolean =>
+  owedBy.some(({ state, reason }) => state === 'not started' && reason === PAUSED)
 
 /**
  * Groups neighbors of one kind. An event stands alone if it was asked for, needs attention, may be lost, or has effects.

@@ -133,7 +133,7 @@ function addReads(
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
   answer('event', (c) => readEventDetails(checked, c.req.query(), dev))
   answer('totals', (c) => readEffectTotals(checked, c.req.query('id') ?? '', c.req.raw.signal))
-  answer('group', (c) => readGroup(checked, c.req.query(), dev))
+  answer('group', (c) => readGroup(checked, c.req.query()))
   answer('groups', (c) => findGroups(checked, c.req.query('find') ?? ''))
   if (dev !== undefined) answer('last-event', (c) => readLastEvent(checked, c.req.query('type') ?? ''))
 }

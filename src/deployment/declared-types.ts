@@ -8,7 +8,7 @@ export type DeclaredTypes = Readonly<Record<string, readonly string[]>>
 const MAX_BYTES = 2700
 
 /**
- * For a consumer's SSM parameter, so that the map has them before the first event. Undefined if SSM might refuse them,
+ * For a consumer's SSM parameter, so that the CLI knows them before the first event. Undefined if SSM might refuse them,
  * because they must never make a deployment fail.
  */
 export function declaredTypes(outline: ConsumerOutline): DeclaredTypes | undefined {

@@ -22,7 +22,6 @@ export type ConsumerParameter = ConsumerNames & {
   /** Another tool deploys the function, so `handler` is only a placeholder. */
   readonly ownFunction?: true
   readonly timeLimit?: DeclaredTimeLimit
-  readonly takes?: DeclaredTypes
   readonly emits?: DeclaredTypes
   readonly outboxTable?: string
 }
@@ -37,6 +36,8 @@ type ConsumerNames = {
   readonly deadLetterQueueUrl: string
   /** All its handlers, such as `shipping/ship`. Only if the construct has `consumer`. */
   readonly handlers?: readonly string[]
+  readonly takes?: DeclaredTypes
+  readonly decodeFirst?: boolean
 }
 
 /** One outbox with its consumers. If the account has no outbox, only the consumers. */
@@ -52,7 +53,6 @@ export type DeployedOutbox = {
     readonly ownFunction?: true
     /** The longest `timeoutSeconds` of its handlers. */
     readonly timeLimit?: DeclaredTimeLimit
-    readonly takes?: DeclaredTypes
     readonly emits?: DeclaredTypes
     /** Set if it may belong to another outbox of the account instead: its `<stack>/<path of the construct>`. */
     readonly untied?: string
@@ -117,12 +117,11 @@ export function queuesOf(parameters: readonly Parameter[], outbox: DeployedOutbo
 }
 
 function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number] {
-  const { handler, ownFunction, timeLimit, takes, emits } = content
+  const { handler, ownFunction, timeLimit, emits } = content
   return {
     ...operatedNames(content),
     ...(ownFunction === true ? { ownFunction } : { handler }),
     ...(isTimeLimit(timeLimit) && { timeLimit }),
-    ...(isDeclaredTypes(takes) && { takes }),
     ...(isDeclaredTypes(emits) && { emits }),
   }
 }
@@ -134,9 +133,12 @@ export function operatedNames({
   queueUrl,
   deadLetterQueueUrl,
   handlers,
+  takes,
+  decodeFirst,
 }: ConsumerNames): ConsumerNames {
+  const declared = { ...(isDeclaredTypes(takes) && { takes }), ...(decodeFirst === true && { decodeFirst }) }
   // A list that cannot be read must not hide the consumer.
-  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...(isHandlerList(handlers) && { handlers }) }
+  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...(isHandlerList(handlers) && { handlers, ...declared }) }
 }
 
 function stackOf(path: string): string {

@@ -3,6 +3,7 @@ import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText } from '../base/options.ts'
 import { isHandlerList } from '../deployment/declaration.ts'
+import { isDeclaredTypes } from '../deployment/declared-types.ts'
 import { checkName } from '../event/validate.ts'
 import type { LedgerTable } from '../ledger/items.ts'
 import { workerShards } from '../table/row.ts'
@@ -16,6 +17,10 @@ export type ConsumerResources = {
   readonly deadLetterQueueUrl: string
   /** All its handlers, if the deployment declares them: `['shipping/ship']`. Default: they are not known. */
   readonly handlers?: readonly string[]
+  /** The types that each of `handlers` takes: `{ 'shipping/ship': ['order.paid'] }`. Default: those with which it last ran. */
+  readonly takes?: Readonly<Record<string, readonly string[]>>
+  /** Whether it is deployed with the option `decodeFirst`. Default: as it last ran. */
+  readonly decodeFirst?: boolean
 }
 
 const CONSUMER = {
@@ -24,6 +29,8 @@ const CONSUMER = {
   queueUrl: true,
   deadLetterQueueUrl: true,
   handlers: true,
+  takes: true,
+  decodeFirst: true,
 } satisfies Record<keyof ConsumerResources, true>
 
 /** The outbox and the consumers to work on. */
@@ -94,6 +101,11 @@ function checkConsumer(path: string, consumer: ConsumerResources): void {
   checkQueuePair(consumer)
   if (consumer.handlers !== undefined && !isHandlerList(consumer.handlers))
     throw invalidSetting(`${path}.handlers`, 'must be a list of names such as "shipping/ship"')
+  if (consumer.takes !== undefined && (consumer.handlers === undefined || !isDeclaredTypes(consumer.takes)))
+    throw invalidSetting(
+      `${path}.takes`,
+      'must list the types for the names in `handlers`, such as { "shipping/ship": ["order.paid"] }',
+    )
 }
 
 /** The shards in which rows of `workerSources` wait. */

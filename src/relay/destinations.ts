@@ -31,6 +31,8 @@ export type Publisher = {
 
 /** A destination that passes each message on to other destinations. `dev` and the test kit have one. */
 export type Forwarder = Publisher & {
+  /** The URLs of all queues behind it. */
+  readonly forwardsTo: readonly string[]
   /** Where a message has gone that it has accepted. */
   readonly forwardedTo: (message: OutgoingMessage) => readonly Publisher[]
 }
@@ -182,7 +184,10 @@ export function compileRoutes(routes: readonly Route[]): Routing {
     publishers: [...publishers.values()],
     outline: rules.map(({ names, sources, types }) => ({
       ...given({ source: sources && [...sources], type: types && [...types] }),
-      to: names.map((name) => ({ name, ...given({ queueUrl: publishers.get(name)?.queueUrl }) })),
+      to: names.map((name) => {
+        const { queueUrl, forwardsTo }: Partial<Forwarder> = publishers.get(name) ?? {}
+        return { name, ...given({ queueUrl, forwardsTo }) }
+      }),
     })),
     destinationsOf: ({ source = '', type = '' }) => {
       // A route that names sources or types does not match a row without them, because names are never empty.

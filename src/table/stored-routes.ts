@@ -15,8 +15,8 @@ import { itemKey, type RowKey } from './row.ts'
 export type RouteOutline = {
   readonly source?: readonly string[]
   readonly type?: readonly string[]
-  /** Only an SQS queue has a `queueUrl`. */
-  readonly to: readonly { readonly name: string; readonly queueUrl?: string }[]
+  /** Only an SQS queue has a `queueUrl`. Only the router of `dev` and the test kit has `forwardsTo`: the URLs of its queues. */
+  readonly to: readonly { readonly name: string; readonly queueUrl?: string; readonly forwardsTo?: readonly string[] }[]
 }
 
 export function routesHash(routes: readonly RouteOutline[]): string {
@@ -44,7 +44,7 @@ export function parseRoutes(item: RowImage | undefined): readonly RouteOutline[]
 }
 
 function isRoute({ source = [], type = [], to }: RouteOutline): boolean {
-  const isDestination = ({ name, queueUrl }: RouteOutline['to'][number]): boolean =>
-    isText(name) && (queueUrl === undefined || URL.canParse(queueUrl))
+  const isDestination = ({ name, queueUrl, forwardsTo = [] }: RouteOutline['to'][number]): boolean =>
+    isText(name) && (queueUrl === undefined || URL.canParse(queueUrl)) && forwardsTo.every((url) => URL.canParse(url))
   return source.every(isText) && type.every(isText) && to.every(isDestination)
 }

@@ -113,6 +113,7 @@ export function createTypeRouter(
       ...limits,
       name: 'consumers',
       publish: (...request) => steps.run(() => publish(...request)),
+      forwardsTo: queues.flatMap(({ queueUrl }) => queueUrl ?? []),
       forwardedTo: ({ deduplicationId: id }) => [...(sent.get(id) ?? []), ...(wasKept.has(id) ? [forwarder] : [])],
     }
     return forwarder

@@ -1,15 +1,21 @@
 import { expect, it } from 'vitest'
-import { verify } from '../../src/ops/index.ts'
-import { openFanOut } from '../support/fan-out.ts'
+import { handlerNames } from '../../src/deployment/declaration.ts'
+import { type Handler, on } from '../../src/handler/handler.ts'
+import { readManifests } from '../../src/ledger/dynamo-manifests.ts'
+import { discardRelated, type OutboxSystem, showEvent, verify } from '../../src/ops/index.ts'
+import { declared, openFanOut } from '../support/fan-out.ts'
 import { precededBy, refused, type Trouble, unanswered } from '../support/wire.ts'
-import { DAY, HOUR } from '../support/wired-shop.ts'
+import { DAY, HOUR, WHY } from '../support/wired-shop.ts'
 import { runs } from './runs.ts'
 import { chance } from './stage/chance.ts'
 
 const { numRuns, seed: first } = runs(60)
 const MAILS = 20
 
-/* Two campaigns share their groups. One is stopped at a random moment, while relay and consumer go on between the requests. */
+/*
+ * Two campaigns share their groups. One is stopped at a random moment, while relay and consumer go on between the requests.
+ * Before the stop, deployments add a handler, give one another type, or roll back.
+ */
 it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
   'after a stop, no mail starts, the other campaign is whole, and nothing is lost (seed %i)',
   async (seed) => {
@@ -36,18 +42,47 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
       () => true,
       (send, request) => (isRough && luck() < 0.04 ? unanswered(send, request) : send()),
     )
+    const declares = (['types', 'names', 'nothing'] as const)[seed % 3] ?? 'types'
+    const extra = (name: string, types: string[]) =>
+      on(types, name, ({ key }) => void world.audited.push(`c/${name} ${key}`))
+    const [logsOrders, logsMails] = [extra('log', ['order.placed']), extra('log', ['order.placed', 'mail.due'])]
+    // Only declared types reveal that a second handler has gained a type. The manual states this limit.
+    const versions = [[], [extra('text', ['mail.due'])], [logsOrders], ...(declares === 'types' ? [[logsMails]] : [])]
+    let system: OutboxSystem = shop.system
+    let extras: readonly Handler[] = []
+    const removed = new Set<string>()
+    const deploy = (): void => {
+      const next = versions[Math.floor(luck() * versions.length)] ?? []
+      for (const handler of extras) if (!next.includes(handler)) removed.add(`c/${handler.name}`)
+      extras = next
+      const handlers = [...world.handlers, ...extras]
+      shop.skip(1000)
+      shop.deploy({ handlers })
+      system = declared(shop.system, [{ name: 'c', handlers }], declares)
+    }
     const step = async (): Promise<void> => {
       if (luck() < 0.6) await shop.relayPending()
       await shop.deliver(1 + Math.floor(luck() * 10))
       if (luck() < 0.3) shop.skip(luck() * HOUR)
     }
     isRough = false
+    deploy()
     await world.start('z')
     await shop.run()
     isRough = true
     const id = await shop.write({ key: 'a' })
     await shop.write({ key: 'b' })
-    for (let steps = Math.floor(luck() * 12); steps > 0; steps -= 1) await step()
+    for (let steps = Math.floor(luck() * 12); steps > 0; steps -= 1) {
+      await step()
+      if (luck() < 0.3) deploy()
+    }
+    if (luck() < 0.5) deploy()
+    const manifests = await readManifests({
+      client: shop.direct.dynamo,
+      tableName: shop.ledgerTable,
+      clock: shop.clock,
+    })
+    const known = [...manifests.flatMap(handlerNames), ...(system.consumers[0]?.handlers ?? [])]
 
     let interruptions = Math.floor(luck() * 3)
     let steps: Promise<void> = Promise.resolve()
@@ -59,20 +94,28 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
       return luck() < weight ? precededBy(() => (steps = steps.then(step)))(send, request) : send()
     }
     shop.operator.always(() => true, trouble)
-    for (let tries = 1; !(await world.stop(id).catch(() => undefined))?.stopped; tries += 1) {
+    for (let tries = 1; !(await discardRelated(system, { id }, WHY).catch(() => undefined))?.stopped; tries += 1) {
       expect(tries).toBeLessThan(5)
       steps = steps.then(step)
       await steps
     }
     isStopping = false
     const before = world.started.length
+    world.audited.length = 0
     await steps
     isRough = false
     await shop.run(DAY)
 
     expect(world.started.slice(before).filter((key) => key.startsWith('a'))).toEqual([])
+    expect(world.audited.filter((run) => known.some((name) => run.startsWith(`${name} a`)))).toEqual([])
     expect([...sent].filter((key) => key.startsWith('b'))).toHaveLength(MAILS)
     expect([await shop.listed(), (await world.totals(id))?.unfinished ?? 0]).toEqual([[], 0])
-    expect(await verify(shop.direct, { onEstimate: () => true })).toMatchObject({ ok: true })
+    const { events, unchecked } = await verify(shop.direct, { onEstimate: () => true })
+    expect(unchecked).toBeUndefined()
+    // A deployment that removes a handler in the middle of an event does lose that event. Nothing else may.
+    for (const lost of events) {
+      expect((await showEvent(shop.direct, { id: lost.id }))?.event?.key).toMatch(/^b/)
+      expect(lost.handlers).toEqual([expect.toBeOneOf([...removed])])
+    }
   },
 )

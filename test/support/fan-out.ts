@@ -1,6 +1,10 @@
+import { given } from '../../src/base/options.ts'
+import { type ConsumerDeclaration, handlerNames, outlineOf } from '../../src/deployment/declaration.ts'
+import { declaredTypes } from '../../src/deployment/declared-types.ts'
+import { operatedNames } from '../../src/deployment/deployed-names.ts'
 import type { NewEvent } from '../../src/event/event.ts'
 import { type HandlerOptions, on } from '../../src/handler/handler.ts'
-import { type DiscardRelatedOptions, discardRelated, showEvent } from '../../src/ops/index.ts'
+import { type DiscardRelatedOptions, discardRelated, type OutboxSystem, showEvent } from '../../src/ops/index.ts'
 import { openWiredShop, WHY } from './wired-shop.ts'
 
 type Options = {
@@ -46,6 +50,7 @@ export function openFanOut({ pages = 4, perPage = 5, send, audit, mail }: Option
   const shop = openWiredShop({ handlers })
   return Object.assign(world, {
     shop,
+    handlers,
     /** Writes a campaign and its pages. The mails stay pending. */
     start: async (key = 'a'): Promise<string> => {
       const id = await shop.write({ key })
@@ -57,4 +62,23 @@ export function openFanOut({ pages = 4, perPage = 5, send, audit, mail }: Option
       discardRelated(shop.system, { id }, { ...WHY, ...options }),
     totals: async (id: string) => (await showEvent(shop.system, { id }, { totals: true }))?.totals,
   })
+}
+
+/** The system as the CLI reads it from SSM after these consumers were deployed. A large consumer declares only `names`. */
+export function declared(
+  system: OutboxSystem,
+  deployed: readonly ConsumerDeclaration[],
+  declares: 'types' | 'names' | 'nothing' = 'types',
+): OutboxSystem {
+  const consumers = system.consumers.map((consumer) => {
+    const outline = deployed.map(outlineOf).find(({ name }) => name === consumer.name)
+    if (outline === undefined || declares === 'nothing') return consumer
+    const takes = declares === 'types' ? declaredTypes(outline) : undefined
+    return operatedNames({
+      ...consumer,
+      handlers: handlerNames(outline),
+      ...given({ takes, decodeFirst: outline.decodeFirst }),
+    })
+  })
+  return { ...system, consumers }
 }

@@ -60,7 +60,7 @@ export async function discardRelatedReport(
 export const NEEDS_REASON = 'discard needs --reason. Say why you give these events up. The reason is recorded.'
 
 function describeStop(summary: DiscardRelatedSummary, isDone: boolean): Block {
-  const { effects, rows, types, running, spared = {}, woken, leftover, problems = [] } = summary
+  const { effects, rows, types, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
   const what = `${count(rows, 'row')} ${isDone ? '' : 'would be '}discarded, one for each event and handler.`
   return [
     rows > 0 && `Types: ${countsText(types)}.`,
@@ -75,6 +75,8 @@ function describeStop(summary: DiscardRelatedSummary, isDone: boolean): Block {
     woken !== undefined && `${count(woken, 'held group goes', 'held groups go')} on.`,
     leftover !== undefined &&
       `${count(leftover, 'message')} in the dead-letter queues could not be read or deleted. The next redrive or discard deletes those of these events.`,
+    withoutHandler !== undefined &&
+      `! ${count(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message.`,
     notChecked(summary),
     problems.map((problem) => `! ${problem}`),
   ]

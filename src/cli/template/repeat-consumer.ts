@@ -89,6 +89,7 @@ function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, s
     handlers: handlerNames(outline),
     timeLimit,
     takes: declaredTypes(outline),
+    decodeFirst: outline.decodeFirst,
     emits: declaredEmits(outline),
   }
   return { ...resource, Properties: { ...Properties, Value: parameterValue('consumer', content) } }

@@ -2,8 +2,12 @@ import { resolve } from 'node:path'
 import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { consumerEnvironment, DEV_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
+import { describeRunning } from '../../handler/manifest.ts'
 import { makeDue } from '../../ledger/change-handling.ts'
+import { createLedger } from '../../ledger/dynamo-ledger.ts'
+import { readManifests } from '../../ledger/dynamo-manifests.ts'
 import { readEvent } from '../../ledger/handlings.ts'
+import type { LedgerTable } from '../../ledger/items.ts'
 import type { ConsumerResources } from '../../ops/system.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import type { GapWatch } from '../../testing/gap-watch.ts'
@@ -100,6 +104,8 @@ export async function startDevConsumer(
       if (isDouble) print(`${file}: another file also has a consumer named ${outline.name}. Give each its own name.\n`)
       resources.name = outline === undefined || isDouble ? name : outline.name
       described = { name: resources.name, file, ...(outline && !outline.decodeFirst && { outline }) }
+      if (outline !== undefined) await storeManifest(ledger, outline, queue.url)
+      if (own !== loads) return
       await setTakes(takes)
       await Promise.allSettled(journal.crashed().map(retry))
     } catch (thrown) {
@@ -113,6 +119,18 @@ export async function startDevConsumer(
     }
   }
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }
+}
+
+/** `dev` has no SSM parameter that declares the handlers. So it stores their manifest for the CLI before the first message. */
+async function storeManifest(
+  ledger: LedgerTable & { readonly client: LocalAws['dynamo'] },
+  outline: ConsumerOutline,
+  queueUrl: string,
+): Promise<void> {
+  const running = describeRunning(outline)
+  const latest = (await readManifests(ledger)).find((one) => one.queueUrl === queueUrl)
+  // The consumer's own manifest also has its rate limits, so it must not be overwritten.
+  if (latest?.version !== running.version) await createLedger(ledger).noteManifest?.({ ...running, queueUrl })
 }
 
 /** The variables with the names of the app's tables. */

@@ -94,7 +94,8 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     const loaded = load()
     const routes = router.routes()
     await aws.startRelay({ routes, logger: QUIET })
-    aws.startSweeper({ routes, logger: QUIET })
+    // The first sweep stores the routes, which the console and the CLI read.
+    await aws.startSweeper({ routes, logger: QUIET }).run()
     const about = { mode: 'dev', title: files.join(', '), options: '' } as const
     const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
     ending.push(console.stop)

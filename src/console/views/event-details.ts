@@ -4,10 +4,12 @@ import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
 import { namesOf } from '../../ops/letters/dead-item.ts'
 import { NO_TOTALS, notSentText, showEvent } from '../../ops/show/show-event.ts'
+import { readTotals } from '../../ops/show/totals.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import type { MaybeUnchecked } from '../../ops/unchecked.ts'
-import { BEHIND_OTHERS } from '../../ops/wiring/owed.ts'
+import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
+import { progressAmong } from '../../ops/wiring/owed.ts'
+import { readRecipients } from '../../ops/wiring/recipients.ts'
 import type { Answers, DevTools, EventDetails } from './api.ts'
 import { ownSteps, storyOf } from './event-story.ts'
 import { readWholeChain } from './whole-chain.ts'
@@ -52,7 +54,7 @@ export async function readEventDetails(
     timeline,
     isFanOut: handlers.some((one) => one.paged !== undefined || (isLong && (one.wrote?.length ?? 0) > 0)),
     notes: [notSentText(view) ?? [], pauses.map(pauseText)].flat(),
-    ...(dev && { unchecked: uncheckedIn(view, dev) }),
+    ...(dev && { unchecked: view.unchecked ?? [] }),
   }
 }
 
@@ -62,19 +64,13 @@ export async function readEffectTotals(
   id: string,
   signal?: AbortSignal,
 ): Promise<Answers['totals'] | undefined> {
-  const view = await showEvent(
-    system,
-    { id },
-    { totals: true, pageSize: 1, onEstimate: isSmallTable, ...given({ signal }) },
-  )
-  return (
-    view && given({ totals: view.totals, unchecked: view.unchecked?.includes(NO_TOTALS) ? [NO_TOTALS] : undefined })
-  )
-}
-
-/** In `dev`, the only destination that is not a queue is the router, and all its consumers are known. */
-export function uncheckedIn({ unchecked = [] }: MaybeUnchecked, dev: DevTools | undefined): readonly string[] {
-  return unchecked.filter((text) => dev === undefined || text !== BEHIND_OTHERS)
+  const view = await showEvent(system, { id }, { pageSize: 1, onEstimate: isSmallTable, ...given({ signal }) })
+  if (view === undefined) return undefined
+  const [event, recipients] = await Promise.all([readKnown(system, view.id, view.event), readRecipients(system)])
+  const counting = { recipients, findProgress: progressAmong(system, recipients), ...given({ signal }) }
+  const unchecked: Unchecked = new Set()
+  const totals = await ifAllowed(readTotals(system, event, counting), NO_TOTALS, unchecked)
+  return given({ totals, unchecked: ifAny(unchecked) })
 }
 
 async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {

@@ -6,17 +6,15 @@ import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
 import { readRoutes } from '../../ops/store/dynamo-routes.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
-import type { Answers, DevTools } from './api.ts'
-import { uncheckedIn } from './event-details.ts'
+import type { Answers } from './api.ts'
 
 /** Reads one page of a group. The page never gets the events' data from here. */
 export async function readGroup(
   system: CheckedSystem,
   { source = '', group = '', after, scan }: Readonly<Record<string, string | undefined>>,
-  dev: DevTools | undefined,
 ): Promise<GroupView> {
   const view = await showGroup(system, { source, group }, { scanLedgers: scan !== undefined, ...given({ after }) })
-  return { ...view, unchecked: uncheckedIn(view, dev) }
+  return { ...view, unchecked: view.unchecked ?? [] }
 }
 
 /** Sources and groups can have spaces, so the source may end at any of the first few. */

@@ -48,10 +48,7 @@ export async function readWholeChain(
   event: FoundEvent,
   dev: DevTools | undefined,
 ): Promise<{ readonly events: readonly ChainEvent[]; readonly summary: ChainSummary }> {
-  const [causes, findProgress] = await Promise.all([
-    readCauses(system, event, MOST_CAUSES),
-    readProgress(system, new Set()),
-  ])
+  const [causes, findProgress] = await Promise.all([readCauses(system, event, MOST_CAUSES), readProgress(system)])
   const line = [...causes.toReversed(), event]
   const path = line.map(
     (found, depth): Member => ({

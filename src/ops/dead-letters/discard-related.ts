@@ -16,11 +16,11 @@ import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, covers, type OutboxSystem } from '../system.ts'
 import { addOne, createTally } from '../tally.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
-import { isAboutKnownHandlers } from '../wiring/owed.ts'
+import { doubtText, hidesHandlers } from '../wiring/doubts.ts'
 import { deniedAmong, deniedText, readRecipients } from '../wiring/recipients.ts'
 import { shellWord } from '../words.ts'
 import { discardInTree } from './redrive.ts'
-import { createFindUnfinished } from './rows-to-close.ts'
+import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 
 export type DiscardRelatedOptions = SearchOptions & {
   /** Who does this. Recorded in each row. 1–64 printable ASCII characters. */
@@ -47,7 +47,7 @@ const OPTIONS = {
 export type DiscardRelatedSummary = MaybeUnchecked & {
   /** The id of the event. */
   readonly id: string
-  /** None of the selected handlers starts one of these events any more. In a dry run: nothing speaks against that. */
+  /** No selected handler that is declared or has run before starts one of these events any more. In a dry run: nothing speaks against that. */
   readonly stopped: boolean
   /** Why it is not `stopped`, and what to do. */
   readonly problems?: readonly string[]
@@ -61,6 +61,11 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
   readonly types: Readonly<Record<string, number>>
   /** Those of them that were running. Such a handler can no longer commit, but may still make its call. */
   readonly running: number
+  /**
+   * How many unfinished events have no known handler, so that no row could be closed. A handler that is deployed without
+   * a declaration, and has not run yet, still gets them. This does not change `stopped`.
+   */
+  readonly withoutHandler?: number
   /** With `handler`: what the other handlers have not finished, like `counts`. */
   readonly spared?: Readonly<Record<string, Readonly<Record<string, number>>>>
   /** Held groups that go on. */
@@ -126,7 +131,16 @@ async function stop(
   const { id } = first
   const recipients = await readRecipients(system)
   const unchecked: Unchecked = new Set(deniedAmong(recipients).map(deniedText))
-  const findUnfinished = createFindUnfinished(system, recipients, unchecked)
+  let hasHiddenHandlers = deniedAmong(recipients).length > 0
+  const withoutHandler = new Set<string>()
+  const planStop = createStopPlanner(system, recipients)
+  const findUnfinished = (event: StoredEvent): StopPlan['rows'] => {
+    const { rows, doubts, lacksHandler } = planStop(event)
+    for (const doubt of doubts) unchecked.add(doubtText(doubt))
+    hasHiddenHandlers ||= doubts.some(hidesHandlers)
+    if (lacksHandler) withoutHandler.add(event.id)
+    return rows
+  }
   const isSelected = ({ name }: Handling): boolean => handler === undefined || covers(handler, name)
   const [tally, types] = [createTally(), new Map<string, number>()]
   const note = (name: string, state: string, type = 'unknown'): void => {
@@ -150,7 +164,7 @@ async function stop(
         plans.flatMap(({ open }) => open),
         (one) => (isSelected(one) ? 'own' : 'other'),
       )
-      for (const one of other) spared.add(one.name, stateName(one))
+      for (const one of other) if (!one.isPrecaution) spared.add(one.name, stateName(one))
       found ||= own.length > 0
       isMatched ||= found || events.some(({ handlings }) => handlings.some(isSelected))
       const now = own.filter((one) => !goesLast(one))
@@ -210,7 +224,7 @@ async function stop(
     !isMatched && `No handler of these events has the name ${shellWord(handler ?? '')}.`,
     ...writing.map(([name]) => `${name} is spared, and still writes effects. Discard it first, or wait until it ends.`),
     !dryRun && last.found && !signal?.aborted && writing.length === 0 && STILL_FOUND,
-    ![...unchecked].every(isAboutKnownHandlers) && UNKNOWN_HANDLERS,
+    hasHiddenHandlers && UNKNOWN_HANDLERS,
     signal?.aborted && 'It was stopped before the end. Run it again.',
   ].filter(isText)
   const counts = tally.counts()
@@ -225,6 +239,7 @@ async function stop(
     running: sum(Object.values(counts).map((states) => states['running'] ?? 0)),
     ...(Object.keys(last.spared).length > 0 && { spared: last.spared }),
     ...given({ woken: rest.woken || undefined, leftover: rest.leftover || undefined }),
+    ...given({ withoutHandler: withoutHandler.size || undefined }),
     ...given({ problems: ifAny(problems), unchecked: ifAny(unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }

@@ -1,34 +1,41 @@
 import { given } from '../../base/options.ts'
 import type { stopHandlings } from '../../ledger/change-handling.ts'
 import { type Handling, noHandling } from '../../ledger/handlings.ts'
-import { isDone } from '../../ledger/state.ts'
+import { isDone, stateOf } from '../../ledger/state.ts'
+import { destinationHash } from '../../table/sent.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { type CheckedSystem, ledgerNamed } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { Doubt } from '../wiring/doubts.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
-import { handlersOfType, longestKeep } from '../wiring/known-handlers.ts'
-import { neverStored, progressAmong } from '../wiring/owed.ts'
-import type { Recipients } from '../wiring/recipients.ts'
+import { handlerKey, handlersOfType, type KnownHandler, longestKeep } from '../wiring/known-handlers.ts'
+import { progressAmong } from '../wiring/owed.ts'
+import type { Recipient, Recipients } from '../wiring/recipients.ts'
+import { routesOf } from '../wiring/unrouted.ts'
+import { ignores } from '../wiring/version-history.ts'
+import { ownHandlings } from '../wiring/ways.ts'
 
-type Unfinished = Parameters<typeof stopHandlings>[0][number]
 type Handler = Pick<Handling, 'name' | 'ledger'>
 
-const NO_DESTINATION = 'where some events were sent: their outbox rows were not found, and no known handler takes them'
+/** `isPrecaution`: the handler is not expected to run the event, but could after a deployment or a redelivery. */
+type RowToClose = Parameters<typeof stopHandlings>[0][number] & { readonly isPrecaution: boolean }
 
-const handlerKey = ({ name, ledger }: Handler): string => `${ledger.tableName} ${name}`
+/** What it takes to stop one event. */
+export type StopPlan = {
+  /** One for each handler that can still run it, with or without a ledger row. */
+  readonly rows: readonly RowToClose[]
+  readonly doubts: readonly Doubt[]
+  /** It is on its way, but no handler is known for which a row could be closed. */
+  readonly lacksHandler: boolean
+}
+
 const consumerKey = ({ name, ledger }: Handler): string => `${ledger.tableName} ${consumerPart(name)}`
+const typeOf = ({ names, row }: StoredEvent): string => names?.type ?? row?.summary.type ?? ''
 
 /**
- * Returns a function that names each handler that can still run an event, with or without a ledger row. It reads nothing.
- * In doubt, it names every current handler of the type: a closed row too many costs only a write.
+ * Returns a function that plans the stop of one event, without a request. In doubt, it includes a handler: an unnecessary
+ * row costs one write, but a missing one lets the handler run.
  */
-export function createFindUnfinished(
-  system: CheckedSystem,
-  recipients: Recipients,
-  unchecked: Unchecked,
-): (event: StoredEvent) => readonly Unfinished[] {
-  const doubts: Unchecked = new Set()
-  const findProgress = progressAmong(system, recipients, doubts)
+export function createStopPlanner(system: CheckedSystem, recipients: Recipients): (event: StoredEvent) => StopPlan {
   const keeps = new Map<string, number>()
   const keepOf = ({ ledger }: Handler): number => {
     const keep = keeps.get(ledger.tableName) ?? longestKeep(recipients, ledger)
@@ -38,32 +45,80 @@ export function createFindUnfinished(
 
   return (event) => {
     const { id, names, row, handlings } = event
-    doubts.clear()
-    const owed = findProgress(event)
+    const known = handlersOfType(recipients, typeOf(event))
+    const doubts: Doubt[] = []
+    const owed = progressAmong(system, recipients, (doubt) => doubts.push(doubt))(event)
       .owedBy.filter(({ state }) => state === 'not started')
       .map(({ name, ledgerTable }) => ({ name, ledger: ledgerNamed(system, ledgerTable) }))
-    const known = handlersOfType(recipients, names?.type ?? row?.summary.type ?? '')
-    if (row === undefined) {
-      for (const one of recipients.all) if (one.current === undefined) doubts.add(neverStored(one))
-      if (known.length + handlings.length === 0) doubts.add(NO_DESTINATION)
-    }
-    for (const doubt of doubts) unchecked.add(doubt)
-    // A forgotten event may have lost what says who gets it, but a message that is in a queue still runs.
-    const isInDoubt = doubts.size > 0 || event.forgotten || row?.summary.forgotten !== undefined
+    if (row === undefined) doubts.push(...doubtsWithoutRow(recipients, event, known))
+    // A forgotten event may have lost its destinations, but a message that is in a queue still runs.
+    const isInDoubt = doubts.length > 0 || event.forgotten || row?.summary.forgotten !== undefined
     const open = handlings.filter((one) => !isDone(one.row))
-    // A message that comes again meets the newest version, which may have more handlers than the one that took it.
     const awaited = new Set([...open, ...owed].map(consumerKey))
-    const current = known.filter((one) => one.isCurrent && (isInDoubt || awaited.has(consumerKey(one))))
-    const rowless = new Map([...owed, ...current].map((one) => [handlerKey(one), one]))
-    // An earlier event with the same hashed id may have left a finished row. Its handler stays named, and the stop fails.
-    const stillOwed = new Set(owed.map(handlerKey))
-    for (const one of handlings)
-      if (!isDone(one.row) || !stillOwed.has(handlerKey(one))) rowless.delete(handlerKey(one))
-    const created = Array.from(rowless.values(), ({ name, ledger }) => ({
+    const isAwaited = (one: Handler): boolean => isInDoubt || awaited.has(consumerKey(one))
+    const covered = new Set([...handlings, ...owed].map(handlerKey))
+    const further = known.filter(
+      (one) => !covered.has(handlerKey(one)) && (isAwaited(one) || mayStillGet(recipients, event, one)),
+    )
+
+    const dueAt = row?.summary.state === 'waiting' ? (row.summary.due ?? 0) : 0
+    const toClose = (one: Handling, isPrecaution = false): RowToClose => ({
+      ...one,
+      dueAt,
+      keepSeconds: keepOf(one),
+      isPrecaution,
+    })
+    const newRow = ({ name, ledger }: Handler): Handling => ({
       ...noHandling(ledger, { id, name }),
       ...given({ event: names }),
-    }))
-    const dueAt = row?.summary.state === 'waiting' ? (row.summary.due ?? 0) : 0
-    return [...open, ...created].map((one) => ({ ...one, dueAt, keepSeconds: keepOf(one) }))
+    })
+    // An earlier event with the same hashed id may have left a finished row. Its handler stays in the plan, so the stop fails.
+    const notStarted = owed.filter((one) => !open.some((other) => handlerKey(other) === handlerKey(one)))
+    const rows = [
+      ...open.map((one) => toClose(one)),
+      ...notStarted.map((one) => toClose(newRow(one))),
+      ...further.map((one) => toClose(newRow(one), one.kind !== 'current' || !isAwaited(one))),
+    ]
+    return { rows, doubts, lacksHandler: lacksHandler(recipients, event, known) }
   }
+}
+
+function doubtsWithoutRow({ all }: Recipients, { handlings }: StoredEvent, known: readonly KnownHandler[]): Doubt[] {
+  const unknown = all.filter(({ current, handlers, decodeFirst }) => !current && (!handlers || decodeFirst))
+  const doubts = unknown.map(({ name }): Doubt => ({ kind: 'no-manifest', consumer: name }))
+  return known.length + handlings.length === 0 ? [...doubts, { kind: 'no-trace' }] : doubts
+}
+
+/** Whether a message can reach a handler that does not owe the event. It meets the version that is deployed at that time. */
+function mayStillGet(recipients: Recipients, event: StoredEvent, handler: KnownHandler): boolean {
+  const siblings = event.handlings.filter((one) => consumerKey(one) === consumerKey(handler))
+  // A declaration proves that a former handler is not deployed now. So it needs no row for an event that is handled.
+  const isDeclared = recipients.all.some(({ queueUrl, handlers }) => queueUrl === handler.queueUrl && handlers)
+  if (handler.kind === 'former' && isDeclared && siblings.some(({ row }) => stateOf(row) === 'handled')) return false
+  // SQS can deliver a message again, even if all its handlers have finished.
+  if (siblings.length > 0) return true
+  // The relay uses the routes of the moment in which it sends, and these may differ from the stored ones.
+  if (waitsForRelay(event)) return handler.queueUrl !== undefined
+  return addressees(recipients, event).some(({ queueUrl }) => queueUrl === handler.queueUrl)
+}
+
+function waitsForRelay({ row }: StoredEvent): boolean {
+  return row?.summary.state === 'pending' || row?.summary.state === 'waiting'
+}
+
+/** The consumers to whose queues the event was sent, or is routed. */
+function addressees(recipients: Recipients, event: StoredEvent): readonly Recipient[] {
+  const { sent, summary } = event.row ?? {}
+  const routes = summary && waitsForRelay(event) ? routesOf(summary, recipients.routes ?? []) : []
+  const hashes = sent?.to ?? routes.flatMap(({ to }) => to.map((one) => destinationHash(one, summary?.region)))
+  return hashes.flatMap((hash) => recipients.of(hash, summary?.region))
+}
+
+function lacksHandler(recipients: Recipients, event: StoredEvent, known: readonly KnownHandler[]): boolean {
+  const deployed = known.filter(({ kind }) => kind !== 'former')
+  const isIgnoredBy = ({ current }: Recipient): boolean => ignores(current, typeOf(event))
+  if (waitsForRelay(event) && deployed.length === 0 && !recipients.all.some(isIgnoredBy)) return true
+  const hasHandler = (consumer: Recipient): boolean =>
+    ownHandlings(consumer, event).length > 0 || deployed.some(({ queueUrl }) => queueUrl === consumer.queueUrl)
+  return addressees(recipients, event).some((consumer) => !hasHandler(consumer) && !isIgnoredBy(consumer))
 }

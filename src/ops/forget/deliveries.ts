@@ -70,10 +70,15 @@ export function wasNotMeantFor(
   return !manifests.some(({ name }) => mayTake(consumer, name, { row }))
 }
 
-/** False only if no version of a handler, or of a consumer, has taken the type of the event. */
-export function mayTake({ manifests = [] }: WiredConsumer, name: string, { row }: Pick<FoundEvent, 'row'>): boolean {
+/** False only if no declared or recorded version of a handler, or of a consumer, takes the type of the event. */
+export function mayTake(
+  { manifests = [], declared, hasUnknownTypes }: WiredConsumer,
+  name: string,
+  { row }: Pick<FoundEvent, 'row'>,
+): boolean {
   const type = row?.summary.type
-  const versions = manifests.filter((one) => hasHandler(one, name))
+  if (hasUnknownTypes) return true
+  const versions = [...manifests, ...(declared ? [declared] : [])].filter((one) => hasHandler(one, name))
   return (
     type === undefined || versions.length === 0 || versions.some((one) => typesIn(one, name)?.includes(type) ?? true)
   )

@@ -1,6 +1,5 @@
 import type { FoundEvent } from '../find/find-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
 import { readProgress } from '../wiring/owed.ts'
 
 /**
@@ -14,12 +13,14 @@ export async function findQueued(
   const queued = new Map<string, readonly string[]>()
   const sent = events.filter(({ row }) => (row?.summary.state ?? 'relayed') === 'relayed')
   if (sent.length === 0) return queued
-  const doubts: Unchecked = new Set()
-  const findProgress = await readProgress(system, doubts)
+  let isInDoubt = false
+  const findProgress = await readProgress(system, () => {
+    isInDoubt = true
+  })
   for (const event of sent) {
-    doubts.clear()
+    isInDoubt = false
     const names = findProgress(event).owedBy.flatMap(({ name, state }) => (state === 'not started' ? name : []))
-    const isUnknown = doubts.size > 0 && event.handlings.length === 0 && event.row !== undefined
+    const isUnknown = isInDoubt && event.handlings.length === 0 && event.row !== undefined
     if (names.length > 0 || isUnknown) queued.set(event.id, names)
   }
   return queued

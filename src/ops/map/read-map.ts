@@ -69,18 +69,18 @@ export async function readMapFacts(
   const unrouted = findUnrouted(wiring)
   const rowsOf = Map.groupBy(rows, (row) => ownerOf(wiring, row))
   const wired = wiring.consumers.map((consumer): MappedConsumer => {
-    const { name, current } = consumer
+    const { name, current, takes = declared } = consumer
     const ways = routes.filter(({ to }) => to.some((one) => isQueueOf(consumer, one)))
     const { types: lacking = [] } = unrouted.find((one) => one.consumer === name) ?? {}
-    const handlers = handlersOf(consumer, declared, emits, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
+    const handlers = handlersOf(consumer, takes, emits, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
       const types = handler.takes.filter((type) => lacking.includes(type))
       return types.length === 0 ? handler : { ...handler, unrouted: types }
     })
     const note = noteOn(consumer, handlers, wiring.routes !== undefined && ways.length === 0)
     const recorded = (consumer.manifests ?? []).flatMap(handlerNames)
-    const isTyped = (handler: string): boolean => Object.hasOwn(declared, handler) || recorded.includes(handler)
+    const isTyped = (handler: string): boolean => Object.hasOwn(takes, handler) || recorded.includes(handler)
     const isWhole = consumer.handlers?.every(isTyped) ?? current !== undefined
-    const known = given({ note, ignore: current?.ignore, decodeFirst: current?.decodeFirst })
+    const known = given({ note, ignore: current?.ignore, decodeFirst: consumer.decodeFirst || current?.decodeFirst })
     return { name, kind: 'consumer', detail: describeRoutes(ways), handlers, ways, isWhole, ...known }
   })
   const consumers = [...wired, ...workersOf(wiring, rowsOf.get(undefined) ?? [])].map((one) => ({

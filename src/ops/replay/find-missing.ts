@@ -4,7 +4,7 @@ import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../le
 import { firstDelivery, identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { lastWith, typesIn, WHY_UNKNOWN } from '../wiring/handler-names.ts'
+import { typesOfHandler, WHY_UNKNOWN } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type Choose, type HandlerChoice, takerOf } from './choose-handlers.ts'
 import { readHorizon } from './dynamo-horizon.ts'
@@ -40,9 +40,13 @@ export async function chooseMissing(
       `The ledger table ${consumer.ledgerTable} is empty, so it does not show which handlers have finished. Replay without \`missing\` (--missing) to run all of them. Finished events then run again, so a handler that adds counts twice.`,
     )
   const handlers = [...new Set(options.handlers)]
-  const types = new Map(handlers.map((name) => [name, typesIn(lastWith(consumer, name), name)]))
-  if (consumer.current === undefined)
-    unchecked.add(`which types the handlers take, so all are sent, and whether one was renamed: ${WHY_UNKNOWN}`)
+  const types = new Map(handlers.map((name) => [name, typesOfHandler(consumer, name)]))
+  if (consumer.current === undefined) {
+    const aboutTypes = [...types.values()].includes(undefined)
+      ? 'which types the handlers take, so all are sent, and whether one'
+      : 'whether a handler'
+    unchecked.add(`${aboutTypes} was renamed: ${WHY_UNKNOWN}`)
+  }
   const formers = handlers.flatMap((name) => formerNames(consumer, name))
   const watch = watchDoubts(consumer, await readHorizon(system, consumer, options), unchecked)
   const choose: Choose = async (row) => {

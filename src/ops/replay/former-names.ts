@@ -1,5 +1,5 @@
 import { handlerNames } from '../../deployment/declaration.ts'
-import { handlersOf, hasHandler, lastWith, typesIn } from '../wiring/handler-names.ts'
+import { handlersOf, hasHandler, lastWith, typesIn, typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { ranUntil } from './ledger-memory.ts'
 
@@ -14,7 +14,7 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
   const { manifests = [] } = consumer
   const present = handlersOf(consumer)
   if (!present.includes(name)) return []
-  const types = typesIn(lastWith(consumer, name), name)
+  const types = typesOfHandler(consumer, name)
   const beside = new Set([...present, ...manifests.filter((one) => hasHandler(one, name)).flatMap(handlerNames)])
   return [...new Set(manifests.flatMap(handlerNames))].flatMap((former) => {
     const last = lastWith(consumer, former)

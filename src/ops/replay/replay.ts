@@ -9,7 +9,7 @@ import { firstDelivery, identityOf, type LeftReason } from '../store/row-event.t
 import { estimateScan, type ScanEstimate } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
-import { checkReceiver, lastWith, type MaybeWarned, typesIn } from '../wiring/handler-names.ts'
+import { checkReceiver, type MaybeWarned, typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type Choose, chooseUndiscarded, type HandlerChoice } from './choose-handlers.ts'
 import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
@@ -199,7 +199,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
 
   /** The consumer drops the others. A selected `type` may be one that the handler has only just gained. */
   const mayTake = (name: string, type: string): boolean =>
-    options.type !== undefined || (typesIn(consumer && lastWith(consumer, name), name)?.includes(type) ?? true)
+    options.type !== undefined || ((consumer && typesOfHandler(consumer, name))?.includes(type) ?? true)
   const leave = (reason: LeftReason): void => {
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1

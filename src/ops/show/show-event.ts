@@ -17,6 +17,7 @@ import { countMessages, type DeadLetterQueue, deadLetterQueues, peek } from '../
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { reportIn } from '../wiring/doubts.ts'
 import { type Owed, progressAmong } from '../wiring/owed.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { lacksRoute, noRouteText, routesOf } from '../wiring/unrouted.ts'
@@ -108,7 +109,7 @@ export async function showEvent(
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
   if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
   const recipients = await readRecipients(checked)
-  const findProgress = progressAmong(checked, recipients, unchecked)
+  const findProgress = progressAmong(checked, recipients, reportIn(unchecked))
   const [chain, blockers, pauses, totals] = await Promise.all([
     readChain(checked, event, { ...options, ...paging }, findProgress),
     findBlockers(checked, event, unchecked),

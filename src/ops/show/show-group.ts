@@ -16,6 +16,7 @@ import { eventIn } from '../store/row-event.ts'
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { reportIn } from '../wiring/doubts.ts'
 import { type EventProgress, type FindProgress, readProgress } from '../wiring/owed.ts'
 import { NO_LEDGER } from './list-retries.ts'
 
@@ -126,7 +127,7 @@ export async function showGroup(
     places = ahead.slice(0, limit)
     from = ahead[limit]?.sequence
   }
-  const findProgress = await readProgress(checked, unchecked)
+  const findProgress = await readProgress(checked, reportIn(unchecked))
   const described = new Map<Place, readonly GroupEvent[]>()
   await eachAtOnce(places, AT_ONCE, async (place) => {
     signal?.throwIfAborted()

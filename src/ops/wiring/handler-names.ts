@@ -28,6 +28,12 @@ export function typesIn(manifest: Manifest | undefined, name: string): readonly 
   return manifest.handlers.flatMap((one) => (covers(name, `${manifest.name}/${one.name}`) ? one.types : []))
 }
 
+/** The types that a handler takes: the declared ones, or else those with which it last ran. Undefined if they are not known. */
+export function typesOfHandler(consumer: WiredConsumer, name: string): readonly string[] | undefined {
+  if (consumer.decodeFirst) return undefined
+  return typesIn(consumer.declared, name) ?? typesIn(lastWith(consumer, name), name)
+}
+
 /** The version in which a handler last ran. */
 export function lastWith({ current, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
   return [current, ...manifests].find((one) => one !== undefined && hasHandler(one, name))

@@ -1,46 +1,76 @@
-import type { Manifest } from '../../ledger/dynamo-manifests.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
-import type { Recipients } from './recipients.ts'
+import { currentOf } from './judge.ts'
+import type { Recipient, Recipients } from './recipients.ts'
+import { routesInto } from './unrouted.ts'
 import { takers } from './version-history.ts'
 
-/** `isCurrent`: the newest version of its consumer or worker has it. */
-export type KnownHandler = { readonly name: string; readonly ledger: LedgerTable; readonly isCurrent: boolean }
+/** A handler that takes a type, or may take it. */
+export type KnownHandler = {
+  readonly name: string
+  readonly ledger: LedgerTable
+  /**
+   * `current`: it takes the type in the declared version, or in the one that last ran. `possible`: it is declared without
+   * its types. `former`: it took the type in an earlier version, which a rollback can bring back.
+   */
+  readonly kind: 'current' | 'possible' | 'former'
+  /** The queue of its consumer. Absent for workers, and for consumers that are not part of the system. */
+  readonly queueUrl?: string
+}
 
-type Version = { readonly manifest: Manifest; readonly ledger: LedgerTable; readonly isCurrent: boolean }
+export const handlerKey = ({ name, ledger }: Pick<KnownHandler, 'name' | 'ledger'>): string =>
+  `${ledger.tableName} ${name}`
 
 const known = new WeakMap<Recipients, Map<string, readonly KnownHandler[]>>()
 
-/** Each handler that takes this type in any version that has run, even without a route. */
+/** Each handler that can take this type, by the deployment's declaration or by any version that has run. */
 export function handlersOfType(recipients: Recipients, type: string): readonly KnownHandler[] {
   const types = known.get(recipients) ?? new Map<string, readonly KnownHandler[]>()
-  const handlers = types.get(type) ?? findHandlers(versionsOf(recipients), type)
+  const handlers = types.get(type) ?? findHandlers(recipients, type)
   known.set(recipients, types.set(type, handlers))
   return handlers
 }
 
-function findHandlers(versions: readonly Version[], type: string): readonly KnownHandler[] {
-  const handlers = new Map<string, KnownHandler>()
-  for (const { manifest, ledger, isCurrent } of versions)
-    for (const name of takers([manifest], type)) {
-      const key = `${ledger.tableName} ${name}`
-      if (!handlers.get(key)?.isCurrent) handlers.set(key, { name, ledger, isCurrent })
-    }
-  return [...handlers.values()]
+function findHandlers({ all, others, routes }: Recipients, type: string): readonly KnownHandler[] {
+  const ofConsumers = (
+    kind: KnownHandler['kind'],
+    namesOf: (consumer: Recipient) => readonly string[],
+  ): KnownHandler[] =>
+    all.flatMap((one) => namesOf(one).map((name) => ({ name, kind, ledger: one.ledger, queueUrl: one.queueUrl })))
+  const ofOthers = (kind: KnownHandler['kind'], manifests: Recipients['others']): KnownHandler[] =>
+    manifests.flatMap((one) => takers([one], type).map((name) => ({ name, kind, ledger: one.ledger })))
+  const current = [
+    ...ofConsumers('current', (one) => takers([...currentOf(one), ...(one.declared ? [one.declared] : [])], type)),
+    ...ofOthers('current', firstOfEach(others)),
+  ]
+  // The stored routes can be a minute old. So if no handler takes the type, any consumer may have gained it.
+  const mayReceive = (consumer: Recipient): boolean =>
+    routes === undefined ||
+    current.length === 0 ||
+    routesInto(consumer, routes).some((route) => route.type?.includes(type) ?? true)
+  const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (mayHaveGained(one, type) && mayReceive(one))
+  return firstOfEach([
+    ...current,
+    ...ofConsumers('possible', (one) => (isPossible(one) ? (one.handlers ?? []) : [])),
+    ...ofConsumers('former', ({ manifests }) => takers(manifests, type)),
+    ...ofOthers('former', others),
+  ])
 }
 
-function versionsOf({ all, others }: Recipients): readonly Version[] {
-  const newest = ({ name, ledger }: Recipients['others'][number]): Manifest | undefined =>
-    others.find((one) => one.name === name && one.ledger.tableName === ledger.tableName)
-  return [
-    ...all.flatMap(({ manifests, current, ledger }) =>
-      manifests.map((manifest) => ({ manifest, ledger, isCurrent: manifest === current })),
-    ),
-    ...others.map((manifest) => ({ manifest, ledger: manifest.ledger, isCurrent: manifest === newest(manifest) })),
-  ]
+/** Without declared types, a deployment that only gives a handler a new type looks like the version that last ran. */
+function mayHaveGained(consumer: Recipient, type: string): boolean {
+  return consumer.declared === undefined && takers(currentOf(consumer), type).length === 0
+}
+
+/** Keeps the first item of each name in each ledger. */
+function firstOfEach<Item extends Pick<KnownHandler, 'name' | 'ledger'>>(items: readonly Item[]): readonly Item[] {
+  return [...Map.groupBy(items, handlerKey).values()].flatMap((same) => same.slice(0, 1))
 }
 
 /** The longest time for which a consumer or worker has kept its rows in this ledger, in seconds. */
-export function longestKeep(recipients: Recipients, { tableName }: LedgerTable): number {
-  const versions = versionsOf(recipients).filter(({ ledger }) => ledger.tableName === tableName)
-  return Math.max(0, ...versions.map(({ manifest }) => manifest.keepSeconds))
+export function longestKeep({ all, others }: Recipients, { tableName }: LedgerTable): number {
+  const manifests = [
+    ...all.filter(({ ledgerTable }) => ledgerTable === tableName).flatMap((one) => one.manifests),
+    ...others.filter(({ ledger }) => ledger.tableName === tableName),
+  ]
+  return Math.max(0, ...manifests.map(({ keepSeconds }) => keepSeconds))
 }

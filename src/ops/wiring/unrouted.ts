@@ -19,7 +19,7 @@ export function findUnrouted({ consumers, routes }: Wiring): readonly Unrouted[]
 }
 
 /** The routes to its queue. If there are none, its events may come through a bus or a destination of your own. */
-function routesInto(consumer: WiredConsumer, routes: readonly RouteOutline[]): readonly RouteOutline[] {
+export function routesInto(consumer: WiredConsumer, routes: readonly RouteOutline[]): readonly RouteOutline[] {
   const direct = routes.filter(({ to }) =>
     to.some(({ queueUrl }) => queueUrl !== undefined && isSameQueue(queueUrl, consumer.queueUrl)),
   )

@@ -4,7 +4,7 @@ import type { LedgerTable } from '../../ledger/items.ts'
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import { readRoutes } from '../store/dynamo-routes.ts'
-import { type CheckedSystem, type ConsumerResources, ledgerNamed, ledgers } from '../system.ts'
+import { type CheckedSystem, type ConsumerResources, covers, ledgerNamed, ledgers } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 
 /** What a consumer of the system has recorded about itself. */
@@ -14,6 +14,10 @@ export type WiredConsumer = ConsumerResources & {
   readonly manifests: readonly Manifest[] | undefined
   /** The newest manifest. If the deployment declares the handlers, the newest that has these, if one has run. */
   readonly current: Manifest | undefined
+  /** The version that the deployment declares with `handlers` and `takes`. It may not have run yet. */
+  readonly declared: Manifest | undefined
+  /** The deployment declares only the names of its handlers, and no version with these names has run. */
+  readonly hasUnknownTypes: boolean
   /** Its queue, and those that it had before: a deployment may have replaced one, and left its messages behind. */
   readonly queueUrls: readonly string[]
 }
@@ -45,8 +49,12 @@ export async function readDeployed(system: CheckedSystem, unchecked: Unchecked):
     const all = stored.get(consumer.ledgerTable)
     const manifests = all && ownManifests(system, consumer, all)
     const queueUrls = [...new Set([consumer.queueUrl, ...(manifests ?? []).flatMap(({ queueUrl }) => queueUrl ?? [])])]
-    const current = manifests?.find((manifest) => isDeclared(consumer, manifest)) ?? manifests?.[0]
-    return { ...consumer, ledger: ledgerNamed(system, consumer.ledgerTable), manifests, current, queueUrls }
+    const matching = manifests?.find((manifest) => isDeclared(consumer, manifest))
+    const current = matching ?? manifests?.[0]
+    const declared = declaredVersion(consumer, current)
+    const hasUnknownTypes = consumer.handlers !== undefined && (declared ?? matching) === undefined
+    const ledger = ledgerNamed(system, consumer.ledgerTable)
+    return { ...consumer, ledger, manifests, current, declared, hasUnknownTypes, queueUrls }
   })
   const owned = new Set(consumers.flatMap(({ manifests = [] }) => manifests))
   const others = [...stored].flatMap(([tableName, all = []]) =>
@@ -77,4 +85,17 @@ function ownManifests(
 
 function isDeclared({ handlers }: ConsumerResources, manifest: Manifest): boolean {
   return handlers?.toSorted().join() === handlerNames(manifest).sort().join()
+}
+
+const NEVER_RUN = { version: '', ignore: [], keepSeconds: 0, firstSeen: 0, lastSeen: 0 }
+
+/** The declaration as a manifest. What it does not declare comes from `current`. Undefined if a handler lacks its types. */
+function declaredVersion(
+  { handlers = [], takes = {}, decodeFirst }: ConsumerResources,
+  current: Manifest | undefined,
+): Manifest | undefined {
+  const [name] = handlers[0]?.split('/') ?? []
+  if (name === undefined || !handlers.every((one) => covers(name, one) && Object.hasOwn(takes, one))) return undefined
+  const outlines = handlers.map((one) => ({ name: one.slice(name.length + 1), types: takes[one] ?? [] }))
+  return { ...(current ?? NEVER_RUN), name, handlers: outlines, ...(decodeFirst && { decodeFirst }) }
 }

@@ -31,7 +31,7 @@ it('the pages of a group and of an event name a handler that has not started', a
   const lost = await shop.lose({ ...GROUP, sequence: 2, data: 'zoe' })
   const pending = await shop.write({ ...GROUP, sequence: 3 })
   const handlers = [{ name: 'shop/pay', state: 'not started' }]
-  const page = await readGroup(shop.system, { ...GROUP, after: '1', data: 'yes' }, undefined)
+  const page = await readGroup(shop.system, { ...GROUP, after: '1', data: 'yes' })
   expect(page.events).toMatchObject([
     { id: lost, handlers },
     { id: pending, handlers },

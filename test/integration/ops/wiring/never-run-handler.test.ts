@@ -1,0 +1,141 @@
+import { describe, expect, it, vi } from 'vitest'
+import { on } from '../../../../src/consumer/index.ts'
+import { discardRelated, forget, pause, replay, showEvent, showMap } from '../../../../src/ops/index.ts'
+import { createSweeper } from '../../../../src/relay/index.ts'
+import { declared } from '../../../support/fan-out.ts'
+import { ANN, createRecorder, HOUR, openVerified } from '../../../support/verified.ts'
+
+const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
+const CHANGES = ['a new handler', 'a new type', 'a new consumer'] as const
+const MAIL = { source: 'mail', key: 'a' }
+
+type Options = {
+  readonly declares?: Parameters<typeof declared>[2]
+  readonly isScheduled?: boolean
+  /** No sweeper has run since the deployment. */
+  readonly hasOldRoutes?: boolean
+  readonly decodeFirst?: boolean
+}
+
+/** After a deployment, `mail/send` takes `mail.due`, but has had no message. Another consumer has written three mails. */
+async function openCampaign(
+  change: (typeof CHANGES)[number],
+  { declares, isScheduled, hasOldRoutes, decodeFirst = false }: Options = {},
+) {
+  const { runs, handler } = createRecorder()
+  const before = handler(change === 'a new type' ? 'send' : 'welcome', 'user.added')
+  const when = isScheduled && { deliverAt: new Date(Date.now() + HOUR) }
+  const events = ['a', 'b', 'c'].map((key) => ({ source: 'mail', type: 'mail.due', key, data: {}, ...when }))
+  const plan = on('order.placed', 'plan', (_, ctx) => ctx.commit([], { events }))
+  const world = await openVerified({ mail: { handlers: [before] }, shop: { handlers: [plan] } })
+  const { dynamo: client, outboxTable: tableName } = world.system
+  const sweep = () =>
+    createSweeper({ client, tableName, clock: world.clock, routes: world.routes(), logger: QUIET })(
+      {},
+      { getRemainingTimeInMillis: () => 60_000 },
+    )
+  if (change !== 'a new consumer') await world.deliver({ type: 'user.added', key: 'ann' })
+  const handlers = [before, handler('send', 'mail.due')]
+  if (hasOldRoutes) await sweep()
+  world.release({ handlers })
+  if (!hasOldRoutes) await sweep()
+  // Lambda does not poll the queue of `mail` yet.
+  const receive = vi.spyOn(world.queue, 'receive').mockReturnValue([])
+  const id = await world.deliver({ key: 'spring' })
+  receive.mockRestore()
+  runs.length = 0
+  return {
+    ...world,
+    id,
+    system: declared(
+      world.system,
+      [
+        { name: 'mail', handlers, decodeFirst },
+        { name: 'shop', handlers: [plan] },
+      ],
+      declares,
+    ),
+    /** Delivers the mails, and returns the runs of their handler. */
+    finish: async (): Promise<readonly string[]> => {
+      for (const ms of [2 * HOUR, HOUR]) {
+        world.skip(ms)
+        await sweep()
+        await world.run()
+      }
+      return runs.toSorted()
+    },
+  }
+}
+
+describe.each(CHANGES)('after the deployment of %s that has not run yet', (change) => {
+  it.each([
+    ['scheduled mails', { isScheduled: true }],
+    ['scheduled mails before the new routes are stored', { isScheduled: true, hasOldRoutes: true }],
+    ['queued mails', {}],
+  ])('discardRelated stops %s, with or without declared types', async (_, options) => {
+    for (const declares of ['types', 'names'] as const) {
+      const { system, id, finish } = await openCampaign(change, { ...options, declares })
+      const result = await discardRelated(system, { id }, ANN)
+      expect(result, declares).toMatchObject({ stopped: true, counts: { 'mail/send': { 'not started': 3 } } })
+      if (declares === 'types')
+        expect([result.rows, result.withoutHandler, result.unchecked]).toEqual([3, undefined, undefined])
+      expect(await discardRelated(system, { id }, ANN), declares).toMatchObject({ stopped: true, rows: 0 })
+      expect(await finish(), declares).toEqual([])
+    }
+  })
+
+  it('discardRelated stops only the selected handler, although the types of the writer are not declared', async () => {
+    const { system, id, finish } = await openCampaign(change, { declares: 'names', isScheduled: true })
+    expect(await discardRelated(system, { id }, { ...ANN, handler: 'mail/send' })).toMatchObject({
+      stopped: true,
+      rows: 3,
+    })
+    expect(await finish()).toEqual([])
+  })
+
+  it.each([true, false])(
+    'without a declaration, discardRelated counts the mails that it cannot stop (scheduled: %s)',
+    async (isScheduled) => {
+      const { system, id, finish } = await openCampaign(change, { declares: 'nothing', isScheduled })
+      const stopped = change !== 'a new consumer'
+      expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped, rows: 0, withoutHandler: 3 })
+      expect(await finish()).toEqual(['send a', 'send b', 'send c'])
+    },
+  )
+
+  it('discardRelated does not report a stop if the consumer decodes its messages itself', async () => {
+    const { system, id } = await openCampaign(change, { decodeFirst: true })
+    expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: false, rows: 3 })
+  })
+
+  it('show, map, forget and pause know the handler', async () => {
+    const { system, id, finish } = await openCampaign(change)
+    const { totals } = (await showEvent(system, { id }, { totals: true })) ?? {}
+    expect(totals).toMatchObject({ unfinished: 3, handlers: { 'mail/send': { 'not started': 3 } } })
+    const { types } = await showMap(system, { types: ['mail.due'] })
+    expect(types).toMatchObject([{ handled: 'yes', receivers: [{ handlers: ['mail/send'] }] }])
+    expect(await pause(system, { name: 'mail/send', by: 'ann' })).toMatchObject({ confirmed: true })
+    expect((await showEvent(system, MAIL))?.owedBy).toMatchObject([{ name: 'mail/send', reason: 'paused' }])
+    const { events, remains } = await forget(system, MAIL, ANN)
+    expect(events).toMatchObject([{ queuedFor: ['mail/send'] }])
+    expect(remains).toContainEqual(expect.objectContaining({ where: 'queue' }))
+    expect(await finish()).toEqual([])
+  })
+
+  it('replay sends the handler the events of its declared type', async () => {
+    const { system, clock, queue, skip, finish } = await openCampaign(change)
+    queue.purge()
+    skip(HOUR)
+    await replay(
+      { ...system, clock },
+      {
+        source: 'mail',
+        handlers: ['mail/send'],
+        missing: change !== 'a new consumer',
+        by: 'ann',
+        onEstimate: () => true,
+      },
+    )
+    expect(await finish()).toEqual(['send a', 'send b', 'send c'])
+  })
+})
