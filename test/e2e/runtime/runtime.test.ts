@@ -1,0 +1,160 @@
+import { join } from 'node:path'
+import { GetItemCommand } from '@aws-sdk/client-dynamodb'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
+import { relayEnvironment } from '../../../src/deployment/settings.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { GRACE_MS } from '../../../src/table/row.ts'
+import { readDues } from '../../../src/testing/kit/start-parts.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { bundleFunctions, openDeployment, SHIPPED, type Variant } from './deployment.ts'
+import { listen, type RuntimeFunction } from './runtime-api.ts'
+
+/** Any two of Node version, module format and log format occur together. */
+const VARIANTS: readonly Variant[] = [
+  { node: 22, format: 'cjs', logFormat: 'Text' },
+  { node: 22, format: 'esm', logFormat: 'JSON' },
+  { node: 24, format: 'cjs', logFormat: 'JSON' },
+  { node: 24, format: 'esm', logFormat: 'Text' },
+]
+
+beforeAll(async () => {
+  await Promise.all([bundleFunctions('cjs'), bundleFunctions('esm')])
+})
+
+/** What was pending at the responses of a function, without repetitions. */
+async function leftoversOf({ logs, outcomes }: RuntimeFunction): Promise<readonly string[]> {
+  const reports = () => logs.flatMap((line) => /^LEFTOVERS (.*)/.exec(line)?.[1] ?? [])
+  await waitFor(() => reports().length >= outcomes.filter(({ status }) => status === 'response').length)
+  return [...new Set(reports())]
+}
+const NOTHING = ['timers=0 requests=0']
+
+async function lineWith({ logs }: RuntimeFunction, text: string): Promise<string> {
+  return waitFor(() => logs.find((line) => line.includes(text)))
+}
+
+describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (variant) => {
+  it.for(['hangsInHandler', 'hangsBehindMiddy5', 'hangsInAround', 'hangsInSchema'])(
+    '%s: the event becomes a dead letter, and the nine others are handled once, in order',
+    async (name, test) => {
+      const { aws, queue, names, deploy, consume, write } = await openDeployment(variant, test)
+      await write(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
+      const relay = await aws.startRelay({ queue })
+      await aws.idle()
+      await relay.stop()
+      const consumer = deploy(`faulty.${name}`, { timeoutSeconds: 4 })
+      consume(consumer)
+      await aws.idle()
+
+      const { Item } = await aws.dynamo.send(new GetItemCommand({ TableName: 'orders', Key: { id: { S: 'log' } } }))
+      expect(Item?.['handled']?.L?.map(({ N }) => Number(N))).toEqual([1, 3, 4, 5, 6, 7, 8, 9, 10])
+      const deadLetters = aws.queue(names.deadLetterQueueUrl).receive(10)
+      expect(deadLetters.map(({ body }) => JSON.parse(body).data)).toEqual([2])
+      expect(new Set(consumer.outcomes.map(({ status }) => status))).toEqual(new Set(['timeout', 'response']))
+      expect(await leftoversOf(consumer)).toEqual(NOTHING)
+    },
+  )
+
+  it.for(['hangsInProcessOnce', 'hangsInSend', 'hangsInCollect'])('%s: the function times out', async (name, test) => {
+    const { deploy } = await openDeployment(variant, test)
+    await expect(deploy(`faulty.${name}`, { timeoutSeconds: 3 }).invoke({})).rejects.toThrow('{"status":"timeout"}')
+  })
+
+  it('the relay abandons a publisher that hangs, and the event stays pending', async (test) => {
+    const { aws, deploy, write } = await openDeployment(variant, test)
+    await write(1)
+    const relay = deploy('faulty.hangsInPublisher', { timeoutSeconds: 20 })
+    await aws.startRelay({ handler: relay.invoke })
+    await lineWith(relay, 'HANGING')
+    expect(await waitFor(() => relay.outcomes[0])).toMatchObject({ body: { batchItemFailures: expect.any(Array) } })
+    expect(await readDues(aws.dynamo, aws.outboxTable, 'p#')).toHaveLength(1)
+    expect(await leftoversOf(relay)).toEqual(NOTHING)
+  })
+
+  it("the shipped functions deliver README's events across freezes, and leave no timer or request", async (test) => {
+    const { aws, queue, names, deploy, consume } = await openDeployment(variant, test)
+    const { outboxTable } = aws
+    const Parameters = [
+      { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [queue.url] },
+      { kind: 'consumer', name: 'shipping', handler: 'consumer', ...names },
+    ].map((value) => ({ Name: `${SYSTEMS_PATH}Shop/${value.kind}`, Value: JSON.stringify(value) }))
+    const ssm = await listen((_, response) => response.end(JSON.stringify({ Parameters })))
+    test.onTestFinished(ssm.close)
+    const routes = [{ to: [{ kind: 'sqs', name: 'shipping', queueUrl: queue.url }] }] as const
+    const env = { ...relayEnvironment({ tableName: outboxTable, routes }), AWS_ENDPOINT_URL_SSM: `http://${ssm.host}` }
+    const shipped = (name: string) => deploy('index.handler', { folder: join(SHIPPED, name), env })
+    const [relay, sweeper, verifier] = [shipped('relay'), shipped('sweeper'), shipped('verifier')]
+    const [producer, consumer] = [deploy('readme.placeOrder'), deploy('readme.handler')]
+
+    consume(consumer)
+    const stream = await aws.startRelay({ handler: relay.invoke })
+    for (const id of ['cold', 'thawed']) {
+      await producer.invoke({ id })
+      await aws.idle()
+    }
+    await stream.stop()
+    const clock = { ...aws.clock, now: () => Date.now() - 2 * GRACE_MS }
+    const events = [{ source: 'shop', type: 'order.placed', data: { id: 'swept' } }]
+    await createOutbox({ client: aws.dynamo, tableName: outboxTable, clock }).transact({ events })
+    await sweeper.invoke({})
+    await aws.idle()
+
+    expect(await verifier.invoke({})).toEqual({ unaccounted: 0, unchecked: [], isLate: false })
+    for (const one of [producer, relay, sweeper, consumer, verifier]) {
+      expect(one.outcomes.filter(({ status }) => status !== 'response')).toEqual([])
+      expect(await leftoversOf(one)).toEqual(NOTHING)
+    }
+    expect(consumer.logs.flatMap((line) => /Shipped.*'(\w+)'/.exec(line)?.[1] ?? [])).toEqual([
+      'cold',
+      'thawed',
+      'swept',
+    ])
+  })
+
+  it('the check for leftovers finds a timer and a request', async (test) => {
+    const leaking = (await openDeployment(variant, test)).deploy('faulty.leavesWork')
+    await leaking.invoke({})
+    expect(await leftoversOf(leaking)).toEqual(['timers=1 requests=1'])
+  })
+
+  it('an unhandled rejection at the thaw fails the invocation, and its batch stays in the queue', async (test) => {
+    const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
+    const consumer = deploy('faulty.rejectsAtThaw')
+    const mapping = consume(consumer)
+    await aws.startRelay({ queue })
+    await write(1)
+    await aws.idle()
+    await write(2)
+    expect(await waitFor(() => consumer.outcomes[1])).toMatchObject({ status: 'error' })
+    await mapping.stop()
+    await lineWith(consumer, 'fetch failed')
+    expect(aws.queue(queue.url).depth()).toMatchObject({ visible: 0, invisible: 1 })
+  })
+
+  it("a handler reads Lambda's context, and the default logger's line is the runtime's message", async (test) => {
+    const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
+    const consumer = deploy('faulty.logsRequestId')
+    consume(consumer)
+    await aws.startRelay({ queue })
+    const { events } = await write(1)
+    const line = await lineWith(consumer, 'shipped')
+    const columns = line.split('\t')
+    const { requestId, message } =
+      variant.logFormat === 'JSON' ? JSON.parse(line) : { requestId: columns[1], message: columns[3] }
+    expect(JSON.parse(message)).toMatchObject({ message: 'shipped', eventId: events[0]?.id, fromContext: requestId })
+  })
+
+  it("the manual's Powertools logger writes eventId as a top-level field", async (test) => {
+    const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
+    const consumer = deploy('powertools.handler')
+    consume(consumer)
+    await aws.startRelay({ queue })
+    const { events } = await write(1)
+    expect(JSON.parse(await lineWith(consumer, 'shipped'))).toMatchObject({
+      level: 'INFO',
+      message: 'shipped',
+      eventId: events[0]?.id,
+    })
+  })
+})
