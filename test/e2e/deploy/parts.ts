@@ -22,7 +22,7 @@ export const PARTS = {
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],
   },
   retries: {
-    about: 'a message that is delivered 20 times, and the throughput after exits. On the emulator only with --only',
+    about: 'a consumer that retries 20 times, hangs, is throttled, and exits. On the emulator only with --only',
     creates: [stacks('OutboxRetries')],
   },
   deployments: { about: 'docs/guides/without-cdk.md. Only on the emulator', creates: [] },

@@ -1,5 +1,6 @@
-import { App, RemovalPolicy, Stack } from 'aws-cdk-lib'
+import { App, Duration, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import { AttributeType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
+import { type CfnFunction, Runtime } from 'aws-cdk-lib/aws-lambda'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createFunction } from '../../../examples/shop/create-function.ts'
 
@@ -13,5 +14,13 @@ const handler = createFunction(stack, 'Handler', {
   description: 'Fails or hangs on request',
   environment: { EFFECTS_TABLE: effects.tableName },
 })
+// Only the runtime of Node 22 responds with `null` when the event loop runs empty.
+const resource = handler.node.defaultChild as CfnFunction
+resource.runtime = Runtime.NODEJS_22_X.name
 effects.grantWriteData(handler)
-new TransactionalOutbox(stack, 'Outbox', { removalPolicy }).addConsumer('Check', { handler, consumerName: 'check' })
+new TransactionalOutbox(stack, 'Outbox', { removalPolicy }).addConsumer('Check', {
+  handler,
+  consumerName: 'check',
+  // A throttled batch may stay hidden this long, and the test cannot wait for the default of 30 minutes.
+  visibilityTimeout: Duration.minutes(3),
+})

@@ -1,11 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { createConsumer, type HandlerContext, on } from '../../../src/consumer/index.ts'
+import { type Consumer, createConsumer, type HandlerContext, on } from '../../../src/consumer/index.ts'
 
 /** Counts how often an event was finished, and notes when and in which attempt. */
-function finish(pk: string | undefined, { attempt, commit }: HandlerContext): Promise<unknown> {
+function finish(pk: string | undefined, { attempt, commit, envelope }: HandlerContext): Promise<unknown> {
+  const receives = Number(envelope?.sqs.attributes.ApproximateReceiveCount)
   const change = {
-    UpdateExpression: 'ADD commits :one SET attempt = :attempt, finishedAt = :now',
-    ExpressionAttributeValues: { ':one': 1, ':attempt': attempt, ':now': Date.now() },
+    UpdateExpression: 'ADD commits :one SET attempt = :attempt, receives = :receives, finishedAt = :now',
+    ExpressionAttributeValues: { ':one': 1, ':attempt': attempt, ':receives': receives, ':now': Date.now() },
   }
   return commit([{ Update: { TableName: process.env['EFFECTS_TABLE'] ?? '', Key: { pk }, ...change } }])
 }
@@ -31,4 +32,15 @@ const work = on(
   { timeoutSeconds: 2, backoff },
 )
 
-export const handler = createConsumer({ name: 'check', handlers: [fail, work] })
+/** If the data says so, it awaits a promise that never settles, with no timer or socket behind it. */
+const wait = on(
+  'check.waiting',
+  'wait',
+  ({ key, data }, ctx) => (data === 'hangs' ? new Promise(() => {}) : finish(key, ctx)),
+  { maxAttempts: 1 },
+)
+
+const consumer = createConsumer({ name: 'check', handlers: [fail, work, wait] })
+
+/** Not `async`, like the wrapper of middy 5. Lambda may detect an empty event loop only in an `async` function. */
+export const handler: Consumer = (event, context) => consumer(event, context)

@@ -20,7 +20,7 @@ import { CHECK_TABLES, createdBy, PARTS, type Part } from './parts.ts'
 import { followFirstPages, installShop } from './readme.ts'
 import { rehearse } from './rehearsal.ts'
 import { renderReport } from './report.ts'
-import { deliverOften, deployRetries, measureExits } from './retries.ts'
+import { deliverOften, deployRetries, measureExits, neverSettle, throttleBurst } from './retries.ts'
 import { destroy, typeForSample, updateInPlace } from './sample.ts'
 import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
 import { createSteps } from './steps.ts'
@@ -208,6 +208,8 @@ async function runSteps(): Promise<void> {
   await step(['operators'], 'the pages for operators, word by word', () => followPagesForOperators(shop))
   await step(['retries'], 'a consumer that fails and hangs is deployed', () => deployRetries(folder))
   await step(['retries'], 'a message that is delivered 20 times is not stopped as a loop', deliverOften, [])
+  await step(['retries'], 'a handler that never settles loses no event of its batch', neverSettle, [])
+  await step(['retries'], 'a throttled burst is handled once', () => throttleBurst(onAws), [])
   await step(['retries'], 'events are handled once while processes end', () => measureExits(onAws ? 2000 : 60))
   const withRoles = ALL.filter((part) => part !== 'assumptions' && part !== 'rehearsal')
   if (emulator !== undefined)
