@@ -88,7 +88,10 @@ export type OutboxConsumerProps = {
   /** How long the queue keeps a message that is not handled. @default - 14 days, the longest that SQS allows */
   readonly retentionPeriod?: Duration
   /**
-   * How long a message stays hidden if the function cannot start. After a crash, it is the function's timeout.
+   * How long a batch stays hidden if the function fails before its first request to SQS. The causes are an init error, an
+   * unhandled rejection left by an earlier invocation, and possibly Lambda throttling. After a later crash, the batch returns
+   * a few seconds after the function's timeout. A lower value shortens the delay, but a broken function uses up the queue's
+   * 1,000 receives sooner: in 17 hours with 1 minute. SQS then moves healthy events to the dead-letter queue, out of order.
    * @default - six times the function's timeout, and at least 30 minutes
    */
   readonly visibilityTimeout?: Duration
