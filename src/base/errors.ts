@@ -1,4 +1,5 @@
 import { isObject } from './members.ts'
+import { CAUSED_BY, SHORTENED } from './stored-texts.ts'
 
 /**
  * All errors of this package have one class. Recognize them by `code`, not by `instanceof`: there may be two copies of
@@ -137,7 +138,7 @@ const MAX_REASON_BYTES = 512
  * Prepares a reason to be stored: control characters become spaces, and the text is cut to 512 UTF-8 bytes. Never
  * empty.
  */
-export function failureReason(text: string): string {
+export function failureReason(text: string, maxBytes = MAX_REASON_BYTES): string {
   const clean = text
     .toWellFormed()
     .replace(/[^ -~\xa0-\uffff]/g, ' ')
@@ -146,7 +147,7 @@ export function failureReason(text: string): string {
   let end = 0
   for (const character of clean) {
     bytes += Buffer.byteLength(character)
-    if (bytes > MAX_REASON_BYTES) break
+    if (bytes > maxBytes) break
     end += character.length
   }
   return clean.slice(0, end) || 'no reason given'
@@ -158,7 +159,21 @@ export function thrownReason(error: unknown): string {
   const texts = [error, ...causesOf(error).slice(-1)].map((one) =>
     memberOf(one, 'message') === undefined ? thrownMessage(one) : `${errorName(one)}: ${thrownMessage(one)}`,
   )
-  return failureReason(texts.join('; caused by '))
+  return reasonWithCause(texts)
+}
+
+/** A shortened reason leaves room for what is added later, such as the name of a worker's handler. */
+const SHORTENED_REASON_BYTES = 380
+/** A shortened error keeps at least this many bytes, however long its cause is. */
+const MIN_ERROR_BYTES = 200
+
+/** Joins an error and its root cause. A long error, such as a whole SQL query, is shortened so that the cause is kept. */
+export function reasonWithCause([error = '', cause]: readonly string[]): string {
+  if (cause === undefined) return failureReason(error)
+  const whole = error + CAUSED_BY + cause
+  const room = Math.max(MIN_ERROR_BYTES, SHORTENED_REASON_BYTES - Buffer.byteLength(cause))
+  if (Buffer.byteLength(whole) <= MAX_REASON_BYTES || Buffer.byteLength(error) <= room) return failureReason(whole)
+  return failureReason(failureReason(error, room) + SHORTENED + CAUSED_BY + cause)
 }
 
 /** The message of a thrown value, or else the value itself, prepared to be stored. Never throws. */

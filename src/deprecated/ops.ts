@@ -6,7 +6,7 @@ import type { DeployedOutbox } from '../deployment/deployed-names.ts'
 import type { HandlerState } from '../ledger/handlings.ts'
 import { type RedriveOutcome, type RedriveSummary, redrive } from '../ops/dead-letters/redrive.ts'
 import { createReturns } from '../ops/dead-letters/returns.ts'
-import { failureKind as kindOfFailure } from '../ops/failure-kind.ts'
+import { maskValues } from '../ops/failure-kind.ts'
 import { resolveIds as completeIds } from '../ops/find/resolve-ids.ts'
 import { readDeadLetter } from '../ops/letters/read-copy.ts'
 import { copyAgain, createOrderedSend } from '../ops/letters/send-again.ts'
@@ -39,7 +39,7 @@ export type RedriveRowResult = { readonly status: 'redriven' } | { readonly stat
 export type RedriveReport = { readonly redriven: number; readonly failed: number; readonly left: number }
 
 /** @deprecated `listDeadLetters` groups dead letters by the kind of their failure. */
-export const failureKind: typeof kindOfFailure = kindOfFailure
+export const failureKind: typeof maskValues = maskValues
 /** @deprecated Use whole ids. */
 export const resolveIds: typeof completeIds = completeIds
 

@@ -1,4 +1,4 @@
-import { failureReason } from '../base/errors.ts'
+import { reasonWithCause } from '../base/errors.ts'
 import { given } from '../base/options.ts'
 import type { HandlerState } from '../ledger/handlings.ts'
 import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
@@ -84,7 +84,7 @@ export function errorBeforeTurn(row: LedgerRow): string | undefined {
   const last = row.errors?.at(-1)
   if (last?.attempt !== row.attempts) return 'its process ended while it ran, or its error was not stored'
   const texts = [last, ...last.causes.slice(-1)].map(({ name, message }) => `${name}: ${message}`)
-  return failureReason(texts.join('; caused by '))
+  return reasonWithCause(texts)
 }
 
 /** When the first stored attempt of a row has failed, or else when it first had to wait. In ms since 1970. */

@@ -1,6 +1,6 @@
 import { checkOptions, invalidSetting, isText } from '../base/options.ts'
 import type { EventNames } from '../ledger/ledger-row.ts'
-import { failureKind } from './failure-kind.ts'
+import { failureKind, maskValues } from './failure-kind.ts'
 import { anyOf, checkSeveral, valuesOf } from './several.ts'
 import { covers } from './system.ts'
 
@@ -51,7 +51,8 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
   },
   failure: {
     rule: 'must be a part of the failure text',
-    fits: ({ reason = '' }, text) => reason.includes(text) || failureKind(reason).includes(text),
+    fits: ({ reason = '' }, text) =>
+      [reason, failureKind(reason), maskValues(reason)].some((form) => form.includes(text)),
   },
   source: { rule: 'must be a name', fits: ({ source }, name) => source === name },
   group: { rule: 'must be a name', fits: ({ group }, name) => group === name },

@@ -1,3 +1,4 @@
+import { AFTER_HANDLER } from '../base/stored-texts.ts'
 import { withinTime } from '../base/within-time.ts'
 import type { Answer, Destination } from '../engine/run.ts'
 import { type DecodedBody, decodeRerun } from '../event/codec.ts'
@@ -203,7 +204,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
 
 /** Makes a row dead. The text of an error may contain data of the event, so it is stored and not logged. */
 export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): Answer {
-  return { status: 'refused', reason: `${handler}: ${failure}`, logged: `${handler} gave up` }
+  return { status: 'refused', reason: handler + AFTER_HANDLER + failure, logged: `${handler} gave up` }
 }
 
 async function postpone(worker: Worker, row: PendingRow, due: number): Promise<Answer> {

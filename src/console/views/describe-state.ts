@@ -1,5 +1,6 @@
 import { pathToFileURL } from 'node:url'
 import { given } from '../../base/options.ts'
+import { TIMEOUT_SUFFIX, WAITS_BECAUSE } from '../../base/stored-texts.ts'
 import type { Thrown } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/local-report.ts'
 import type { HandlerState } from '../../ledger/handlings.ts'
@@ -88,7 +89,10 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
         return { ...result(`${wait}: ${limitText(turn)}`), ...given({ failedBefore }) }
       }
       if (plannedWait(row) === 'page') return result(' to run again for its next page')
-      return { ...result(', no attempt used up'), ...given({ failure: failure?.replace(/^waits because of /, '') }) }
+      return {
+        ...result(', no attempt used up'),
+        ...given({ failure: failure?.startsWith(WAITS_BECAUSE) ? failure.slice(WAITS_BECAUSE.length) : failure }),
+      }
     case 'retrying':
       return { ...result(', the last attempt failed'), ...why }
     case 'running':
@@ -138,7 +142,7 @@ const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.handler
 /** The handler's own frames and the causes of an error, line by line. Paths are relative to the working folder. */
 export function stackOf(thrown: Thrown | undefined): readonly string[] {
   // The error of a time limit comes from a timer, so its frames say nothing about the handler.
-  if (thrown === undefined || thrown.message.endsWith('(timeoutSeconds)')) return []
+  if (thrown === undefined || thrown.message.endsWith(TIMEOUT_SUFFIX)) return []
   const here = pathToFileURL('./').href
   const at = (frame: string): string => `at ${frameText(frame).replace(here, '')}`
   const causes = thrown.causes.flatMap(({ name, message, frames }) => [

@@ -1,4 +1,5 @@
 import { HANDLER } from '../../base/options.ts'
+import { AFTER_HANDLER } from '../../base/stored-texts.ts'
 import { isGivenUp } from '../../ledger/state.ts'
 import { eventIdOf, mayHaveOtherId } from '../find/find-event.ts'
 import { type DeadItem, rowItem } from '../letters/dead-item.ts'
@@ -23,7 +24,7 @@ export async function nameRow({ system, select, unchecked }: Selecting, row: Row
   const { ids } = select
   const id = ids === undefined || ids.includes(row.id) ? row.id : await readEventId(system, row)
   const item = { ...rowItem(row), id }
-  const [stated = ''] = item.reason.split(': ', 1)
+  const [stated = ''] = item.reason.split(AFTER_HANDLER, 1)
   const [consumer = ''] = stated.split('/', 1)
   const named = valuesOf(select.handler).filter((name) => covers(consumer, name))
   if (item.handler !== 'worker' || !HANDLER.test(stated) || named.length === 0) return { item, isShared: false }

@@ -1,0 +1,57 @@
+import { expect, it } from 'vitest'
+import { failureKind, listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { ANN, openWiredShop } from '../../support/wired-shop.ts'
+
+const NAMES = ['ann', 'bartholomew', 'çelik']
+const QUERY = `insert into "orders" (${'"a_column", '.repeat(60)}"id") values ($1)`
+const json = (body: unknown): Error => new Error(JSON.stringify(body))
+const wrapped = (message: string, cause: string): Error => new Error(message, { cause: new Error(cause) })
+
+type Throw = (cause: string, name: string) => Error
+
+/** Three customers fail for each of the two causes. */
+async function openDead(causes: readonly string[], errorOf: Throw) {
+  const shop = openWiredShop()
+  shop.handle = ({ event }) => {
+    throw errorOf(causes[Number(event.key) % 2] ?? '', NAMES[Number(event.key) % 3] ?? '')
+  }
+  await shop.order([0, 1, 2, 3, 4, 5])
+  return shop
+}
+
+const CARD = ['card_expired', 'card_blocked']
+const SQL = ['deadlock detected', 'duplicate key']
+
+it.each<[string, readonly string[], Throw]>([
+  ['JSON', CARD, (code, name) => json({ code, name })],
+  [
+    'nested JSON after a status',
+    CARD,
+    (code, id) => new Error(`402 ${JSON.stringify({ error: { decline_code: code, id } }, null, 2)}`),
+  ],
+  ['JSON with a sentence', ['has expired', 'is blocked'], (why, name) => json({ message: `Card "${name}" ${why}` })],
+  ['JSON with a numeric code', ['21211', '21610'], (code, name) => json({ code: Number(code), amount: name.length })],
+  ['JSON with a list', CARD, (code, name) => json({ errors: [code], users: [name, name] })],
+  ['JSON inside JSON', CARD, (code, name) => json({ body: JSON.stringify({ code, name }) })],
+  ['JSON that is cut off', CARD, (code, name) => json({ code, trace: name.repeat(200) })],
+  ['an inspected object', CARD, (code, name) => new Error(`{ code: '${code}', name: '${name}' }`)],
+  ['a long query with a cause', SQL, (why, name) => wrapped(`Failed query: ${QUERY} ${name}`, `${why} "${name}"`)],
+  ['a long query with values', SQL, (why, name) => wrapped(`update t set a = '${name}', ${'b = c, '.repeat(90)}`, why)],
+  ['a long message in another script', SQL, (why) => wrapped('注文'.repeat(200), why)],
+])('groups dead letters by their cause if the error is %s', async (_, causes, errorOf) => {
+  const { direct } = await openDead(causes, errorOf)
+  const { groups, items } = await listDeadLetters(direct)
+  expect(
+    causes.map((cause) => groups.filter(({ failure }) => failure.includes(cause)).map(({ count }) => count)),
+  ).toEqual([[3], [3]])
+  for (const { reason } of items) expect(Buffer.byteLength(reason)).toBeLessThanOrEqual(512)
+  for (const { failure } of groups)
+    expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
+})
+
+it('still selects dead letters by the kind that earlier releases printed', async () => {
+  const { direct } = await openDead(CARD, (code, name) => json({ code, name }))
+  const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
+  expect(failure).toBe('Error: {…:…,…:…}')
+  expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 6 })
+})
