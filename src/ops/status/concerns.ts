@@ -258,7 +258,8 @@ export function pauseText({ name, operator, until = 0, reason, deadline }: Pause
     operator === undefined
       ? `has paused itself until ${time(until)}${because(reason)}`
       : `is paused by ${operator.by} since ${time(operator.since)}${end}${because(operator.reason)}`
-  return `${name} ${what}${deadline === undefined ? '' : `. SQS deletes its oldest event at about ${time(deadline)}`}`
+  if (deadline === undefined) return `${name} ${what}`
+  return `${name} ${what}. Its oldest event becomes a dead letter before SQS retention ends at about ${time(deadline)}, and is lost only if the consumer is stopped or too slow`
 }
 
 export function holdText(hold: HeldGroup): string {

@@ -24,7 +24,9 @@ it('the payment provider is down for three hours', async () => {
   await drill.run(180 * MINUTE)
   expect(provider.calls).toBe(calls)
   const { pauses, concerns } = await drill.json('status', 1)
-  expect(concerns[0].text).toMatch(/shop\/pay is paused by ann .*provider is down.* SQS deletes its oldest event/)
+  expect(concerns[0].text).toMatch(
+    /shop\/pay is paused by ann .*provider is down.* Its oldest event becomes a dead letter/,
+  )
   expect(pauses[0].deadline).toBeGreaterThanOrEqual(start + 14 * DAY)
   expect(pauses[0].deadline).toBeLessThan(pauses[0].operator.since + 14 * DAY)
   expect((await drill.type('resume shop --yes', 1)).words).toMatch(/no pause of shop\. ! shop\/pay is paused/)
