@@ -2,8 +2,8 @@ import type { Command } from 'commander'
 import { count } from '../../ops/words.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import type { DemoFigures } from '../demo/run-demo.ts'
+import { summarize } from '../demo/summary.ts'
 import { type Io, usageError } from '../io.ts'
-import { createTable } from '../render.ts'
 import { exact } from '../report.ts'
 
 type Options = { readonly orders: string; readonly seed: string; readonly json?: boolean }
@@ -28,7 +28,7 @@ export function demoCommand(io: Io): Command {
     const verdict = passed
       ? `All ${count(figures.events, 'event')} took effect exactly once, in the order of each customer.`
       : `FAILED: the figures above are not as they should be. To repeat this run: --seed ${seed} --orders ${orders}`
-    return { json: figures, text: [exact(renderFigures(figures)), exact(verdict)], ok: passed }
+    return { json: figures, text: [summarize(figures), exact(verdict)], ok: passed }
   })
     .option('--orders <number>', 'how many orders to place, 10–20000', '300')
     .option('--seed <number>', 'chooses the orders and the faults', '1')
@@ -43,33 +43,4 @@ function isWhole(figures: DemoFigures): boolean {
   // The timer of each unpaid order is an event too.
   const isVerified = figures.verified === events + unpaid
   return isDelivered && isVerified && isRepaired && canceled === unpaid && paid + canceled === orders
-}
-
-const LABELS = {
-  orders: 'orders placed',
-  handled: 'orders handled',
-  events: 'events written',
-  dropped: 'stream records lost',
-  outageSeconds: 'seconds that SQS was down, on the fast clock',
-  delivered: 'events handled',
-  lost: 'events lost',
-  doubled: 'events that took effect twice',
-  outOfOrder: 'events out of order',
-  duplicatesSuppressed: 'second mails that an idempotency key stopped',
-  deadLettered: 'dead letters',
-  redriven: 'dead letters redriven and handled',
-  paid: 'orders paid',
-  unpaid: 'orders without a payment',
-  canceled: 'orders canceled after 15 minutes',
-  verified: 'events and timers that `verify` has accounted for',
-  unaccounted: 'events that `verify` has found unaccounted',
-  latencyP50Ms: 'ms from write to effect, median',
-  latencyP99Ms: 'ms from write to effect, 99th percentile',
-  seconds: 'seconds for this run',
-} satisfies Record<keyof DemoFigures, string>
-
-function renderFigures(figures: DemoFigures): string {
-  const table = createTable([])
-  for (const [name, label] of Object.entries(LABELS)) table.push([label, figures[name as keyof DemoFigures]])
-  return table.toString()
 }

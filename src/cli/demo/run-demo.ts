@@ -61,22 +61,22 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   const refused = { pk: `BLOCKED#${idAt(orders, 0.3)}` }
   await documentClient.put({ TableName: SHOP_TABLE, Item: refused })
 
-  say(`Placing ${orders.length} orders, on a clock that runs ${SPEED} times as fast.`)
-  say('Stream records are lost, doubled and shuffled. The consumer is killed several times.')
+  say(`Placing ${orders.length} orders on local emulators. Simulated time runs ${SPEED} times as fast as real time.`)
+  say('DynamoDB Streams records are dropped, duplicated and reordered, and the consumer is killed several times.')
   await placeAll(shop, orders, say)
-  say('All orders are placed. After a failed attempt, an event is retried. One mail fails until it is a dead letter.')
+  say('All orders are placed. Waiting for the retries. One mail keeps failing, and goes to the dead-letter queue.')
   await aws.idle(patience)
   const deadLettered = countDead(await readBooks(aws))
 
-  say('Its cause is fixed. Redriving the dead letter.')
+  say('Fixing the cause, and redriving the dead letter.')
   await documentClient.delete({ TableName: SHOP_TABLE, Key: refused })
   await redrive(shop.system, { select: { all: true }, by: 'demo' })
   await aws.idle(patience)
 
-  say('15 minutes pass. Orders without a payment are canceled.')
+  say('Skipping ahead 15 minutes, so that timers cancel the unpaid orders.')
   while (await aws.skipToNextEvent(patience));
 
-  say('`verify` looks up each event in the ledger.')
+  say('Running `verify`, which checks every event in the outbox against the idempotency ledger.')
   const found = await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
   for (const what of found.unchecked ?? []) say(`Not checked: ${what}.`)
   return {
@@ -100,7 +100,7 @@ async function placeAll(
   let outage: Promise<void> | undefined
   await eachAtOnce(orders.entries(), WRITERS, async ([n, order]) => {
     if (order.orderId === idAt(orders, 0.4)) {
-      say(`SQS is down for ${OUTAGE_SECONDS} seconds.`)
+      say(`SQS is down for ${OUTAGE_SECONDS} simulated seconds.`)
       aws.setSqsOutage(true)
       outage = aws.clock.sleep(OUTAGE_SECONDS * 1000).then(() => aws.setSqsOutage(false))
     }
