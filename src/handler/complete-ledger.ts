@@ -25,6 +25,7 @@ const MISSING = {
   nextPage: refuse('next'),
   noteOutOfTime: async () => ({ status: 'written' }),
   noteManifest: nothing,
+  swapWorkerName: nothing,
   limits: { takeTurn: noLimits, takeSlot: noLimits, isTurnLost: no, fasterTaker: () => undefined, awaitTurn: noLimits },
   pauses: { refresh: nothing, until: () => 0, failure: () => undefined, extend: nothing },
   letters: {

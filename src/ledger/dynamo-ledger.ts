@@ -20,6 +20,7 @@ import { createManifests } from './dynamo-manifests.ts'
 import { createPauses } from './dynamo-pauses.ts'
 import { readItems, readRows } from './dynamo-reads.ts'
 import { marshalChange } from './dynamo-transactions.ts'
+import { createWorkerNames } from './dynamo-worker-names.ts'
 import { type FormerMembers, withFormerMembers } from './former-ledger.ts'
 import { type Item, type LedgerTable, rowKey } from './items.ts'
 import { createClaims, type Ledger } from './ledger.ts'
@@ -104,6 +105,7 @@ function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
     noteManifest: createManifests(table, keepSeconds),
+    swapWorkerName: createWorkerNames(table),
   }
 }
 

@@ -19,6 +19,7 @@ import {
 import type { Limits } from './dynamo-limits.ts'
 import type { NoteManifest } from './dynamo-manifests.ts'
 import type { Pauses } from './dynamo-pauses.ts'
+import type { SwapWorkerName } from './dynamo-worker-names.ts'
 import { rowKey } from './items.ts'
 import type { NextPage, Written } from './ledger-row.ts'
 import {
@@ -95,6 +96,8 @@ export type Ledger = {
   readonly pauses?: Pauses
   /** Without it, the commands do not know the handlers, and `verify` cannot check them. */
   readonly noteManifest?: NoteManifest
+  /** Without it, workers with different names on one source get no warning. */
+  readonly swapWorkerName?: SwapWorkerName
 }
 
 /** A failed attempt. Without `retryAt`, it was the last one. */

@@ -91,6 +91,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   let single: string | undefined
   /** An event whose process crashed. Nothing else is claimed until all others are finished. Then it comes first. */
   let suspect: IndexEntry | undefined
+  let nameCheck: Promise<void> | undefined
 
   const claimRow = async (row: PendingRow, found: ClaimedRow[]): Promise<Answer> => {
     const content = table.contentOf(row)
@@ -195,7 +196,8 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)
       const isFull = (): boolean =>
         found.length >= limit || (single !== undefined && open.has(single)) || (suspect !== undefined && open.size > 0)
-      await ledger.pauses.refresh([name])
+      nameCheck ??= table.checkName(name)
+      await Promise.all([ledger.pauses.refresh([name]), nameCheck])
       const failure = ledger.pauses.failure(name)
       if (failure !== undefined) {
         reportUnavailable(table, failure, { handler: name })

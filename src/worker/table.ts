@@ -4,6 +4,7 @@ import { errorName } from '../base/errors.ts'
 import { inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
 import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
+import { withinTime } from '../base/within-time.ts'
 import { fromEnvironment, VARIABLES } from '../deployment/settings.ts'
 import { createDynamoRowStore } from '../engine/dynamo-row-store.ts'
 import { type Destination, openRun, type Run } from '../engine/run.ts'
@@ -70,6 +71,8 @@ export const TABLE_OPTIONS = {
 /** The rows of one source that wait for workers. */
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
+  /** Warns if the previous worker that started on this source had another name. Never rejects. */
+  readonly checkName: (name: string) => Promise<void>
   /** The event of a row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
   /** Opens the engine with one destination. It starts no more rows when `isOver` returns true. */
@@ -102,6 +105,11 @@ const SHORT_WAIT_MS = 5000
  */
 const LONGEST_WAIT_MS = 300_000
 
+/** The check of the name only logs a warning, so nothing waits longer for it. */
+const NAME_CHECK_MS = 1000
+const OTHER_NAME =
+  'a worker with another name has started on this source; if both run, each event may reach only one of them. For a fan-out, put all handlers into one worker'
+
 /** Throws `INVALID_SETTING` for wrong options. */
 export function openTable(options: TableOptions): WorkerTable {
   const { source, region, largeNumbers, clock = systemClock } = options
@@ -131,6 +139,13 @@ export function openTable(options: TableOptions): WorkerTable {
     logger,
     telemetry,
     leaseMs,
+    checkName: (worker) => {
+      const check = async (): Promise<void> => {
+        const otherWorker = (await ledger.swapWorkerName?.(tableName, source, worker)) ?? worker
+        if (otherWorker !== worker) logger.warn(OTHER_NAME, { worker, otherWorker })
+      }
+      return withinTime(clock, NAME_CHECK_MS, check(), () => {}).catch(() => {})
+    },
     contentOf: ({ body, created = clock.now() }) => {
       const numbers = watchNumbers(largeNumbers)
       const content = readBody(body, numbers.reading)

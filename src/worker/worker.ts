@@ -17,7 +17,7 @@ import { openTable, TABLE_OPTIONS, type TableOptions, type Work, workName } from
 export type WorkerOptions = TableOptions & {
   /**
    * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. All processes that share the
-   * work use the same name.
+   * work use the same name. A second name on the same source splits its events, and is not a fan-out.
    */
   readonly name: string
   /** At least one handler, created with `on`. All workers of a source must have the same handlers. */
@@ -157,6 +157,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     return due.length
   }
 
+  const nameCheck = table.checkName(options.name)
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
   for (let quiet = 0; !signal.aborted; ) {
@@ -170,5 +171,5 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     await clock.sleep(pause, signal).catch(() => {})
   }
   await pool.idle()
-  await Promise.all([run.marker.flush(), noting])
+  await Promise.all([run.marker.flush(), noting, nameCheck])
 }

@@ -3,6 +3,7 @@ import { hashedId } from '../../../src/event/life.ts'
 import { writeTombstone } from '../../../src/ledger/change-handling.ts'
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
+import { withoutManifests } from '../../support/ledger-rows.ts'
 import { asks, refused, unanswered } from '../../support/wire.ts'
 import { LEASE_MS, openWiredWorkers } from '../../support/wired-workers.ts'
 
@@ -26,7 +27,13 @@ function openLoop(more: Partial<ClaimerOptions> = {}) {
     expect(claimed).toHaveLength(1)
     return claimed[0] as ClaimedEvent
   }
-  return { ...kit, start, claim, claimOne, stored: () => JSON.stringify([kit.rows.items(), kit.entries.items()]) }
+  return {
+    ...kit,
+    start,
+    claim,
+    claimOne,
+    stored: () => JSON.stringify([kit.rows.items(), withoutManifests(kit.entries.items())]),
+  }
 }
 
 describe.each(Object.entries(ENDS))('`%s` returns false and changes nothing', (_, end) => {
@@ -190,7 +197,7 @@ describe('a loop of your own', () => {
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused('AccessDeniedException'))
     expect(await kit.answered((await kit.claimOne()).fail('no stock'))).toBe(true)
-    expect(kit.entries.items()).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
+    expect(withoutManifests(kit.entries.items())).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
   })
 
   it('stores no reason, and uses no attempt, while the ledger does not say whether the event is forgotten', async () => {
@@ -219,7 +226,7 @@ describe('a loop of your own', () => {
     await kit.write(inGroup('a'))
     await kit.answered((await kit.claimOne()).fail(`secret\n${'x'.repeat(2000)}`))
     await kit.claim()
-    expect(kit.entries.items()).toMatchObject([
+    expect(withoutManifests(kit.entries.items())).toMatchObject([
       { status: { S: 'dead' }, failure: { S: expect.stringMatching(/^.{1,512}$/) } },
     ])
     expect(JSON.stringify(kit.logs)).not.toContain('secret')

@@ -1,0 +1,50 @@
+import { describe, expect, it } from 'vitest'
+import { readManifests } from '../../../src/ledger/dynamo-manifests.ts'
+import { createClaimer } from '../../../src/worker/claims.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+
+const warningsOf = ({ logs }: WiredWorkers) => logs.filter(({ message }) => String(message).includes('another name'))
+
+describe('a second worker', () => {
+  it.each([
+    ['warns once if it has another name', { name: 'billing' }, [{ worker: 'billing', otherWorker: 'mail' }]],
+    ['does not warn if it has the same name', { name: 'mail' }, []],
+    ['does not warn if it has another source', { name: 'billing', source: 'bank' }, []],
+  ])('%s', async (_, options, warnings) => {
+    const kit = openWiredWorkers()
+    const first = kit.start([kit.handler('send')], { name: 'mail' })
+    await kit.pass(1000)
+    const second = kit.start([kit.handler('send')], options)
+    await kit.write({ key: 'k' })
+    await kit.drain()
+    await first.stop()
+    await second.stop()
+    expect(warningsOf(kit)).toMatchObject(warnings)
+    const manifests = await readManifests({ ...kit.shared, tableName: kit.ledger.tableName })
+    expect(new Set(manifests.map(({ name }) => name))).toEqual(new Set(['mail', options.name]))
+  })
+})
+
+describe('a claimer', () => {
+  it('warns once if another claimer has a different handler name', async () => {
+    const kit = openWiredWorkers()
+    const claimers = ['csv', 'json'].map((handler) => createClaimer({ ...kit.shared, consumer: 'export', handler }))
+    for (const { claim } of [...claimers, ...claimers]) await kit.answered(claim())
+    expect(warningsOf(kit)).toMatchObject([{ worker: 'export/json', otherWorker: 'export/csv' }])
+  })
+
+  it.each([
+    ['is denied', () => Promise.reject(new Error('denied'))],
+    ['hangs', () => new Promise<never>(() => {})],
+  ])('claims events if the check of its name %s', async (_, swapWorkerName) => {
+    const kit = openWiredWorkers()
+    await kit.write({ key: 'k' })
+    const claimer = createClaimer({
+      ...kit.shared,
+      ledger: { ...kit.ledger, swapWorkerName },
+      consumer: 'export',
+      handler: 'csv',
+    })
+    expect(await kit.answered(claimer.claim())).toHaveLength(1)
+  })
+})
