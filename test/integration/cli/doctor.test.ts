@@ -38,7 +38,14 @@ afterEach(() => {
 
 /** Lambda's management API. Like AWS, it refuses the 16th request within a second. Each function reads the one queue. */
 async function serveLambda() {
-  const lambda = { accepted: [] as number[], refused: 0, disabled: new Set<string>(), own: {}, ownError: '' }
+  const lambda = {
+    accepted: [] as number[],
+    refused: 0,
+    disabled: new Set<string>(),
+    own: {},
+    ownError: '',
+    settings: {},
+  }
   const EventSourceArn = world.aws.queue(world.queue.url).arn
   const FunctionResponseTypes: string[] = []
   const answer = (method: string, { pathname, searchParams }: URL): object => {
@@ -53,7 +60,7 @@ async function serveLambda() {
     if (pathname.endsWith('/own/configuration'))
       return { Runtime: 'nodejs99.x', Environment: { Variables: lambda.own } }
     if (method === 'PUT') lambda.disabled.delete(UUID)
-    if (pathname.endsWith('/configuration')) return { Runtime: 'nodejs99.x', Timeout: 30 }
+    if (pathname.endsWith('/configuration')) return { Runtime: 'nodejs99.x', Timeout: 30, ...lambda.settings }
     const State = lambda.disabled.has(UUID) ? 'Disabled' : 'Enabled'
     return {
       EventSourceMappings: [{ UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'] }],
@@ -140,6 +147,27 @@ it('exits with 0 for advice, and with 1 for it if you add --strict', async () =>
   const strict = await doctor('--strict', '--json')
   expect(strict.code).toBe(EXIT.incomplete)
   expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
+})
+
+it.each([
+  [1, EXIT.ok],
+  [8, EXIT.incomplete],
+])('on Managed Instances with a concurrency of %i, --strict exits with %i', async (concurrency, exit) => {
+  const { lambda } = await deploy(1)
+  const instances = { PerExecutionEnvironmentMaxConcurrency: concurrency }
+  lambda.settings = { CapacityProviderConfig: { LambdaManagedInstancesCapacityProviderConfig: instances } }
+  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl) }]
+  const dead = {
+    AlarmName: 'Dead',
+    MetricName: 'ApproximateNumberOfMessagesVisible',
+    Dimensions,
+    AlarmActions: ['page'],
+  }
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+    MetricAlarms: [dead, ...queueAlarms()],
+  }))
+  const { code, out } = await doctor('--strict')
+  expect([code, out]).toEqual([exit, expect.stringContaining('Managed Instances (note)')])
 })
 
 it('prints each fix on one line, for the same system and Region', async () => {

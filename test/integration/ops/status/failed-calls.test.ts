@@ -4,41 +4,52 @@ import { render } from '../../../../src/cli/report.ts'
 import { findCauses } from '../../../../src/console/views/causes.ts'
 import { foldRetries } from '../../../../src/console/views/fold.ts'
 import { retryLater } from '../../../../src/consumer/index.ts'
-import { forget, listRetries, redrive, showEvent } from '../../../../src/ops/index.ts'
+import { forget, listRetries, type OutboxSystem, redrive, showEvent } from '../../../../src/ops/index.ts'
 import { readNotedStatus } from '../../../../src/ops/status/status.ts'
+import { simulateLimited } from '../../../lab/bench/simulated/limited-consumer.ts'
 import { volume } from '../../../model/runs.ts'
 import { upTo } from '../../../support/up-to.ts'
 import { asks, refused } from '../../../support/wire.ts'
-import { ANN, fail, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+import { ANN, fail, MINUTE, openWiredShop, WHY } from '../../../support/wired-shop.ts'
 
 const limited = (runs: number, perSeconds: number) => openWiredShop({ handler: { rateLimit: { runs, perSeconds } } })
 const down = () => Promise.reject(retryLater({ reason: 'HTTP 503' }))
-const concernsOf = async ({ system }: WiredShop): Promise<string[]> =>
+const concernsOf = async ({ system }: { system: OutboxSystem }): Promise<string[]> =>
   (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
-
-/** Unlike `shop.run`, this also ends while the queue is busy. */
-async function deliverFor(shop: WiredShop, ms: number): Promise<void> {
-  for (const end = shop.clock.now() + ms; shop.clock.now() < end; ) if (!(await shop.deliver())) shop.skip(100)
-}
 
 describe('calls under a rate limit that fail without using up an attempt', () => {
   test('are a concern once retryLater repeats for an event, and until the provider is back', async () => {
-    const shop = limited(volume(50, 5), 10)
+    const shop = limited(1, 5)
     shop.handle = down
-    for (const _ of upTo(volume(900, 90))) await shop.write({})
-    await shop.relayPending()
-    await Promise.all(upTo(90).map(() => shop.deliver()))
-    await deliverFor(shop, 3.5 * MINUTE)
+    await shop.order(upTo(36))
+    await shop.run(3.5 * MINUTE)
     expect(await concernsOf(shop)).toEqual([expect.stringMatching(/^most calls of c\/pay fail.*HTTP 503/)])
     const causes = findCauses(await readNotedStatus(shop.system))
     expect(causes.find(({ failure }) => failure)).toMatchObject({ mood: 'bad', failure: { text: 'HTTP 503' } })
     shop.fix()
-    await deliverFor(shop, 1.2 * MINUTE)
+    await shop.run(1.2 * MINUTE)
     expect(await concernsOf(shop)).toEqual([])
     expect((await readNotedStatus(shop.system)).notes).toContainEqual({
       kind: 'put-off',
       text: expect.stringContaining('HTTP 503'),
     })
+  })
+
+  test('are a concern in a backlog that many processes work on', async () => {
+    const runs = volume(5, 1)
+    const verdicts: string[][] = []
+    await simulateLimited({ limit: { runs, perSeconds: 1 } }, async ({ send, clock, operated, providerDownFor }) => {
+      for (const _ of upTo(180 * runs)) send()
+      providerDownFor(6 * MINUTE)
+      for (const minutes of [3.5, 2.4]) {
+        await clock.sleep(minutes * MINUTE)
+        verdicts.push(await concernsOf({ system: operated }))
+      }
+    })
+    const concerns = expect.arrayContaining([
+      expect.stringMatching(/^most calls of mail\/send fail.*asked to retry later/),
+    ])
+    expect(verdicts).toEqual([concerns, concerns])
   })
 
   test('name a denied commit in status, list and show, and keep the released fields', async () => {

@@ -64,6 +64,7 @@ function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faul
   const served = new Set<string>()
   const accepted = new Map<string, number[]>()
   let isLedgerDown = false
+  let providerBackAt = 0
   tables.table(tables.ledgerTable).onChange(({ before, after }) => {
     usage.writeUnits += indexUnits(before, after)
   })
@@ -71,7 +72,7 @@ function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faul
   const callProvider = (id: string, tenant: string): boolean => {
     const at = scheduler.now()
     const earlier = accepted.get(tenant) ?? []
-    const isAccepted = at - (earlier.at(-limit.runs) ?? 0) >= limit.perSeconds * 1000
+    const isAccepted = at >= providerBackAt && at - (earlier.at(-limit.runs) ?? 0) >= limit.perSeconds * 1000
     calls.push({ at, tenant, isAccepted })
     if (!isAccepted) return false
     earlier.push(at)
@@ -173,6 +174,7 @@ function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faul
     usage,
     counts,
     calls,
+    operated,
     isDone: (): boolean => served.size === counts.events && mapping.running === 0,
     send: (tenant = 'one', group?: string): void => {
       const id = clock.id()
@@ -186,6 +188,9 @@ function createLimitedConsumer({ limit, withoutOption, timeoutSeconds = 30, faul
       await pause(operated, { name: 'mail/send', by: 'bench' })
       await clock.sleep(ms)
       await resume(operated, { name: 'mail/send' })
+    },
+    providerDownFor: (ms: number): void => {
+      providerBackAt = scheduler.now() + ms
     },
     ledgerDownFor: async (ms: number): Promise<void> => {
       isLedgerDown = true
