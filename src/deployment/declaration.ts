@@ -24,7 +24,7 @@ export type ConsumerOutline = {
     readonly name: string
     readonly types: readonly string[]
     readonly emits?: readonly string[]
-    readonly rateLimit?: { readonly name: string }
+    readonly rateLimit?: { readonly name: string; readonly runs?: number; readonly perSeconds?: number }
   }[]
   readonly ignore: readonly string[]
   /** Its `decode` may give an event any type. So the types of its handlers do not say which events it needs. */
@@ -61,12 +61,12 @@ export function outlineOf({ name, handlers, ignore = [], decodeFirst }: Consumer
   return {
     name,
     handlers: handlers.map(({ name, types, emits, rateLimit }) => {
-      const { name: shared } = Object(rateLimit)
+      const { name: shared, runs, perSeconds } = Object(rateLimit)
       return {
         name,
         types: [...types],
         ...(isTextList(emits) && { emits: [...emits] }),
-        ...(isText(shared) && { rateLimit: { name: shared } }),
+        ...(isText(shared) && { rateLimit: { name: shared, ...given({ runs, perSeconds }) } }),
       }
     }),
     ignore: [...ignore],

@@ -83,6 +83,7 @@ export function findGaps(facts: Facts): Gap[] {
       ].map((gap) => ({ ...gap, consumer })),
     ),
     ...splitLimits(consumers, tool),
+    ...differentLimits(consumers),
     ...commits.flatMap(undeclared),
     ...tables.map(usedTable),
     ...unhandled.map(unhandledType),
@@ -179,6 +180,24 @@ function splitLimits(consumers: readonly KnownConsumer[], tool: Facts['tool']): 
     const unless = tool === 'dev' || tool === 'kit' ? ', unless their consumers share a ledger' : ''
     const text = `${listed(users.flatMap(handlersOf).sort())} have the rate limit ${quote(limit)}, but each ledger counts for itself. Deployed, they start ${size === 2 ? 'twice' : `${size} times`} as often as it allows${unless}. ${share}.`
     return [{ id: 'split-limit', level: 'info', consumer: first, text }]
+  })
+}
+
+/** In one ledger, the handler with the higher of two limits of the same name can take all the slots. */
+function differentLimits(consumers: readonly KnownConsumer[]): Gap[] {
+  const uses = consumers.flatMap((consumer) =>
+    (consumer.outline?.handlers ?? []).flatMap(({ name, rateLimit }) => {
+      if (consumer.ledger === undefined || rateLimit?.runs === undefined) return []
+      const rate = `${rateLimit.runs} in ${rateLimit.perSeconds} s`
+      return { consumer, limit: rateLimit.name, rate, text: `${rate} for ${consumer.outline?.name}/${name}` }
+    }),
+  )
+  return [...Map.groupBy(uses, ({ limit }) => limit)].flatMap(([limit, same]) => {
+    const [first] = same
+    if (first === undefined || same.every(({ rate }) => rate === first.rate)) return []
+    const isOneLedger = same.every(({ consumer }) => consumer.ledger === first.consumer.ledger)
+    const text = `The rate limit ${quote(limit)} is ${listed([...new Set(same.map((use) => use.text))].sort())}. Deployed, the slower handler cannot run while the faster one is busy${isOneLedger ? '' : ', if they share a ledger'}. Give them the same \`runs\` and \`perSeconds\`, or different names.`
+    return [{ id: 'different-limits', level: 'info', consumer: first.consumer, text }]
   })
 }
 

@@ -132,6 +132,15 @@ it('knows a shared ledger by its name or ARN, and finds a consumer that no route
   expect(said()).toEqual([expect.stringMatching(/twice as often .* returns for a to the addConsumer of d\.$/)])
 })
 
+it('names the different rates of one rate limit as info', () => {
+  const { add, said } = openStack()
+  const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
+  add('B', { consumer: declare('b', { rateLimit: { name: 'provider', runs: 100, perSeconds: 3600 } }), ledgerTable })
+  expect(said()).toEqual([
+    expect.stringMatching(/^info: .* is 1 in 1 s for a\/run and 100 in 3600 s for b\/run.* is busy\. Give/),
+  ])
+})
+
 it('does not compare the copies of a system in other stacks and stages', () => {
   const app = createApp()
   const copies = [openStack(app, 'Dev'), openStack(app, 'Prod'), openStack(new Stage(app, 'Stage'))]

@@ -84,6 +84,15 @@ it('names all consumers of a rate limit in one line, and not the handlers of one
   expect(said()).toEqual([expect.stringMatching(/^a\/send, b\/send and c\/send have the rate limit 'mail'.* 3 times/)])
 })
 
+it('names the different rates of one rate limit', async () => {
+  const { aws, said } = await start()
+  const send = (runs: number) => on('a', 'send', () => {}, { rateLimit: { name: 'mail', runs, perSeconds: 1 } })
+  await aws.deliverTo({ name: 'a', handlers: [send(1)] }, { name: 'b', handlers: [send(5)] })
+  expect(said()).toContainEqual(
+    expect.stringMatching(/'mail' is 1 in 1 s for a\/send and 5 in 1 s for b\/send.*if they share/),
+  )
+})
+
 it('runs options whose ledger and outbox have a plain client, as its line advises', async () => {
   const { aws, said, write } = await start()
   const client = aws.dynamo
