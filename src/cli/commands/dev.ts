@@ -1,8 +1,10 @@
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
+import { readTextFile } from '../../base/text-file.ts'
 import type { AppTable, AppTables } from '../../testing/dynamodb/app-tables.ts'
 import { createCommand } from '../command.ts'
+import { loadEnvFiles } from '../env-files.ts'
 import { explainError } from '../explain-error.ts'
 import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
@@ -41,7 +43,8 @@ export function devCommand(io: Io): Command {
       page: PAGE,
       explain: explainError,
     }
-    loadEnvFiles(options)
+    // They count as variables of the shell, so `dev` replaces their credentials, profile and endpoints too.
+    for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
     const { startDev } = await import('../../console/dev/start-dev.ts')
     const running = await startDev(settings).catch(refusePort)
     tell(io, REDIRECTED)
@@ -59,18 +62,7 @@ export function devCommand(io: Io): Command {
 }
 
 const REDIRECTED =
-  'dev: only DynamoDB and SQS run on this machine. Clients of other services still call AWS, with made-up credentials unless you pass your own.'
-
-/**
- * Sets the variables as if the shell had, so those of `dev` replace its keys, profile and endpoints in the same way. As in
- * Node, a later file wins.
- */
-function loadEnvFiles({ envFile = [] }: DevFlags): void {
-  for (const file of envFile.toReversed()) {
-    if (!isFile(file)) throw usageError(`There is no file ${file}. Check --env-file.`)
-    process.loadEnvFile(file)
-  }
-}
+  'dev: only DynamoDB and SQS run on this machine. Clients of other services still call AWS, with dummy credentials that replace those of your shell and env files. To use real ones, pass `credentials` to that client in your code.'
 
 function parseQueues({ queue = [] }: DevFlags): readonly string[] {
   if (queue.every((name) => /^([\w-]{1,80}|[\w-]{1,75}\.fifo)$/.test(name))) return [...new Set(queue)]
@@ -89,7 +81,7 @@ export function splitArguments(
   const dashes = typed.indexOf('--')
   const beforeDashes = dashes < 0 ? args.length : args.length - (typed.length - dashes - 1)
   const isProgram = (word: string): boolean =>
-    !/\.[cm]?[jt]sx?$/.test(word) || (isFile(word) && readFileSync(word, 'utf8').startsWith('#!'))
+    !/\.[cm]?[jt]sx?$/.test(word) || (isFile(word) && readTextFile(word).text.startsWith('#!'))
   const end = args.findIndex((word, n) => n > 0 && (n >= beforeDashes || isProgram(word)))
   const files = end < 0 ? args : args.slice(0, end)
   const missing = files.find((file) => !isFile(file))

@@ -10,8 +10,9 @@ const source = (path: string): string => new URL(`../../../src/${path}`, import.
 
 const FILES = {
   '.env':
-    'GREETING=hello\nSTAGE=file\nOF_SHELL=file\nAWS_PROFILE=production\nAWS_ACCESS_KEY_ID=file\nOUTBOX_TABLE=file\n',
-  '.env.local': 'STAGE="later file"\nTO=http://sqs.invalid/123456789012/jobs\nPAGE=http://shop.invalid/1/jobs\n',
+    '\uFEFFGREETING=hello\nSTAGE=file\nOF_SHELL=file\nAWS_PROFILE=production\nAWS_ACCESS_KEY_ID=file\nOUTBOX_TABLE=file\n',
+  '.env.local':
+    'MAIL=desk@$DOMAIN\nSTAGE="later file"\nTO=http://sqs.invalid/123456789012/jobs\nPAGE=http://shop.invalid/1/jobs\n',
   'part.mjs': `console.log(process.argv[2] + ' has run')`,
   'transport.mjs': `import { writeSync } from 'node:fs'
     import { Writable } from 'node:stream'
@@ -63,6 +64,7 @@ it('dev runs an app with threads, child processes, queues and settings of its ow
   ]
   const describe = (): string => `${expected.filter((line) => !line.test(out))} in ${out}${err}`
   await waitFor(() => expected.every((line) => line.test(out)), { timeoutMs: 100_000, describe })
+  expect(err).toContain('.env.local: the $ references in MAIL are not expanded')
   expect(err).toContain('only DynamoDB and SQS run on this machine')
 })
 

@@ -1,0 +1,29 @@
+import { statSync } from 'node:fs'
+import { parseEnv } from 'node:util'
+import { readTextFile } from '../base/text-file.ts'
+import { usageError } from './io.ts'
+
+/** `${NAME}`, `$(command)` or `$NAME`, which a shell or dotenv-expand would replace. */
+const REFERENCE = /(?<!\\)\$(\{\w.*\}|\(.+\)|[A-Z_][A-Z\d_]+\b)/
+
+/**
+ * Adds the variables of these files to `env`. As with Node's `--env-file`, a variable that is already set is kept, and a
+ * later file overrides an earlier one. Returns warnings, which never contain a value.
+ */
+export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): readonly string[] {
+  const warnings: string[] = []
+  for (const file of files.toReversed()) {
+    if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
+      throw usageError(`There is no file ${file}. Check --env-file.`)
+    const { text, warning } = readTextFile(file)
+    if (warning !== undefined) warnings.push(warning)
+    const added = Object.entries(parseEnv(text)).filter(([name]) => env[name] === undefined)
+    Object.assign(env, Object.fromEntries(added))
+    const unexpanded = added.filter(([, value = '']) => REFERENCE.test(value)).map(([name]) => name)
+    if (unexpanded.length > 0)
+      warnings.push(
+        `${file}: the $ references in ${unexpanded.join(', ')} are not expanded, as with Node's --env-file. Write out the full value, or set the variable in your shell.`,
+      )
+  }
+  return warnings
+}

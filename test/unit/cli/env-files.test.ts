@@ -1,0 +1,49 @@
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, inject, it } from 'vitest'
+import { loadEnvFiles } from '../../../src/cli/env-files.ts'
+
+function load(contents: readonly (string | Buffer)[], env: NodeJS.ProcessEnv = {}) {
+  const folder = mkdtempSync(join(inject('testFiles'), 'env-'))
+  const files = contents.map((content, n) => {
+    writeFileSync(join(folder, `${n}.env`), content)
+    return join(folder, `${n}.env`)
+  })
+  return { warnings: loadEnvFiles(files, env), env }
+}
+
+const [BOM, FIRST, SECOND] = ['\uFEFF', 'CITY="Köln €"\r\n', 'STAGE=dev\r\n']
+const env = { CITY: 'Köln €', STAGE: 'dev' }
+const utf16 = (text: string) => Buffer.from(text, 'utf16le')
+
+it.each([
+  ['UTF-8', FIRST + SECOND],
+  ['UTF-8 with a byte order mark', BOM + FIRST + SECOND],
+  ['two concatenated parts with byte order marks', BOM + FIRST + BOM + SECOND],
+  ['UTF-16 LE', utf16(BOM + FIRST + SECOND)],
+  ['UTF-16 BE', utf16(BOM + FIRST + SECOND).swap16()],
+  ['UTF-16 LE without a byte order mark', utf16(FIRST + SECOND)],
+  ['UTF-16 BE without a byte order mark', utf16(FIRST + SECOND).swap16()],
+])('reads an env file in %s', (_, content) => {
+  expect(load([content])).toEqual({ env, warnings: [] })
+})
+
+it.each([
+  ['Windows-1252', [Buffer.from(`CITY="Köln \x80"\r\n${SECOND}`, 'latin1')], 'Windows-1252'],
+  ['UTF-8 with a comment in Latin-1', [Buffer.from('# für\n', 'latin1'), Buffer.from(FIRST + SECOND)], 'Windows-1252'],
+  ['UTF-8 to which PowerShell has appended', [Buffer.from(FIRST), utf16(SECOND)], 'UTF-16'],
+  ['UTF-32', [utf16((BOM + FIRST + SECOND).replace(/./gs, '$&\0'))], 'UTF-32'],
+])('reads an env file in %s, and warns that it has guessed the encoding', (_, parts, encoding) => {
+  expect(load([Buffer.concat(parts)])).toEqual({ env, warnings: [expect.stringContaining(encoding)] })
+})
+
+it('names the variables whose references are not expanded, but never their values', () => {
+  const { env, warnings } = load([`A=desk@\${DOMAIN}\nB=$HOST/desk\nC=\${PORT:-80}\nHASH=$2b$10$Abc\nPRICE=$5`])
+  expect(env['A']).toBe(`desk@\${DOMAIN}`)
+  expect(warnings).toEqual([expect.stringContaining('references in A, B, C are not expanded')])
+  expect(warnings.join()).not.toContain('desk@')
+})
+
+it('does not warn of a value that the shell or a later file overrides', () => {
+  expect(load(['A=$HOST\nB=$HOST', '', 'B=later'], { A: '' })).toEqual({ env: { A: '', B: 'later' }, warnings: [] })
+})
