@@ -5,6 +5,7 @@ import { readDeadLetter } from '../../ops/letters/read-copy.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import type { AppTables } from '../../testing/dynamodb/app-tables.ts'
+import { deleteTables } from '../../testing/dynamodb/own-tables.ts'
 import { createGapWatch } from '../../testing/gap-watch.ts'
 import { type LocalAws, startLocalAws } from '../../testing/kit/local-aws.ts'
 import { createTypeRouter, type TypeRouter } from '../../testing/type-router.ts'
@@ -54,7 +55,8 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     onFunctionError: (name, error) =>
       print(`${shownName(name)}: ${withHint(String((error as Error)?.message ?? error))}\n`),
   })
-  ending.push(() => aws.stop())
+  const addedLedgers: string[] = []
+  ending.push(() => stopAws(aws, addedLedgers))
   const stop = async (): Promise<void> => {
     terminal.stop()
     for (const end of ending.splice(0).reverse()) await end()
@@ -77,7 +79,10 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     for (const [n, file] of files.entries()) {
       // Each consumer has its own ledger, as in a deployment.
       const ledgerTable = n === 0 ? aws.ledgerTable : `${aws.ledgerTable}-${n + 1}`
-      if (n > 0) await createTables({ client: aws.dynamo, outboxTable: aws.outboxTable, ledgerTable })
+      if (n > 0) {
+        addedLedgers.push(ledgerTable)
+        await createTables({ client: aws.dynamo, ledgerTable })
+      }
       const isTaken = (name: string): boolean =>
         consumers.some(
           (other, at) => at !== n && other.describe().outline?.name === name && other.resources.name === name,
@@ -107,6 +112,15 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   } catch (error) {
     await stop()
     throw error
+  }
+}
+
+/** In a database at `DYNAMODB_ENDPOINT`, the kit deletes only the tables that it has created itself. */
+async function stopAws(aws: LocalAws, addedLedgers: readonly string[]): Promise<void> {
+  try {
+    if (process.env['DYNAMODB_ENDPOINT']) await deleteTables(aws.dynamo, addedLedgers)
+  } finally {
+    await aws.stop()
   }
 }
 

@@ -1,10 +1,8 @@
-import {
-  CreateTableCommand,
-  type CreateTableInput,
-  type DynamoDBClient,
-  type KeySchemaElement,
-  type LocalSecondaryIndex,
-  type ScalarAttributeType,
+import type {
+  CreateTableInput,
+  KeySchemaElement,
+  LocalSecondaryIndex,
+  ScalarAttributeType,
 } from '@aws-sdk/client-dynamodb'
 import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 
@@ -24,12 +22,11 @@ export type AppTable = {
 /** The tables of an app, by their names. */
 export type AppTables = Readonly<Record<string, Keys | AppTable>>
 
-/** Throws `INVALID_SETTING` for wrong keys, before it creates a table. */
-export async function createAppTables(client: DynamoDBClient, tables: AppTables): Promise<void> {
-  const inputs = Object.entries(tables).map(([name, table]) =>
+/** The requests that create these tables. Throws `INVALID_SETTING` for wrong keys. */
+export function tableInputs(tables: AppTables): readonly CreateTableInput[] {
+  return Object.entries(tables).map(([name, table]) =>
     tableInput(name, Array.isArray(table) ? { keys: table } : (table as AppTable)),
   )
-  await Promise.all(inputs.map((input) => client.send(new CreateTableCommand(input))))
 }
 
 const TYPES: ReadonlyMap<string, ScalarAttributeType> = new Map([

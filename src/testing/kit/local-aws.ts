@@ -6,19 +6,18 @@ import { checkOptions, given, invalidSetting } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../../relay/run.ts'
 import { sweepTimers } from '../../relay/sweep/sweep-timers.ts'
-import { createTables } from '../../table/dynamo-create-tables.ts'
 import { WAITING } from '../../table/row.ts'
 import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from '../clocks.ts'
-import { type AppTables, createAppTables, tableVariables } from '../dynamodb/app-tables.ts'
+import { type AppTables, tableVariables } from '../dynamodb/app-tables.ts'
 import { checkPartiQl } from '../dynamodb/check-partiql.ts'
 import { type Engine, startDynamoEngine } from '../dynamodb/dynamo-engine.ts'
+import { createOwnTables, deleteTables } from '../dynamodb/own-tables.ts'
 import { createGapWatch } from '../gap-watch.ts'
 import { type Connections, createConnections } from '../lambda/connect-sources.ts'
 import {
   connectionEnvironment,
   connectLocalAws,
   DEAD_LETTER_QUEUE,
-  deleteTables,
   type LocalAwsAddress,
 } from '../lambda/connection.ts'
 import { describeFailure } from '../lambda/function.ts'
@@ -133,11 +132,9 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   const connection = { ...connectLocalAws({ ...endpoints, ...tables, scale }), clock }
   const { address, dynamo, sqs } = connection
   const { tables: appTables = {} } = options
-  await Promise.all([
-    createTables({ client: dynamo, ...tables }),
-    createAppTables(dynamo, appTables),
-    createQueue(sqs, DEAD_LETTER_QUEUE),
-  ])
+  const setting = options.dynamoEndpoint === undefined ? 'DYNAMODB_ENDPOINT' : 'dynamoEndpoint'
+  await createQueue(sqs, DEAD_LETTER_QUEUE)
+  const ownTables = await createOwnTables(dynamo, { ...tables, appTables, setting })
 
   // Only a warning, because tests of a producer work without PartiQL.
   const lack = engine.external ? await checkPartiQl(dynamo, tables.ledgerTable) : undefined
@@ -195,7 +192,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   const stop = async (): Promise<void> => {
     profile.remove()
     await Promise.all(sources.splice(0).map((source) => source.stop()))
-    if (engine.external) await deleteTables(dynamo, [...Object.values(tables), ...Object.keys(appTables)])
+    if (engine.external) await deleteTables(dynamo, ownTables)
     connection.close()
     await Promise.all([sqsServer.stop(), engine.stop()])
   }

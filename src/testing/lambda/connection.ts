@@ -1,4 +1,4 @@
-import { DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../base/clock.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
@@ -84,10 +84,6 @@ function addressFromEnvironment(): LocalAwsAddress {
   if (text === undefined)
     throw invalidSetting(ADDRESS_VARIABLE, 'is not set. Pass the address, or start this process with processFunction')
   return JSON.parse(text) as LocalAwsAddress
-}
-
-export async function deleteTables(client: DynamoDBClient, names: readonly string[]): Promise<void> {
-  await Promise.all(names.map((TableName) => client.send(new DeleteTableCommand({ TableName }))))
 }
 
 /** Undefined if the table has no stream. */

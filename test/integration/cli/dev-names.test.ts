@@ -3,8 +3,8 @@ import { ownName, withDevNames } from '../../../src/cli/dev-names.ts'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { CONSUMERS_VARIABLE, consumerEnvironment, DEV_VARIABLE } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { createAppTables } from '../../../src/testing/dynamodb/app-tables.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
+import { createAppTables } from '../../support/app-tables.ts'
 import { runCommand } from '../../support/command-line.ts'
 
 it('in a shell of dev, a consumer has one name, and also answers to that of its file', async () => {

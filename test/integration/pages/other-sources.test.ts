@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { createAppTables } from '../../../src/testing/dynamodb/app-tables.ts'
+import { createAppTables } from '../../support/app-tables.ts'
 import { openPage } from './open-page.ts'
 
 const PAGE = 'docs/guides/other-sources.md'

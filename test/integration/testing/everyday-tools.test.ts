@@ -5,9 +5,9 @@ import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createConsumer, createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { createAppTables } from '../../../src/testing/dynamodb/app-tables.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { createAppTables } from '../../support/app-tables.ts'
 
 afterEach(() => {
   vi.useRealTimers()

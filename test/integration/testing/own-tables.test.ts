@@ -1,0 +1,53 @@
+import { DeleteTableCommand, ListTablesCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
+import { startDev } from '../../../src/console/dev/start-dev.ts'
+import { type LocalAws, startLocalAws } from '../../../src/testing/index.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+
+/** A database that the user runs. Each test must leave it with the tables that it had. */
+let database: LocalAws
+let dynamoEndpoint: string
+let before: unknown
+const listTables = async () => (await database.dynamo.send(new ListTablesCommand())).TableNames
+beforeAll(async () => {
+  database = await startLocalAws({ dynamoEndpoint: '', tables: { shop: ['pk'], users: ['id'] } })
+  dynamoEndpoint = database.address.dynamoEndpoint
+  before = await listTables()
+})
+afterEach(() => vi.unstubAllEnvs())
+afterAll(() => database.stop())
+
+it('dev names an existing table and the variable, and leaves the database as it was', async () => {
+  vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
+  const { code, err } = await runCommand(['dev', 'src/base/pool.ts', '--table', 'fresh=pk', 'shop=pk'])
+  expect([code, err]).toEqual([EXIT.refused, expect.stringContaining('DYNAMODB_ENDPOINT already has the table shop.')])
+  expect(await listTables()).toEqual(before)
+})
+
+it.each([
+  [
+    'two tables exist',
+    { users: ['id'], fresh: ['pk'], shop: ['x'] },
+    'dynamoEndpoint already has the tables shop, users.',
+  ],
+  ['a table has no key', { fresh: ['pk'], shop: [] }, 'must have one or two keys'],
+  ['DynamoDB rejects a name', { fresh: ['pk'], 'a b': ['pk'] }, /tableName/i],
+])('startLocalAws leaves the database as it was if %s', async (_, tables, message) => {
+  await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
+  expect(await listTables()).toEqual(before)
+})
+
+it('stop succeeds after a test has deleted one of its tables', async () => {
+  const aws = await startLocalAws({ dynamoEndpoint, tables: { fresh: ['pk'] } })
+  await aws.dynamo.send(new DeleteTableCommand({ TableName: 'fresh' }))
+  await aws.stop()
+  expect(await listTables()).toEqual(before)
+})
+
+it('dev deletes the ledger of each consumer when it stops', async () => {
+  vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
+  const files = ['src/base/pool.ts', 'src/base/pages.ts']
+  const options = { port: 0, command: [], print: () => {}, page: new URL('file:///'), explain: String }
+  await (await startDev({ ...options, files, tables: { fresh: ['pk'] } })).stop()
+  expect(await listTables()).toEqual(before)
+})
