@@ -1,5 +1,6 @@
 import Table from 'cli-table3'
 import { pagesOf } from '../base/pages.ts'
+import { escapeBidi } from '../ops/printable.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
 import { scanText } from '../ops/words.ts'
 import type { Io } from './io.ts'
@@ -7,7 +8,7 @@ import type { Io } from './io.ts'
 /** Breaks text into lines between words. A word that is longer than a line stays whole, so that you can copy it and search for it. */
 export function wrap(text: string, width: number): string {
   const lines: string[] = ['']
-  for (const word of text.match(/\S+/g) ?? []) {
+  for (const word of escapeBidi(text).match(/\S+/g) ?? []) {
     const line = lines.at(-1) ?? ''
     if (line === '') lines[lines.length - 1] = word
     else if (line.length + 1 + word.length <= width) lines[lines.length - 1] = `${line} ${word}`
@@ -51,7 +52,9 @@ export function widthOf(head: Row, rows: readonly Row[]): number {
 }
 
 /** Prints a table without lines between its rows. If it cannot fit the terminal, each row becomes a list of fields. */
-export function renderTable(columns: readonly Column[], rows: readonly Row[], width: number): string {
+export function renderTable(columns: readonly Column[], cells: readonly Row[], width: number): string {
+  // Escaping makes a cell wider, so it comes before the layout.
+  const rows: readonly Row[] = cells.map((row) => row.map(escapeBidi))
   const head = columns.map((column) => column.head)
   const draw = (page: readonly Row[]): string => {
     const table = createTable(head, { colAligns: columns.map(({ right }) => (right ? 'right' : 'left')) })
@@ -82,7 +85,8 @@ const FRAME = 4
  * do not fit, the widest one moves into the text, but never the first one. If a single word does not fit, there is no frame.
  */
 export function renderEntries(head: Row, entries: readonly TextEntry[], width: number): string {
-  return pagesOf(entries, ENTRIES_PER_TABLE)
+  const escaped = entries.map((entry) => ({ ...entry, cells: entry.cells.map(escapeBidi) }))
+  return pagesOf(escaped, ENTRIES_PER_TABLE)
     .map((page) => renderEntryTable(head, page, width) ?? page.map((one) => renderUnframed(head, one, width)).join(''))
     .join('')
 }

@@ -1,5 +1,6 @@
 import { pastable } from '../ops/command-line.ts'
 import type { Notice } from '../ops/notice.ts'
+import { unicodeEscape } from '../ops/printable.ts'
 import { type MaybeUnchecked, mergeAlike } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Column, type Field, renderEntries, renderFields, renderTable, type TextEntry, wrap } from './render.ts'
@@ -35,8 +36,7 @@ export function printReport(io: Io, report: Report, { json = false, systemFlags 
 
 /** Escapes all control characters, because a terminal would execute them. */
 function jsonLine(value: object | undefined): string {
-  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
-  return value === undefined ? '' : `${JSON.stringify(value).replace(/\p{Cc}/gu, escaped)}\n`
+  return value === undefined ? '' : `${JSON.stringify(value).replace(/\p{Cc}/gu, unicodeEscape)}\n`
 }
 
 /** Says something on standard error, while the command is still at work. */

@@ -1,4 +1,5 @@
 import { Command, CommanderError } from 'commander'
+import { printable } from '../ops/printable.ts'
 import { consoleCommand } from './commands/console.ts'
 import { deadLettersCommand } from './commands/dead-letters.ts'
 import { demoCommand } from './commands/demo.ts'
@@ -91,9 +92,4 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     // Commander has printed the error. It also throws after `--help` and `--version`.
     return error instanceof CommanderError && error.exitCode === 0 ? EXIT.ok : EXIT.refused
   }
-}
-
-/** Replaces control characters, because a terminal would execute them. Failures and bodies can contain any text. */
-function printable(text: string): string {
-  return text.replace(/[^\P{Cc}\n]/gu, '?')
 }

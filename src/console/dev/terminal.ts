@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Thrown } from '../../base/thrown.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
+import { escapeBidi, printable } from '../../ops/printable.ts'
 import { type HandlerResult, stackOf } from '../views/describe-state.ts'
 import { createRepeats } from './repeats.ts'
 
@@ -22,7 +23,8 @@ const STACK_MS = 60_000
 export function createTerminal(clock: Clock, write: (text: string) => void, folds: boolean): Terminal {
   let isStopped = false
   const print = (text: string): void => {
-    if (!isStopped) write(text)
+    // The output of handlers keeps its other control characters, because loggers use them for colors.
+    if (!isStopped) write(escapeBidi(text))
   }
   const repeats = createRepeats(clock, print)
   const stacks = new Map<string, number>()
@@ -48,9 +50,10 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
       const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
       const isPlanned = stateName === 'waiting' && failure === undefined
       if (stack.length > 0 && isNew(`${name}${cause}${stackOf(thrown && withoutIds(thrown))}`))
-        print(line + stack.join(''))
-      else if (folds || isPlanned) repeats.print(`${name}: ${printed(textWithoutPages)}${cause}`, line)
-      else print(line)
+        print(printable(line + stack.join('')))
+      else if (folds || isPlanned)
+        repeats.print(printable(`${name}: ${printed(textWithoutPages)}${cause}`), printable(line))
+      else print(printable(line))
     },
     stop: () => {
       repeats.stop()

@@ -23,7 +23,7 @@ beforeAll(async () => {
   await world.die({ n: 3 }, 'shop/reserve-stock', 'Error: no "stock"\n\u001b[31m')
   await world.putRow(deadAs(unorderedRow('k4', { source: 'test' }), 'InvalidMessageContents\u009b'))
   await world.putRow(orderedRow('customer-9', 7, { created: world.aws.clock.now() - 600_000 }))
-  const body = bodyOf({ n: 1, data: 'confidential\u2028' })
+  const body = bodyOf({ n: 1, data: 'confidential\u2028\u202e' })
   await world.putRow(relayedRow(unorderedRow('k1', { source: 'test', body })))
   for (const key of ['a', 'b']) await world.putRow(relayedRow(unorderedRow(key, { source: 'old' })))
 })
@@ -36,7 +36,7 @@ afterAll(() => {
 async function run(...argv: readonly string[]) {
   const ran = await runCommand([...argv, ...where])
   for (const line of ran.out.split('\n')) {
-    expect(line).not.toMatch(/\p{Cc}/u)
+    expect(line).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u)
     const isCommand = /^( {2}|Next: |For [^:]*: )dynamodb-outbox /.test(line)
     if (!argv.includes('--json') && !argv.includes('--data') && !isCommand)
       expect(line.length, line).toBeLessThanOrEqual(80)

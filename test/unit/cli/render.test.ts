@@ -79,3 +79,13 @@ it('prints each row of a long table', () => {
     rows.map(([id]) => id),
   )
 })
+
+it('escapes right-to-left overrides and isolates, and keeps the columns aligned', () => {
+  const cells = ['a\u202egpj.exe', '\u2067שלום']
+  const table = renderTable([{ head: 'key' }, { head: 'group' }], [cells], 80)
+  for (const text of [table, renderEntries(['key', 'group'], [{ cells, text: 'no \u202d' }], 80)]) {
+    expect(text).toMatch(/a\\u202egpj.exe.*\\u2067שלום/)
+    expect(text).not.toMatch(/\p{Bidi_Control}/u)
+    for (const line of text.trimEnd().split('\n')) expect(line).toHaveLength(widthOf(text))
+  }
+})

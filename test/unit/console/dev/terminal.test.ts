@@ -58,3 +58,17 @@ it('lines are counted only while they flood the terminal', async () => {
   expect(lines().slice(5)).toEqual(['3 more times: hi', '2 more times: hi', 'hi', 'hi'])
   expect(clock.sleepers()).toBe(0)
 })
+
+it.each([true, false])(
+  "escapes overrides and control characters in failures, and keeps a logger's colors (folds: %s)",
+  (folds) => {
+    const { terminal, lines } = open(folds)
+    terminal.print('\u001b[32mto \u2067ann\n')
+    for (let n = 0; n < 10; n++) terminal.result('id', 1, { ...failed, failure: 'no \u202efile\u001b[2J' })
+    terminal.stop()
+    const [logged, ...results] = lines()
+    expect(logged).toBe('\u001b[32mto \\u2067ann')
+    expect(results[0]).toContain('no \\u202efile?[2J')
+    expect(results.join()).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u)
+  },
+)

@@ -1,0 +1,14 @@
+/** Makes text safe for a terminal, which would execute its control characters. Failures and payloads can contain any text. */
+export function printable(text: string): string {
+  return escapeBidi(text).replace(/[^\P{Cc}\n]/gu, '?')
+}
+
+/** Escapes right-to-left overrides and the other characters that reorder the text around them. JSON keeps its value. */
+export function escapeBidi(text: string): string {
+  return text.replace(/\p{Bidi_Control}/gu, unicodeEscape)
+}
+
+/** For example `\u202e`. */
+export function unicodeEscape(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+}
