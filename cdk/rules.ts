@@ -29,7 +29,8 @@ const KEY_NEEDS_REGION: Rule<{
   readonly region: string | undefined
 }> = {
   broken: ({ tableGiven, keyGiven, region }) => keyGiven && !tableGiven && region === undefined,
-  message: () => 'encryptionKey needs a stack with a known Region. Set `env: { region }` on the stack.',
+  message: () =>
+    'encryptionKey needs a stack with a known Region. Set `env: { region }` on the stack. For an environment-agnostic stack, create the tables yourself with `dynamodb.Table` and your key. Pass them as `table` to the outbox, and as `ledgerTable` to each consumer.',
 }
 
 /** What the rules need to know about an outbox. */

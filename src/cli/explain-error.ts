@@ -22,7 +22,13 @@ export function explainError(error: unknown): string {
     return `${name}: a table or queue does not exist. Check --system, the Region and the account (\`aws sts get-caller-identity\`).`
   if (name === 'ValidationException' && /index/i.test(text))
     return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `doctor` with them.'
-  return explainConnection(error) ?? otherwise(name)
+  return explainConnection(error) ?? explainFile(error) ?? otherwise(name)
+}
+
+/** Undefined if the error is not one of the file system. */
+function explainFile(error: unknown): string | undefined {
+  const { syscall, path, message } = Object(error) as NodeJS.ErrnoException
+  return syscall === undefined || path === undefined ? undefined : `${message}. Check this path and its permissions.`
 }
 
 function otherwise(name: string): string {

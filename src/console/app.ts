@@ -15,6 +15,7 @@ import { readMap } from '../ops/map/read-map.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
+import { MAX_BODY_BYTES } from '../table/row.ts'
 import type { About, Answers, DevTools } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
 import { readEffectTotals, readEventDetails } from './views/event-details.ts'
@@ -65,7 +66,8 @@ const HEADERS = {
 /** Dead letters on a page. Their kinds of failure are counted among these. */
 const DEAD_LETTERS = 1000
 const RETRIES = 500
-const MAX_BODY_BYTES = 2_000_000
+const MAX_REQUEST_BYTES = 2_000_000
+const TOO_LARGE = `The request is larger than the console's limit of ${MAX_REQUEST_BYTES / 1e6} MB. An event can have at most ${MAX_BODY_BYTES} bytes as JSON. Store larger data in S3, and put its key in the event.`
 
 /**
  * Creates the console's server. Any website can send requests to this machine, and its own domain can point here. So
@@ -141,11 +143,16 @@ function addReads(
 /** Who is recorded for what the page does. */
 const by = 'console'
 
+async function rejectTooLarge(c: Context): Promise<Response> {
+  // If the body stayed unread, the server would reset the connection, and the page's next request could fail.
+  await c.req.raw.body?.pipeTo(new WritableStream()).catch(() => {})
+  return c.json({ error: TOO_LARGE }, 413)
+}
+
 function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) => void {
+  const limit = bodyLimit({ maxSize: MAX_REQUEST_BYTES, onError: rejectTooLarge })
   return (name, run) =>
-    app.post(`/api/${name}`, bodyLimit({ maxSize: MAX_BODY_BYTES }), async (c) =>
-      c.json((await run((await c.req.json()) as never)) ?? {}),
-    )
+    app.post(`/api/${name}`, limit, async (c) => c.json((await run((await c.req.json()) as never)) ?? {}))
 }
 
 /** A check changes nothing, but it reads the whole table. So only a POST starts one. */

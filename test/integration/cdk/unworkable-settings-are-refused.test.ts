@@ -1,6 +1,7 @@
 import { Arn, Duration, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
-import { AttributeType, type ITable, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
+import { AttributeType, type ITable, StreamViewType, Table, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
+import { Key } from 'aws-cdk-lib/aws-kms'
 import { type IQueue, Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
 import {
@@ -72,7 +73,7 @@ it('settings that work together break no rule', () => {
 describe('settings that cannot work are refused', () => {
   it.each<[string, Partial<OutboxFacts>, RegExp]>([
     ['a table without its stream', { tableGiven: true }, /Import the table with `TableV2.fromTableAttributes/],
-    ['a key without a Region', { keyGiven: true, region: undefined }, /Set `env: \{ region \}` on the stack/],
+    ['a key without a Region', { keyGiven: true, region: undefined }, /Set `env: \{ region \}` on the stack.*`table`/],
     [
       'settings of a given table',
       { tableGiven: true, streamKnown: true, tableSettings: ['tableName'] },
@@ -99,7 +100,7 @@ describe('settings that cannot work are refused', () => {
   })
 
   it.each<[string, Partial<ConsumerFacts>, RegExp]>([
-    ['a key without a Region', { region: undefined }, /Set `env: \{ region \}` on the stack/],
+    ['a key without a Region', { region: undefined }, /Set `env: \{ region \}` on the stack.*`ledgerTable`/],
     ['a queue without its dead-letter queue', { queueGiven: true }, /set deadLetterQueue too/],
     [
       'settings of a given queue',
@@ -234,5 +235,18 @@ describe('TransactionalOutbox refuses', () => {
       return new SqsDestination(Queue.fromQueueArn(stack, `Team${n}`, queueArn))
     })
     expect(problemsOf(stack, { to })).toEqual([])
+  })
+})
+
+it('an environment-agnostic stack can use encryptionKey with tables of its own, as the error advises', () => {
+  const stack = new Stack(createApp(), 'Anywhere')
+  const encryptionKey = new Key(stack, 'Key')
+  const key = (name: string) => ({ name, type: AttributeType.STRING })
+  const props = { partitionKey: key('pk'), sortKey: key('sk'), encryptionKey }
+  const table = new Table(stack, 'Events', { ...props, stream: StreamViewType.NEW_IMAGE }) as ITable
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { encryptionKey, table })
+  outbox.addConsumer('Mail', { handler: someFunction(stack), ledgerTable: new Table(stack, 'Ledger', props) as ITable })
+  Template.fromStack(stack).allResourcesProperties('AWS::SQS::Queue', {
+    KmsMasterKeyId: stack.resolve(encryptionKey.keyArn),
   })
 })

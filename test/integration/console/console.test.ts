@@ -81,6 +81,14 @@ it('returns data only with the token, and other sites cannot read or frame the p
   expect(headers).not.toHaveProperty('access-control-allow-origin')
 })
 
+it.each([
+  [1_500_000, 400, /at most 10\d{5}/],
+  [3_000_000, 413, /limit of 2 MB. An event can have at most 1044480 bytes/],
+])('names the limit for an event of %i bytes', async (bytes, status, limit) => {
+  const answer = await ask('/api/send', { body: { ...EVENT, data: 'x'.repeat(bytes) } })
+  expect(answer).toMatchObject({ status, body: { error: expect.stringMatching(limit) } })
+})
+
 it('only reads a deployed system', async () => {
   const to = consoles.deployed
   expect(await ask('/api/status', { to })).toMatchObject({ status: 200, body: { pending: { count: 0 } } })
