@@ -8,10 +8,10 @@ import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-tem
 import { deriveRoutes, describeShortTimeout } from '../../deployment/declaration.ts'
 import { findGaps } from '../../deployment/gaps.ts'
 import { describePattern, patternsInHandlers } from '../../deployment/patterns.ts'
-import { VARIABLES } from '../../deployment/settings.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { type Io, usageError } from '../io.ts'
 import { exact } from '../report.ts'
+import { describeLosses } from '../template/compare-templates.ts'
 import { type DeclaredConsumer, nameConsumers, outputKey, type TemplateConsumer } from '../template/consumer-part.ts'
 import { withoutFunction } from '../template/own-functions.ts'
 import { readConsumers } from '../template/read-consumers.ts'
@@ -25,12 +25,6 @@ type Options = {
   readonly yes?: boolean
   readonly json?: boolean
 }
-
-const WITHOUT_VERIFIER = 'The new template lacks the verifier and its alarms. To keep them, add --verify.'
-const WITH_FUNCTIONS =
-  'The new template deploys a function for each consumer, and lacks the outputs for your own. To keep them, add --own-functions.'
-const WITHOUT_FUNCTIONS =
-  'The new template deletes the functions of your consumers. Their events wait in the queues until you have deployed your own.'
 
 /** Writes the template and the code that the build has created from the constructs. */
 export function templateCommand(io: Io): Command {
@@ -53,12 +47,8 @@ export function templateCommand(io: Io): Command {
       const consumers = nameConsumers(await readAll(sources, io), keep)
       const contents = await render(consumers, { verify, ownFunctions })
       const template = String(contents['template.json'])
-      const before = await readFile(path, 'utf8').catch(() => '')
       const warnings = [
-        ...describeLostStores(before, template),
-        ...(!verify && before.includes('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
-        ...(ownFunctions && before.includes(`"${VARIABLES.deadLetterQueueUrl}"`) ? [WITHOUT_FUNCTIONS] : []),
-        ...(!ownFunctions && before.includes('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),
+        ...(existsSync(path) ? describeLosses(path, JSON.parse(template)) : []),
         ...describe(consumers, template),
       ]
       await mkdir(out, { recursive: true })
@@ -149,19 +139,6 @@ function describe(consumers: readonly TemplateConsumer[], template: string): rea
       'CloudFormation takes a template of this size only from S3. Deploy it with --s3-bucket, or by its URL.',
     )
   return warnings
-}
-
-/** A queue or table under another logical id is a new, empty one. */
-function describeLostStores(before: string, after: string): readonly string[] {
-  const storesIn = (template: string): readonly string[] =>
-    template.match(/\w+(?=":\s*\{\s*"Type":\s*"AWS::(SQS::Queue|DynamoDB::\w*Table)")/g) ?? []
-  const lost = storesIn(before).filter((id) => !storesIn(after).includes(id))
-  if (lost.length === 0) return []
-  const wasBuilt = lost.some((id) => id.startsWith('OutboxConsumerQueue'))
-  const advice = wasBuilt
-    ? 'To keep these resources, run this again with --keep and the name of their consumer.'
-    : 'Did you leave out a file?'
-  return [`The new template lacks ${lost.join(', ')}. If you deploy it, nothing reads them any more. ${advice}`]
 }
 
 /** The fixed time gives the same bytes for the same content. Lambda needs a file that everybody can read. */

@@ -1,0 +1,49 @@
+import { readTextFile } from '../../base/text-file.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
+import type { Template } from './repeat-consumer.ts'
+
+type Resources = Template['Resources']
+
+const WITHOUT_VERIFIER = 'The new template lacks the verifier and its alarms. To keep them, add --verify.'
+const WITH_FUNCTIONS =
+  'The new template deploys a function for each consumer, and lacks the outputs for your own. To keep them, add --own-functions.'
+const WITHOUT_FUNCTIONS =
+  'The new template deletes the functions of your consumers. Their events wait in the queues until you have deployed your own.'
+
+/** Warns of what a deployment would lose if `template` replaces the file at `path`, which the user may have reformatted. */
+export function describeLosses(path: string, template: Template): readonly string[] {
+  const before = readResources(path)
+  if (before === undefined)
+    return [
+      `The previous ${path} could not be read as a JSON template, so it was not compared with the new one. Before you deploy, check in a change set that no queue or table is removed.`,
+    ]
+  const after = template.Resources
+  const loses = (json: string): boolean =>
+    JSON.stringify(before).includes(json) && !JSON.stringify(after).includes(json)
+  return [
+    ...describeLostStores(before, after),
+    ...(loses('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
+    ...(loses(`"${VARIABLES.deadLetterQueueUrl}"`) ? [WITHOUT_FUNCTIONS] : []),
+    ...(loses('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),
+  ]
+}
+
+function readResources(path: string): Resources | undefined {
+  try {
+    return JSON.parse(readTextFile(path).text).Resources ?? undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** A queue or table under another logical id is a new, empty one. */
+function describeLostStores(before: Resources, after: Resources): readonly string[] {
+  const isStore = (id: string): boolean => /^AWS::(SQS::Queue|DynamoDB::\w*Table)$/.test(before[id]?.Type ?? '')
+  const lost = Object.keys(before).filter((id) => isStore(id) && !Object.hasOwn(after, id))
+  if (lost.length === 0) return []
+  const wasBuilt = lost.some((id) => id.startsWith('OutboxConsumerQueue'))
+  const advice = wasBuilt
+    ? 'To keep these resources, run this again with --keep and the name of their consumer.'
+    : 'Did you leave out a file?'
+  return [`The new template lacks ${lost.join(', ')}. If you deploy it, nothing reads them any more. ${advice}`]
+}
