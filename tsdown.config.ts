@@ -31,7 +31,11 @@ export default defineConfig([
   /** The command, with everything that it uses. So it adds no dependencies to the package. */
   {
     name: 'command',
-    entry: { cli: 'src/cli/bin.ts', 'demo-consumer': 'src/cli/demo/demo-consumer.ts' },
+    entry: {
+      cli: 'src/cli/bin.ts',
+      'demo-consumer': 'src/cli/demo/demo-consumer.ts',
+      'register-tsx': 'src/console/loader/register-tsx.ts',
+    },
     // The demo runs the sample on these sources, even if another version is installed in its folder.
     alias: { 'dynamodb-outbox': join(import.meta.dirname, 'test/support/sources') },
     format: 'esm',

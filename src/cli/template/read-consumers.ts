@@ -1,7 +1,10 @@
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { statSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { pathToFileURL } from 'node:url'
+import { stripVTControlCharacters } from 'node:util'
+import { decoratorWarnings, loadAdvice, loaderOf } from '../../console/loader/loader.ts'
 import {
   type ConsumerDeclaration,
   type ConsumerOutline,
@@ -12,15 +15,23 @@ import {
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/local-report.ts'
-import { loaderOf, scriptArguments } from '../../testing/lambda/loader.ts'
+import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
 import { usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'
 
 const LOAD_MS = 60_000
+const MAX_STDERR_LENGTH = 10_000
+/** How long to wait for the rest of a failed process's output. */
+const DRAIN_MS = 1000
 
 /** The code of the child process. It is text for `node -e`, because the command is one file. */
 const READER = `
 const answer = (message) => process.send(message, () => process.exit())
+const describe = (error, depth = 0) => {
+  const own = typeof error === 'string' ? error : error?.message || (error instanceof Error ? error.name : require('node:util').inspect(error))
+  const causes = depth < 5 ? [error?.cause ?? [], error instanceof AggregateError ? error.errors : []].flat() : []
+  return [own, ...causes.map((cause) => describe(cause, depth + 1))].join('\\nCaused by: ')
+}
 const [, file, reportName] = process.argv
 import(file).then(async (module) => {
   // CommonJS has its exports in \`default\`.
@@ -43,7 +54,7 @@ import(file).then(async (module) => {
     name, ignore, decodeFirst, ledger: ledger && {}, outbox: outbox && {},
     handlers: handlers.map(Object).map(({ name, types, timeoutSeconds, emits, rateLimit }) => ({ name, types, timeoutSeconds, emits, rateLimit })),
   })) })
-}).catch((error) => answer({ error: String(error?.message ?? error) }))
+}).catch((error) => answer({ error: describe(error) }))
 `
 
 type Answer = {
@@ -52,6 +63,8 @@ type Answer = {
   /** How many functions the file exports, if it creates a consumer. */
   readonly functions?: number
   readonly error?: string
+  /** The end of what the file has written to standard error. */
+  readonly stderr?: string
 }
 
 /** The consumers whose options a file exports. Throws a usage error if it has none, or cannot be loaded. */
@@ -77,21 +90,27 @@ type Exports = 'options' | 'options-or-handler'
 async function read(file: string, signal: AbortSignal, wanted: Exports): Promise<Answer> {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${file}. Name the modules that export the options of your consumers.`)
-  const loader = loaderOf(file)
-  const answer = await load(file, loader, signal, wanted)
-  const { declarations = [], hasOwnLoop, error } = answer
-  if (error !== undefined) {
-    const install = loader.length === 0 ? ' If Node cannot load your TypeScript: npm install --save-dev tsx' : ''
-    throw usageError(
-      `${file} could not be loaded: ${error.replace(/\.?(\n.*)?$/s, '')}. If it has start-up code, set the variables that this needs, or export the options from a file of their own.${install}`,
-    )
-  }
+  const answer = await load(file, signal, wanted)
+  const { declarations = [], hasOwnLoop, error, stderr } = answer
+  if (error !== undefined) throw usageError(describeLoadError(file, error.trim(), stderr?.trim()))
   if (declarations.length === 0 && !hasOwnLoop)
     throw usageError(
       `${file} does not export the options of createConsumer. Add: export const shipping = { name: 'shipping', handlers: [ship] }`,
     )
   for (const declaration of declarations) checkDeclaration(`${file}: consumer`, declaration)
   return answer
+}
+
+/** Validators of the environment list the missing variables in a message of many lines, or print them and then exit. */
+function describeLoadError(file: string, error: string, stderr = ''): string {
+  const cause = stderr === '' ? error : `${error}\nIt printed:\n${stripVTControlCharacters(stderr)}`
+  const advice = [
+    'If it has start-up code, set the variables that this needs, or export the options from a file of their own.',
+    ...decoratorWarnings(file),
+    ...loadAdvice(file),
+  ]
+  const sentence = cause.includes('\n') ? `${cause}\n` : `${cause.replace(/\.$/, '')}. `
+  return `${file} could not be loaded: ${sentence}${advice.join('\n')}`
 }
 
 /** A consumer reads these before it reports its outline. They lead nowhere. */
@@ -106,22 +125,29 @@ const PLACEHOLDERS = {
 }
 
 /** In a process of its own, so that the file's output and timers do not reach this one. */
-function load(file: string, loader: readonly string[], signal: AbortSignal, wanted: Exports): Promise<Answer> {
+async function load(file: string, signal: AbortSignal, wanted: Exports): Promise<Answer> {
   const mayInvoke = wanted === 'options-or-handler'
   const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT] : [])]
-  const child = spawn(process.execPath, [...loader, ...scriptArguments(READER), ...args], {
+  const child = spawn(process.execPath, [...loaderOf(file), '--no-warnings', ...scriptArguments(READER), ...args], {
     env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
-    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     timeout: LOAD_MS,
     killSignal: 'SIGKILL',
     signal,
   })
-  return new Promise((resolve, reject) => {
-    child.once('message', resolve).once('error', reject)
-    child.once('close', (code) =>
-      resolve({ error: code === null ? `it took more than ${LOAD_MS / 1000} s` : `it ended with exit code ${code}` }),
-    )
+  let stderr = ''
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+    stderr = (stderr + text).slice(-MAX_STDERR_LENGTH)
   })
+  // A process that the file has started may keep the pipe open, and 'close' would never come.
+  child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => child.stderr?.destroy()))
+  let answer: Answer | undefined
+  child.once('message', (message: Answer) => {
+    answer = message
+  })
+  const [code] = await once(child, 'close')
+  const error = code === null ? `it took more than ${LOAD_MS / 1000} s` : `it ended with exit code ${code}`
+  return { ...(answer ?? { error }), stderr }
 }
 
 /** Start-up code in the file must not call AWS in the name of the person who deploys. */

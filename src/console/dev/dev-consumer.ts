@@ -15,10 +15,10 @@ import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
 import { runnerOf } from '../../testing/lambda/connect-sources.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
-import { loaderOf } from '../../testing/lambda/loader.ts'
 import { createProcessFunction } from '../../testing/lambda/process-function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { TypeRouter } from '../../testing/type-router.ts'
+import { decoratorWarnings, loadAdvice, loaderOf } from '../loader/loader.ts'
 import type { DevFile } from '../views/api.ts'
 import { AT_ONCE, isolateSuspects, PER_PROCESS } from './dev-function.ts'
 import { withHint } from './hints.ts'
@@ -66,6 +66,7 @@ export async function startDevConsumer(
   const env = { ...variables, ...environmentOf(aws, resources) }
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
   const journal = createJournal(ledger, terminal, gaps.reporter(onlyInDev(env)))
+  for (const warning of decoratorWarnings(file)) print(`dev: ${warning}\n`)
   const nodeArgs = loaderOf(file)
   const options = { module: resolve(file), env, nodeArgs, onOutput: journal.addOutput }
   const code = createProcessFunction(options, { perProcess: PER_PROCESS, onLoad })
@@ -112,10 +113,7 @@ export async function startDevConsumer(
       if (own !== loads) return
       const error = withHint((thrown as Error).message)
       described = { ...described, error }
-      const isPlainNode = nodeArgs.length === 0 && /tsx?$/.test(file)
-      print(
-        `${resources.name}: ${error}\n${isPlainNode ? 'If Node cannot load your TypeScript: npm install --save-dev tsx\n' : ''}`,
-      )
+      print(`${resources.name}: ${[error, ...loadAdvice(file)].join('\n')}\n`)
     }
   }
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }

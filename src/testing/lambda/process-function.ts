@@ -7,8 +7,8 @@ import { invalidSetting, isText } from '../../base/options.ts'
 import type { Report } from '../../handler/local-report.ts'
 import type { TimeScale } from '../clocks.ts'
 import type { Invocation, Runner } from './function.ts'
-import { scriptArguments } from './loader.ts'
 import { processRunner } from './process-runner.ts'
+import { scriptArguments } from './script-arguments.ts'
 
 export type ProcessFunctionOptions = {
   /** The path or `file:` URL of the module that exports the handler. */

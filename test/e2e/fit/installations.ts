@@ -36,6 +36,12 @@ const CALL = 'handleOneEvent()'
 const TEST = `test('an event is handled', () => ${CALL})`
 const NODE = { runner: 'Node', source: 'app', call: CALL, commands: ['node out/app.test.js'] } as const
 const CDK = { ...NODE, runner: 'CDK', beside: 'stack.ts', commands: ['node out/stack.js', ...NODE.commands] }
+const MONOREPO = {
+  ...NODE,
+  runner: 'tsx, monorepo',
+  beside: 'monorepo.ts',
+  commands: ['node out/monorepo.js', ...NODE.commands],
+}
 const WRITER = { ...NODE, source: 'writer', call: '' } as const
 const MIDDY = {
   ...NODE,
@@ -123,13 +129,22 @@ export const INSTALLATIONS: readonly Installation[] = [
   })),
   {
     title: 'Node 22, AWS SDK 3.888, TypeScript 5.4',
-    packages: [...aws('3.888.0'), ...typescript('5.4'), 'node@22'],
-    projects: [NODE10, COMMON, ES, BUNDLER].map((settings) => ({ ...settings, ...NODE })),
+    packages: [...aws('3.888.0'), ...typescript('5.4'), 'node@22', 'tsx@4.19'],
+    projects: [
+      { ...NODE10, ...NODE },
+      { ...COMMON, ...MONOREPO },
+      { ...ES, ...MONOREPO },
+      { ...BUNDLER, ...NODE },
+    ],
   },
   {
     title: 'Node 24, TypeScript 5.9',
-    packages: [...aws('latest'), ...typescript('5.9'), 'node@24'],
-    projects: [NODE10, ES, BUNDLER].map((settings) => ({ ...settings, ...NODE })),
+    packages: [...aws('latest'), ...typescript('5.9'), 'node@24', 'tsx'],
+    projects: [
+      { ...NODE10, ...MONOREPO },
+      { ...ES, ...MONOREPO },
+      { ...BUNDLER, ...NODE },
+    ],
   },
   {
     title: 'TypeScript 7, esbuild',

@@ -28,7 +28,7 @@ beforeAll(async () => {
 })
 afterEach(() => vi.unstubAllEnvs())
 
-async function source(name: string, code: string): Promise<string> {
+async function source(name: string, code: string | Buffer): Promise<string> {
   await writeFile(join(folder, name), code)
   return join(folder, name)
 }
@@ -137,6 +137,29 @@ it('a second consumer can join a deployed template, whose consumer keeps its que
   expect((await write(files.slice(1), target)).err).toMatch(/lacks .*OutboxPaymentQueue.* leave out a file/)
 })
 
+const sortKeys = (_: string, value: unknown): unknown =>
+  value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value
+
+it.each<[string, (json: string) => string | Buffer, RegExp]>([
+  [
+    'has sorted keys',
+    (json) => JSON.stringify(JSON.parse(json), sortKeys),
+    /lacks .*ConsumerQueue.*lacks the verifier/s,
+  ],
+  ['is in UTF-16', (json) => Buffer.from(`\uFEFF${json}`, 'utf16le'), /lacks .*ConsumerQueue.*lacks the verifier/s],
+  ['is not JSON', () => 'Resources: {}', /was not compared with the new one/],
+])('warns before it replaces a template that %s', async (_, reformat, warning) => {
+  const { target } = await write(['--verify'])
+  const path = join(target, 'template.json')
+  await writeFile(path, reformat(await readFile(path, 'utf8')))
+  expect((await write([await source('mail.mjs', `export default ${options('mail')}`)], target)).err).toMatch(warning)
+})
+
+it('names the path if it cannot write there', async () => {
+  const { err } = await runCommand(['template', '--out', await source('not-a-folder', '')])
+  expect(err).toMatch(/EEXIST.*not-a-folder.*Check this path/)
+})
+
 it('says what would fail when deployed, and nothing once its lines are followed', async () => {
   const linesOf = async (file: string, limits: readonly string[], more: object) => {
     const [mail, news] = limits.map((name) => ({ name: 'send', types: ['a'], rateLimit: { name } }))
@@ -173,11 +196,23 @@ it('reads CommonJS, ignored types and decodeFirst, warns of patterns, and gives 
   expect(JSON.parse(out).consumers[0]).toEqual({ name: 'relay', code: expect.stringMatching(/relay\.consumer\.zip$/) })
 })
 
-it.each<[string, string | undefined, string, ...string[]]>([
+it.each<[string, string | Buffer | undefined, string, ...string[]]>([
   ['a missing file', undefined, 'There is no file'],
   ['only a function', 'export const handler = () => {}', 'does not export the options of createConsumer'],
   ['a file that throws', 'throw new Error("no secret")', 'could not be loaded: no secret. If it has start-up code'],
   ['a file that exits', 'process.exit(3)', 'it ended with exit code 3'],
+  [
+    'a file whose zod schema rejects the environment',
+    "import { z } from 'zod'; z.object({ MAIL_FROM: z.string(), MAIL_TOKEN: z.string() }).parse(process.env)",
+    '"MAIL_TOKEN"',
+  ],
+  ['a file that prints why it exits', 'console.error("Set MAIL_FROM"); process.exit(1)', 'It printed:\nSet MAIL_FROM'],
+  [
+    'an error with causes',
+    'throw new Error("no config", { cause: new AggregateError([{ missing: 1 }]) })',
+    'no config\nCaused by: AggregateError\nCaused by: { missing: 1 }',
+  ],
+  ['a file in UTF-16', Buffer.from('\uFEFFexport default {}', 'utf16le'), 'is saved as UTF-16'],
   ['a wrong name', `export default ${options('a/b')}`, 'consumer.name must be 1–64'],
   ['one name twice', `export const a = ${options('a')}, b = ${options('a')}`, 'a and a would share their resources'],
   ['similar names', `export const a = ${options('a-b')}, b = ${options('a.b')}`, 'must differ in a letter or digit'],

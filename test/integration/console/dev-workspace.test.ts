@@ -60,6 +60,17 @@ it('dev loads a package of the workspace again, also after a build has deleted i
   await until((text) => text.includes('limit 2'))
 })
 
+it.each([
+  ['src/main.ts', true],
+  ['dist/main.js', false],
+])('with emitDecoratorMetadata, dev %s advises running the compiled file: %s', async (path, advises) => {
+  const { write } = openFolder()
+  write('tsconfig.base.json', '{ "compilerOptions": { "emitDecoratorMetadata": true } }')
+  write('mail/tsconfig.json', '{ "extends": "../tsconfig.base.json" }')
+  const { until } = await start(write(`mail/${path}`, 'console.log("started")'))
+  expect((await until((text) => text.includes('started'))).includes('on the compiled .js file')).toBe(advises)
+})
+
 it('dev runs 50 of 120 events at once, in five processes, and each keeps its own output', async () => {
   const { folder, write } = openFolder()
   const handler = `${IMPORTS}

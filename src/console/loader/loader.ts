@@ -1,0 +1,49 @@
+import { realpathSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, extname, join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { readTextFile } from '../../base/text-file.ts'
+import { isTypeScript, tsconfigOf } from './tsconfig-of.ts'
+
+/** The arguments of Node for a user's file. Node runs simple TypeScript by itself. If the project has `tsx`, it runs the rest. */
+export function loaderOf(file: string): readonly string[] {
+  const tsx = findTsx(file)
+  if (tsx === undefined) return []
+  // With this variable of tsx, the user has chosen one tsconfig for all files.
+  if (process.env['TSX_TSCONFIG_PATH']) return ['--import', tsx]
+  const register = pathToFileURL(join(import.meta.dirname, `register-tsx${extname(import.meta.filename)}`))
+  return ['--import', `${register}?${new URLSearchParams({ tsx, file: realpathSync(file) })}`]
+}
+
+function findTsx(file: string): string | undefined {
+  try {
+    return pathToFileURL(createRequire(resolve(file)).resolve('tsx')).href
+  } catch {
+    return undefined
+  }
+}
+
+/** What to try after a file could not be loaded, if its encoding or a missing tsx may be the cause. */
+export function loadAdvice(file: string): readonly string[] {
+  if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
+  const needsTsx = isTypeScript(file) && findTsx(file) === undefined
+  return needsTsx ? ['If Node cannot load your TypeScript: npm install --save-dev tsx'] : []
+}
+
+function isUtf16(file: string): boolean {
+  try {
+    return readTextFile(file).encoding === 'UTF-16'
+  } catch {
+    // A build may just have deleted the file.
+    return false
+  }
+}
+
+/** Without decorator metadata a file usually still loads, and its injected dependencies are silently `undefined`. */
+export function decoratorWarnings(file: string): readonly string[] {
+  const options = isTypeScript(file) ? tsconfigOf(dirname(resolve(file)))?.config.compilerOptions : undefined
+  if (options?.emitDecoratorMetadata !== true) return []
+  return [
+    `The tsconfig.json of ${file} sets emitDecoratorMetadata, but tsx emits no decorator metadata. Dependencies that are injected by constructor type, as in NestJS, will be undefined. If you rely on that, build with tsc and run this command on the compiled .js file.`,
+  ]
+}

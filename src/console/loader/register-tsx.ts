@@ -1,0 +1,91 @@
+/*
+ * A child process imports this module before it loads a user's file. The query of its URL names that file and the
+ * project's tsx.
+ *
+ * tsx reads one `tsconfig.json`, that of the working directory. esbuild, which bundles the deployed function, reads the
+ * nearest one of each file. In a monorepo these differ, so this module adds the nearest one.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import module, { type ResolveHookSync } from 'node:module'
+import { tmpdir } from 'node:os'
+import { dirname, isAbsolute, join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { isFileIncluded, resolvePathAlias, type TsconfigResult } from 'get-tsconfig'
+import { isTypeScript, tsconfigOf } from './tsconfig-of.ts'
+
+/** The compiler options that decide how decorators, class fields and JSX are compiled. */
+const SYNTAX_OPTION = /^(experimentalDecorators|useDefineForClassFields|target|jsx\w*)$/
+
+const { file = '', tsx = '' } = Object.fromEntries(new URL(import.meta.url).searchParams)
+const root = tsconfigOf(process.cwd())
+const tsconfigs = new Map<string, TsconfigResult | undefined>()
+
+/** The `tsconfig.json` of a file, unless it is the one that tsx reads anyway. */
+function packageTsconfigOf(path: string): TsconfigResult | undefined {
+  const folder = dirname(path)
+  if (!tsconfigs.has(folder)) tsconfigs.set(folder, tsconfigOf(folder))
+  const nearest = tsconfigs.get(folder)
+  return nearest?.path === root?.path ? undefined : nearest
+}
+
+/** The root's settings, with the syntax options of the package on top. */
+function mergeWithRoot(own: TsconfigResult): object {
+  const syntax = Object.entries(own.config.compilerOptions ?? {}).filter(([name]) => SYNTAX_OPTION.test(name))
+  const isInRoot = root !== undefined && isFileIncluded(root, file)
+  return {
+    extends: root?.path,
+    // A package outside the root's `include` may import types without `import type`.
+    compilerOptions: { ...(!isInRoot && { verbatimModuleSyntax: false }), ...Object.fromEntries(syntax) },
+    include: [dirname(own.path), root ? dirname(root.path) : process.cwd()].map(
+      (folder) => `${folder.replaceAll('\\', '/')}/**/*`,
+    ),
+    exclude: [],
+  }
+}
+
+/** tsx takes its settings only from a file, which it reads while it is imported. */
+async function importTsxWith(tsconfig: object): Promise<void> {
+  const folder = mkdtempSync(join(tmpdir(), 'dynamodb-outbox-'))
+  const path = join(folder, 'tsconfig.json')
+  try {
+    writeFileSync(path, JSON.stringify(tsconfig))
+    process.env['TSX_TSCONFIG_PATH'] = path
+    await import(tsx)
+  } finally {
+    delete process.env['TSX_TSCONFIG_PATH']
+    rmSync(folder, { recursive: true })
+  }
+}
+
+/** The paths that an import may stand for, by `paths` and `baseUrl` of the importing file's package. */
+function aliasTargets(specifier: string, importer: string): readonly string[] {
+  if (module.isBuiltin(specifier) || isAbsolute(specifier) || /[\\/]node_modules[\\/]/.test(importer)) return []
+  const tsconfig = packageTsconfigOf(importer)
+  // Compiled JavaScript must not be redirected to the sources of another package.
+  if (tsconfig === undefined || !(isTypeScript(importer) || isFileIncluded(tsconfig, importer))) return []
+  try {
+    return resolvePathAlias(tsconfig, specifier).filter((path) => !/\.d\.[cm]?ts$/.test(path))
+  } catch {
+    // Invalid `paths` must not break the imports that need no alias.
+    return []
+  }
+}
+
+/** Tries the package's aliases first. Then tsx tries those of the root, and `node_modules`. */
+const resolve: ResolveHookSync = (specifier, context, next) => {
+  const { parentURL = '', conditions } = context
+  const targets = parentURL.startsWith('file:') ? aliasTargets(specifier, fileURLToPath(parentURL)) : []
+  for (const path of targets) {
+    try {
+      return next([...conditions].includes('require') ? path : pathToFileURL(path).href, context)
+    } catch {
+      // An alias can have several targets, and `baseUrl` applies to every import.
+    }
+  }
+  return next(specifier, context)
+}
+
+const own = packageTsconfigOf(file)
+await (own === undefined ? import(tsx) : importTsxWith(mergeWithRoot(own)))
+// Node has these hooks since 22.15.
+module.registerHooks?.({ resolve })
