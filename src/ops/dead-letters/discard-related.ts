@@ -20,6 +20,7 @@ import { doubtText, hidesHandlers } from '../wiring/doubts.ts'
 import { deniedAmong, deniedText, readRecipients } from '../wiring/recipients.ts'
 import { shellWord } from '../words.ts'
 import { discardInTree } from './redrive.ts'
+import { createLineRestarts } from './restart-lines.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 
 export type DiscardRelatedOptions = SearchOptions & {
@@ -150,6 +151,7 @@ async function stop(
   /** Effects that are finished or closed, and have none of their own. No later pass has to read them. */
   const settled = new Set<string>()
   const writers = new Set<string>()
+  const lines = createLineRestarts()
   let isMatched = handler === undefined
   let seen = 0
 
@@ -172,6 +174,9 @@ async function stop(
         ? own.map((last) => ({ last, isClosed: true }))
         : await stopHandlings(now, act, (one) => !goesLast(one))
       for (const { last, isClosed } of results) if (isClosed) note(last.name, stateName(last), typeOf.get(last.id))
+      // An interrupted run may have discarded rows without freeing their turns.
+      const earlier = events.flatMap(({ handlings }) => handlings).filter(({ row }) => stateOf(row) === 'discarded')
+      for (const one of [...earlier.filter(isSelected), ...own, ...results.map(({ last }) => last)]) lines.add(one)
       for (const { row } of dryRun && handler === undefined ? events : [])
         if (row?.summary.state === 'dead') note(rowItem(row.summary).handler, 'dead', row.summary.type)
       const tried = new Set<Handling>(dryRun ? own : now)
@@ -215,6 +220,7 @@ async function stop(
     const again = await readKnown(system, id, first.names)
     last = await pass({ ...again, row: again.row ?? first.row })
   }
+  if (!dryRun && !signal?.aborted) await lines.restart()
 
   const canRun = (states: object): boolean => Object.keys(states).some((state) => state !== 'dead')
   const writing = Object.entries(last.spared).filter(

@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest'
+import { volume } from '../../../model/runs.ts'
+import { openFanOut } from '../../../support/fan-out.ts'
+import { asks, refused } from '../../../support/wire.ts'
+import { HOUR, MINUTE } from '../../../support/wired-shop.ts'
+
+const MAILS = volume(60, 20)
+const restart = asks('UpdateItem', '"line ')
+
+/** The mails of the campaigns `a` and `b` take turns under a limit of one a minute. */
+async function openMixed() {
+  const world = openFanOut({ pages: MAILS, perPage: 1, send: { rateLimit: { runs: 1, perSeconds: 60 } } })
+  const { shop } = world
+  const startedAt: number[] = []
+  world.onSend = () => startedAt.push(shop.clock.now())
+  const [id] = await shop.order(['a', 'b'])
+  await shop.run(1.5 * MINUTE)
+  const expectShortWait = async (): Promise<void> => {
+    await shop.write({ type: 'mail.due', key: 'reset' })
+    await shop.run(3 * MINUTE)
+    expect(world.started).toContain('reset')
+  }
+  return { ...world, id, startedAt, expectShortWait }
+}
+
+test('after a stop, a new event does not wait for discarded ones, and the other campaign keeps the limit', async () => {
+  const { shop, id, stop, started, startedAt, expectShortWait } = await openMixed()
+  await stop(id, { dryRun: true })
+  expect(shop.operator.requests.filter(restart)).toEqual([])
+  expect(await stop(id)).toMatchObject({ stopped: true })
+  expect(shop.operator.requests.filter(restart)).toHaveLength(1)
+  await expectShortWait()
+  await shop.run((MAILS + 10) * MINUTE)
+  expect(started.filter((key) => key.startsWith('b'))).toHaveLength(MAILS)
+  expect(startedAt.filter((at, n) => at - (startedAt[n - 1] ?? 0) < MINUTE)).toEqual([])
+
+  // The discarded turns have passed, so there is nothing to free.
+  shop.skip(3 * HOUR)
+  await stop(id)
+  expect(shop.operator.requests.filter(restart)).toHaveLength(1)
+})
+
+test('a repeated stop restarts the line if the first one failed to', async () => {
+  const { shop, id, stop, expectShortWait } = await openMixed()
+  shop.operator.once(restart, refused())
+  await expect(stop(id)).rejects.toThrow()
+  expect(await stop(id)).toMatchObject({ stopped: true, rows: 0 })
+  await expectShortWait()
+})
