@@ -2,17 +2,18 @@ import { given } from '../../base/options.ts'
 import { stepOf } from '../../ledger/dynamo-limits.ts'
 import type { Rate } from '../../ledger/ledger-row.ts'
 import { countSince, meanGap, type Series } from '../../ledger/series.ts'
-import { deferralOf, lastDue } from '../../ledger/state.ts'
+import { deferralOf, isClaimed, lastDue } from '../../ledger/state.ts'
 import { failureKind } from '../failure-kind.ts'
 import { hasFailed, type OpenEvent, OVERDUE_MS, wasPutOff } from './open-events.ts'
 
 /*
  * Under a rate limit, a retry waits at the end of the backlog. So every call can fail for hours before any event is overdue.
- * Successful calls leave nothing in the index, so this file has three other ways to tell that most calls fail:
+ * Successful calls leave nothing in the index, so this file has four other ways to tell that most calls fail:
  *
  * 1. Failed attempts are compared with the calls that the limit allowed in the same time.
  * 2. So are deferrals: calls that failed without using up an attempt, as with `retryLater` or a denied commit.
  * 3. A process has stored a long streak of failed calls. This also finds a handler that uses only a small part of its limit.
+ * 4. A crash ends that streak, so crashes are compared with the handler's own turns.
  */
 
 /** Events whose last call failed, and whose retry waits for its turn. */
@@ -61,7 +62,9 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
     since: failed.reduce((first, one) => Math.min(first, one.row.errors?.[0]?.at ?? callsOf(one).since), now),
     failure: main.error,
     example: main.entry.id,
-    isMost: mostAttemptsFail(handler, now) || mostCallsAreDeferred(handler, now) || hasFailureStreak(handler, now),
+    isMost: [mostAttemptsFail, mostCallsAreDeferred, hasFailureStreak, mostCallsCrash].some((rule) =>
+      rule(handler, now),
+    ),
   }
 }
 
@@ -103,6 +106,15 @@ function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
     const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
     return isCurrent && streak.at - streak.since > OVERDUE_MS && now - streak.since >= leastMs
   })
+}
+
+function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
+  const crashed = waits.filter(({ row, error }) => error !== undefined && isClaimed(row) && lastDue(row) > now)
+  const recent = crashed.map(({ row }) => row.changed).filter((at) => at > now - OUTAGE_MS)
+  const turns = waits.filter(({ row }) => lastDue(row) < now + OUTAGE_MS).length
+  // One crash interrupts a whole batch, so the times must be spread out.
+  const minutes = new Set(recent.map((at) => Math.floor(at / OVERDUE_MS)))
+  return minutes.size >= LEAST_FAILED_ATTEMPTS && recent.length > turns / 2
 }
 
 /**

@@ -1,0 +1,171 @@
+import { once } from 'node:events'
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { type HandlerContext, on, permanentError, retryLater } from '../../src/consumer/index.ts'
+import { readStatus } from '../../src/ops/index.ts'
+import { upTo } from '../support/up-to.ts'
+import { asks, refused } from '../support/wire.ts'
+import { MINUTE, openWiredShop, type WiredShop } from '../support/wired-shop.ts'
+import { runs, sweep } from './runs.ts'
+
+/* The model records every call of a handler, and compares the verdict of `status` with that record about once a minute. */
+
+type Call = { readonly shop: WiredShop; readonly ctx: HandlerContext; readonly key: number; readonly ageMs: number }
+type Behavior = (call: Call) => unknown
+
+const reason = 'the provider is down'
+const later = (options = {}): Promise<never> => Promise.reject(retryLater({ reason, ...options }))
+const rejectedCommit =
+  (name: string): Behavior =>
+  ({ shop, ctx }) => {
+    const id = shop.clock.id()
+    shop.consumer.always(asks('TransactWriteItems', id), refused(name))
+    return ctx.commit([{ Put: { TableName: 'payments', Item: { id: { S: id } } } }])
+  }
+const hang: Behavior = ({ shop, ctx }) => {
+  const aborted = once(ctx.signal, 'abort')
+  shop.skip(2001)
+  return aborted
+}
+
+/** Each way to fail, and what `status` must give as its reason. */
+const FAILURES = {
+  throws: [() => Promise.reject(new Error(reason)), reason],
+  'throws a permanent error': [() => Promise.reject(permanentError(reason)), reason],
+  'calls retryLater': [() => later(), reason],
+  'calls retryLater for 50 s': [() => later({ seconds: 50 }), reason],
+  'calls retryLater for an hour': [() => later({ seconds: 3600 }), reason],
+  'pauses itself': [() => later({ seconds: 20, all: true }), reason],
+  'throws or calls retryLater': [({ key }) => (key % 2 ? later() : Promise.reject(new Error(reason))), reason],
+  'has its commit denied': [rejectedCommit('AccessDeniedException'), 'AccessDenied'],
+  'commits to a missing table': [rejectedCommit('ResourceNotFoundException'), 'ResourceNotFound'],
+  'times out': [hang, 'timeoutSeconds'],
+  crashes: [({ shop }) => shop.crash(), 'process'],
+} satisfies Record<string, readonly [Behavior, string]>
+
+const SOUND = {
+  succeeds: () => {},
+  'polls a job that takes 20 s': ({ ageMs }) => ageMs < 20_000 && later({ seconds: 20 }),
+  'gets a 429 for one event in five': ({ key, ageMs }) => key % 5 === 0 && ageMs === 0 && later({ seconds: 1 }),
+} satisfies Record<string, Behavior>
+
+const OPTIONS = ['no option', 'rateLimit', 'a key', 'a shared limit', 'when', 'hold', 'backoff', 'pages'] as const
+type Option = (typeof OPTIONS)[number]
+
+const plans = fc.record({
+  perSeconds: fc.constantFrom(8, 15, 30),
+  events: fc.constantFrom(3, 12, 45, 100),
+  groups: fc.constantFrom(0, 0, 1, 4),
+  healthyCalls: fc.constantFrom(0, 2),
+  fifo: fc.boolean(),
+  coldStarts: fc.boolean(),
+  everyMs: fc.integer({ min: 45_000, max: 75_000 }),
+})
+type Plan = typeof plans extends fc.Arbitrary<infer Value> ? Value : never
+
+function optionsOf(option: Option, { perSeconds }: Plan): NonNullable<Parameters<typeof on>[3]> {
+  const rateLimit = { name: 'provider', runs: 1, perSeconds }
+  if (option === 'no option') return {}
+  if (option === 'a key')
+    return { rateLimit: { ...rateLimit, perSeconds: 3 * perSeconds, key: ({ key }) => Number(key) % 3 } }
+  if (option === 'when') return { rateLimit, when: ({ key }) => Number(key) % 4 !== 0 }
+  if (option === 'hold') return { rateLimit, onDeadLetter: 'hold' }
+  if (option === 'backoff') return { rateLimit, maxAttempts: 100, backoff: { firstSeconds: 45, capSeconds: 45 } }
+  return { rateLimit }
+}
+
+/** Yields what `status` says for a quarter of an hour. `isDown`: ten calls or more have all failed for ten minutes. */
+async function* observe(behave: Behavior, option: Option, plan: Plan) {
+  const firstCalls = new Map<string, number>()
+  let failedAt: number[] = []
+  let calls = 0
+  const options = optionsOf(option, plan)
+  const pay = on(
+    'order.placed',
+    'pay',
+    async ({ id, key }, ctx) => {
+      const now = shop.clock.now()
+      failedAt.push(now)
+      if (option === 'pages' && ctx.cursor === undefined && Number(key) <= 3) await ctx.commit([], { next: 2 })
+      else if (++calls > plan.healthyCalls) {
+        const first = firstCalls.get(id) ?? now
+        firstCalls.set(id, first)
+        await behave({ shop, ctx, key: Number(key), ageMs: now - first })
+        ctx.signal.throwIfAborted()
+        await ctx.commit([])
+      } else await ctx.commit([])
+      failedAt = []
+    },
+    { ...options, ...(behave === hang && { timeoutSeconds: 2 }) },
+  )
+  const isShared = option === 'a shared limit'
+  const handlers = isShared ? [pay, on('order.seen', 'mail', () => {}, options)] : [pay]
+  const shop: WiredShop = openWiredShop({ handlers, fifo: plan.fifo || plan.groups > 0 || option === 'hold' })
+  for (const n of upTo(plan.events)) {
+    const type = isShared && n % 3 > 0 ? 'order.seen' : 'order.placed'
+    await shop.write({ type, key: String(n), group: plan.groups > 0 ? `g${n % plan.groups}` : undefined })
+  }
+  for (const end = shop.clock.now() + 15 * MINUTE; shop.clock.now() < end; ) {
+    await shop.run(plan.everyMs)
+    // A handler with a small share of its limit is only recognized by a process that has made ten of the calls.
+    if (plan.coldStarts && !isShared) shop.deploy()
+    const isDown = failedAt.length >= 10 && shop.clock.now() - Math.min(...failedAt) >= 10 * MINUTE
+    yield { isDown, read: () => verdictOf(shop) }
+  }
+}
+
+/** No sweeper runs here. The reason is in the concern, or in the handler's line above it. */
+async function verdictOf({ direct }: WiredShop) {
+  const status = await readStatus(direct)
+  const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper').map(({ text }) => text)
+  return { concerns, reasons: [...concerns, ...status.handlers.map(({ failure }) => failure)].join('\n') }
+}
+
+const crossed = <Name extends string>(all: Record<Name, unknown>) =>
+  sweep(
+    (Object.keys(all) as Name[])
+      .flatMap((name) => OPTIONS.map((option) => [name, option] as const))
+      .map((pair, n) => [...pair, n] as const),
+  )
+
+/** Each combination gets its own plans, after one with a long backlog. */
+function check(n: number, play: (plan: Plan) => Promise<void>): Promise<void> {
+  const { numRuns, seed } = runs(2)
+  const backlog: Plan = {
+    perSeconds: 15,
+    events: 45,
+    groups: 0,
+    healthyCalls: 0,
+    fifo: true,
+    coldStarts: false,
+    everyMs: 61_000,
+  }
+  return fc.assert(fc.asyncProperty(plans, play), {
+    numRuns,
+    seed: seed * 1000 + n,
+    examples: [[backlog]],
+    endOnFailure: true,
+  })
+}
+
+it.each(crossed(FAILURES))('a handler that always %s, with %s, is a concern after ten minutes', (name, option, n) =>
+  check(n, async (plan) => {
+    const [behave, expected] = FAILURES[name]
+    for await (const { isDown, read } of observe(behave, option, plan)) {
+      if (!isDown) continue
+      const { concerns, reasons } = await read()
+      expect(concerns).not.toEqual([])
+      expect(reasons).toContain(expected)
+    }
+  }),
+)
+
+it.each(crossed(SOUND))('a handler that %s, with %s, is no concern', (name, option, n) =>
+  check(n, async (plan) => {
+    for await (const { isDown, read } of observe(SOUND[name], option, plan)) {
+      // A poller that has finished nothing for ten minutes looks exactly like an outage.
+      if (isDown) return
+      expect((await read()).concerns).toEqual([])
+    }
+  }),
+)
