@@ -40,7 +40,7 @@ const SHARDS_AT_ONCE = 16
  * counts as empty, because that count can be a minute old.
  *
  * It costs one query for each of 80 shards, 8 more for each source of workers, 18 for each ledger, and about three requests
- * per consumer. For a handler whose events wait, it reads up to 1,000 of their rows. If a backlog may last too long, it reads up to 100 of its groups. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
+ * per consumer. For a handler whose events wait, it reads up to 1,500 of their rows. If a backlog may last too long, it reads up to 100 of its groups. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
  * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
