@@ -61,7 +61,7 @@ export const LIMITS: Readonly<Partial<Record<string, HandlerOptions>>> = {
   'desk/file': { timeoutSeconds: 45 },
 }
 /** What an operator does in turn, apart from redrives. */
-export const ACTS = ['pause', 'forget', 'discard', 'forget', 'discard'] as const
+export const ACTS = ['pause', 'forget', 'discard', 'stop', 'forget', 'discard', 'stop'] as const
 export type Act = (typeof ACTS)[number]
 /** Stands for data of the event in the texts of errors. */
 export const SECRET = 'ann@example.com'

@@ -85,6 +85,7 @@ async function main(): Promise<void> {
     blocked: noted('blocked'),
     wornOut: noted('worn out'),
     discarded: noted('discarded'),
+    stopped: noted('stopped'),
     forgotten: noted('forgotten'),
     paused: noted('paused'),
     verified: rounds.reduce((sum, { verified }) => sum + verified, 0),

@@ -47,6 +47,8 @@ function indexBooks(books: Books) {
   const interrupted = linesOf('death').flatMap(({ ids, invocation }) => [
     ...new Set([...ids, ...(heads.get(invocation) ?? []).map(({ id }) => id)]),
   ])
+  const stopping = new Set<string | undefined>(linesOf('stopping').map(({ id }) => id))
+  const stopped = books.rows.filter(({ id, data }) => stopping.has(id) || stopping.has(data.of))
   return {
     ...books,
     rowOf: new Map(books.rows.map((row) => [row.id, row])),
@@ -57,7 +59,7 @@ function indexBooks(books: Books) {
     committed: new Set(books.transactions.map(({ tx }) => tx)),
     outcomes: linesOf('outcome'),
     letters: linesOf('letter'),
-    givenUp: new Set(linesOf('giving up').map(({ id }) => id)),
+    givenUp: new Set([...linesOf('giving up'), ...stopped].map(({ id }) => id)),
     forgetting: new Set(linesOf('giving up').flatMap(({ act, id }) => (act === 'forget' ? [id] : []))),
     forgotten: new Set(linesOf('forgotten').map(({ id }) => id)),
     discarded: linesOf('discarded'),

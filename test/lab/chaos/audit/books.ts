@@ -34,11 +34,14 @@ export type JournalLine =
     }
   /** An operator is about to discard or forget this event. */
   | { readonly kind: 'giving up'; readonly act: 'discard' | 'forget'; readonly id: string; readonly body: string }
+  /** An operator is about to stop this event and its effects. */
+  | { readonly kind: 'stopping'; readonly id: string }
   /** A writer is about to store an event that waits. If it is canceled, its row loses the body. */
   | { readonly kind: 'timer'; readonly id: string; readonly body: string }
   /** What an operator was told. */
   | { readonly kind: 'discarded'; readonly id: string; readonly handler: string }
   | { readonly kind: 'forgotten'; readonly id: string }
+  | { readonly kind: 'stopped'; readonly id: string; readonly rows: number }
   | { readonly kind: 'paused' }
   /** An event was put behind a dead letter of its group. */
   | { readonly kind: 'parked'; readonly id: string }

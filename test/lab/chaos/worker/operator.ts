@@ -4,10 +4,11 @@ import * as ops from '../../../../src/ops/index.ts'
 import { bodyOf } from '../../../../src/table/read-row.ts'
 import { eventRowKey, itemKey } from '../../../../src/table/row.ts'
 import { readJournal } from '../audit/books.ts'
-import { type Act, HOLDING, QUEUES, WORKER_SOURCE } from '../plan.ts'
+import { type Act, COMMITTING, EFFECTS_TABLE, HOLDING, QUEUES, TYPES, WORKER_SOURCE } from '../plan.ts'
 import type { Station } from './station.ts'
 
 const by = 'chaos'
+const STOP_WITHIN_MS = 8000
 const PAUSE_MS = 20_000
 
 function systemOf({ dynamo, sqs, clock, outboxTable, ledgerTable, queues }: Station): ops.OutboxSystem {
@@ -30,10 +31,11 @@ export async function redrive(station: Station, share: number): Promise<void> {
   else if (ids.length > 0) await ops.redrive(system, { select: { ids }, by })
 }
 
-/** Forgets or discards one event that is dead, parked or being retried. Or pauses a handler for a while. */
+/** Forgets or discards one event that is dead, parked or being retried. Or stops a fan-out, or pauses a handler. */
 export async function intervene(station: Station, act: Act): Promise<void> {
   const { trueClock, note } = station
   const system = systemOf(station)
+  if (act === 'stop') return stopFanOut(station)
   if (act === 'pause') {
     await ops.pause(system, { name: HOLDING, by })
     note({ kind: 'paused' })
@@ -58,6 +60,30 @@ export async function intervene(station: Station, act: Act): Promise<void> {
     reason: 'not needed',
     onOutcome: ({ outcome, handler }) => outcome === 'done' && note({ kind: 'discarded', id, handler }),
   })
+}
+
+/**
+ * Writes an event with two effects, and stops it while relay and consumers work on it. Each commit that is missing after
+ * the stop is noted as discarded, so the audit fails if it happens later.
+ */
+async function stopFanOut(station: Station): Promise<void> {
+  const { dynamo, outbox, trueClock, note } = station
+  const system = systemOf(station)
+  const ref = { source: 'shop', key: `campaign-${trueClock.id()}` }
+  const { events } = await outbox.transact({ events: [{ ...ref, type: 'step', data: { follow: true, trail: 't0' } }] })
+  const root = events[0]?.id ?? ''
+  await trueClock.sleep(trueClock.random() * STOP_WITHIN_MS)
+  note({ kind: 'stopping', id: root })
+  const { stopped, rows } = await ops.discardRelated(system, ref, { by, reason: 'sent by mistake' })
+  if (!stopped) return
+  note({ kind: 'stopped', id: root, rows })
+  const { chain } = (await ops.showEvent(system, ref)) ?? {}
+  for (const { id, type = '' } of chain?.events ?? [{ id: root, type: 'step' }])
+    for (const handler of TYPES[type]?.handlers.filter((name) => COMMITTING.has(name)) ?? []) {
+      const Key = { pk: { S: `E#${handler}#${id}` } }
+      const { Item } = await dynamo.send(new GetItemCommand({ TableName: EFFECTS_TABLE, Key, ConsistentRead: true }))
+      if (Item === undefined) note({ kind: 'discarded', id, handler })
+    }
 }
 
 async function forget(station: Station, id: string): Promise<void> {
