@@ -27,13 +27,7 @@ function openLoop(more: Partial<ClaimerOptions> = {}) {
     expect(claimed).toHaveLength(1)
     return claimed[0] as ClaimedEvent
   }
-  return {
-    ...kit,
-    start,
-    claim,
-    claimOne,
-    stored: () => JSON.stringify([kit.rows.items(), withoutManifests(kit.entries.items())]),
-  }
+  return { ...kit, start, claim, claimOne, stored: () => JSON.stringify([kit.rows.items(), kit.entries.items()]) }
 }
 
 describe.each(Object.entries(ENDS))('`%s` returns false and changes nothing', (_, end) => {
