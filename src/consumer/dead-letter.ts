@@ -3,6 +3,7 @@ import { given } from '../base/options.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
 import { notWritten } from '../handler/ledger-writes.ts'
+import { RESULT_LOGS } from '../handler/result-logs.ts'
 import { type AttemptDependencies, claimRequest, type Task, type TaskOutcome } from '../handler/task.ts'
 import { waitNumber } from '../handler/waits.ts'
 import type { Exhausted } from '../ledger/decide-claim.ts'
@@ -57,7 +58,7 @@ export async function deadLetter(
     logger.error('the dead letter is only in the ledger; allow sqs:SendMessage on the dead-letter queue', fields)
   }
   telemetry.count('deadLettered')
-  logger.error('event became a dead letter', { eventId, handler, attempts })
+  logger.error(RESULT_LOGS.dead, { eventId, handler, attempts })
   const marked = await ledger.markDead(exhausted)
   return marked.status === 'written' ? { status: 'dead' } : notWritten(dependencies, task, exhausted, marked)
 }

@@ -9,10 +9,12 @@ import {
   thrownReason,
 } from '../base/errors.ts'
 import { given } from '../base/options.ts'
+import { WAITS_BECAUSE } from '../base/stored-texts.ts'
 import { describeThrown, thrownFields } from '../base/thrown.ts'
 import { deniedAction } from '../outbox/failures/explain-refusal.ts'
 import type { CommitState } from './commit-context.ts'
 import type { AttemptResult, FailedResult, WaitResult } from './end-attempt.ts'
+import { RESULT_LOGS } from './result-logs.ts'
 import { isRetryLater, planWait } from './retry-later.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import type { Timeout } from './time-limit.ts'
@@ -41,6 +43,7 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
     // The transaction is final, even if the handler threw afterwards.
     if (thrown !== undefined) {
       dependencies.telemetry.count('thrownAfterCommit')
+      dependencies.report?.({ id: attempt.claim.id, handler: attempt.claim.name, threwAfterCommit: true })
       const counts = commit.status === 'paged' ? 'the page counts as written' : 'the event counts as handled'
       attempt.logger.error(
         `handler threw after ctx.commit; ${counts} and is not retried`,
@@ -117,8 +120,6 @@ function errorFields({ logErrorMessages }: AttemptDependencies, error: unknown):
   return { ...thrownFields(error), ...(logErrorMessages && { reason: thrownReason(error) }) }
 }
 
-const WAITS = 'event waits; no attempt is used up'
-
 /** Undefined if the run uses up an attempt. */
 function decideWait(
   { clock }: AttemptDependencies,
@@ -130,22 +131,26 @@ function decideWait(
   const asked = planWait(thrown?.error, number, clock)
   if (asked !== undefined) {
     const { due, pauseUntil } = asked
-    logger.warn(WAITS, { reason: 'retryLater', until: new Date(due).toISOString(), all: pauseUntil !== undefined })
+    logger.warn(RESULT_LOGS.waits, {
+      reason: 'retryLater',
+      until: new Date(due).toISOString(),
+      all: pauseUntil !== undefined,
+    })
     return { status: 'asked', ...asked }
   }
 
   const trouble = troubleOf(commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error))
   if (trouble !== undefined) {
-    logger.warn(WAITS, trouble)
+    logger.warn(RESULT_LOGS.waits, trouble)
     const where = trouble.table === undefined ? '' : ` (table ${trouble.table})`
-    const reason = failureReason(`waits because of ${trouble.reason}${where}`)
+    const reason = failureReason(`${WAITS_BECAUSE}${trouble.reason}${where}`)
     return { status: 'waits', due: clock.now() + waitSeconds(number) * 1000, reason }
   }
 
   const metDeadline = timeout?.isCutShort ?? time.signal.aborted
   if (!late || !metDeadline) return undefined
   const reason = 'earlier handlers had used a part of its time'
-  logger.warn(WAITS, { reason })
+  logger.warn(RESULT_LOGS.waits, { reason })
   return { status: 'waits', due: clock.now(), reason }
 }
 

@@ -5,6 +5,7 @@ import { hasLetter } from '../ledger/state.ts'
 import { unavailable } from '../ledger/unavailable.ts'
 import { countFailedCall, endFailureStreak } from './failure-streak.ts'
 import { dropLetter, nextPage, notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
+import { RESULT_LOGS } from './result-logs.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from './task.ts'
 import { allowedTexts, readBeforeTexts } from './tombstone.ts'
 import { endOutage } from './waits.ts'
@@ -71,7 +72,7 @@ async function storeFailure(
 ): Promise<TaskOutcome> {
   const { ledger, clock, telemetry } = dependencies
   const { job, claim, logger, time } = attempt
-  logger.warn('handler failed', fields)
+  logger.warn(RESULT_LOGS.failed, fields)
   const attempts = claim.attempts + 1
   const isLast = isPermanent || attempts >= job.maxAttempts
   const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1

@@ -1,6 +1,7 @@
 import { jitter, waitSeconds } from '../base/backoff.ts'
 import { failureReason } from '../base/errors.ts'
 import { given } from '../base/options.ts'
+import { WAITS_BECAUSE } from '../base/stored-texts.ts'
 import type { Claim, Exhausted } from '../ledger/decide-claim.ts'
 import type { LedgerWriteOutcome } from '../ledger/ledger.ts'
 import type { LedgerKey } from '../ledger/ledger-row.ts'
@@ -44,7 +45,7 @@ export async function releaseUnchecked(
   claim: Claim,
   failure: Unavailable,
 ): Promise<Retry> {
-  const reason = failureReason(`waits because of ${failure.reason} (table ${dependencies.ledger.tableName})`)
+  const reason = failureReason(`${WAITS_BECAUSE}${failure.reason} (table ${dependencies.ledger.tableName})`)
   await releaseUnrun(dependencies, task, claim, reason)
   return waitForLedger(dependencies, task, failure)
 }

@@ -30,6 +30,8 @@ export type Report =
   | { readonly id: string; readonly handler: string; readonly committed: Committed }
   /** How long one call of a handler took. */
   | { readonly id: string; readonly handler: string; readonly ms: number }
+  /** The ledger does not store this, because the event counts as handled. */
+  | { readonly id: string; readonly handler: string; readonly threwAfterCommit: true }
   /** A commit that DynamoDB has got. Its condition may have failed, but it needs its permissions all the same. */
   | { readonly handler: string; readonly sent: Committed }
 

@@ -1,4 +1,5 @@
 import { type Clock, ENDED } from '../base/clock.ts'
+import { TIMEOUT_SUFFIX } from '../base/stored-texts.ts'
 import { watchEventLoop } from './event-loop-lag.ts'
 import type { Task } from './task.ts'
 
@@ -40,7 +41,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     const isCutShort = end < wholeEnd || (time.signal.aborted && clock.now() < end)
     const message = isCutShort
       ? `the handler's time ended before its timeoutSeconds (${seconds} s)`
-      : `the handler has not ended after ${seconds} s (timeoutSeconds)`
+      : `the handler has not ended after ${seconds} s ${TIMEOUT_SUFFIX}`
     const error = Object.assign(new Error(message), { name: 'TimeoutError' })
     timeout = { error, isCutShort, wasBlocked: wasBlocked() }
     abort.abort(error)

@@ -10,6 +10,7 @@ import { reportUnavailable } from '../handler/ledger-writes.ts'
 import { dueBetweenPages } from '../handler/pages.ts'
 import { isTurnLost } from '../handler/rate-limit.ts'
 import type { Registry } from '../handler/registry.ts'
+import { RESULT_LOGS } from '../handler/result-logs.ts'
 import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/task.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
@@ -192,7 +193,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
     if (marked.status !== 'written')
       return postpone(worker, row, marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked))
     telemetry.count('deadLettered')
-    worker.logger.error('event became a dead letter', {
+    worker.logger.error(RESULT_LOGS.dead, {
       eventId: id,
       handler: name,
       attempts: end.exhausted.attempts,

@@ -1,5 +1,7 @@
 import { given } from '../../base/options.ts'
+import { readJson } from '../../event/read-json.ts'
 import type { Committed, Report, Reporter } from '../../handler/local-report.ts'
+import { RESULT_LOGS } from '../../handler/result-logs.ts'
 import { readEvent } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
@@ -16,13 +18,14 @@ import type { Terminal } from './terminal.ts'
 const MAX_REQUESTS = 2000
 const MAX_OUTPUT = 50_000
 
-/** The lines of the default logger that say how a handler has ended. */
-const RESULT =
-  /^\{"level":"\w+","message":"(?:handler failed|event became a dead letter|event waits; no attempt is used up)","eventId":(".*?"),"handler":.*\n$/
-
 /** The journal prints the results of an invocation's own event itself, in words. */
 function isResult(line: string, eventId: string | undefined): boolean {
-  return eventId !== undefined && RESULT.exec(line)?.[1] === JSON.stringify(eventId)
+  if (eventId === undefined || !line.startsWith('{')) return false
+  const json = readJson(line)
+  const logged = Object(json.ok && json.value)
+  // Only the default logger begins with these fields. The lines of your own logger are printed.
+  const isDefault = Object.keys(logged).slice(0, 4).join() === 'level,message,eventId,handler'
+  return isDefault && logged.eventId === eventId && Object.values(RESULT_LOGS).includes(logged.message)
 }
 
 type Request = HandlerRun & {
@@ -116,10 +119,12 @@ export function createJournal(
     }
     const commits = new Map<string, Committed>()
     const times = new Map<string, number>()
+    const threw = new Set<string>()
     const report = (said: Report): void => {
       onReport?.(said)
       // A handler that holds its group also runs parked events in this invocation.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
+      if ('threwAfterCommit' in said && said.id === eventId) threw.add(said.handler)
       if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)
     }
     let [timedOut, hasAnswered] = [false, true]
@@ -138,8 +143,7 @@ export function createJournal(
         [...times.values()].reduce((left, used) => left - used, ms),
       )
       const handlers = (await changedRows(requestId, request, hasAnswered)).map((row) => {
-        // Read this late, because output can come after the response.
-        const result = describeState(row, { timedOut, output: requests.get(requestId)?.output ?? '' })
+        const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })
         const failure = result.failure && withHint(result.failure)
         const own = (times.get(row.name) ?? 0) + (nameOfRow(row) === 'running' ? rest : 0)
         return { ...result, ms: Math.round(own), ...given({ failure, committed: commits.get(row.name) }) }

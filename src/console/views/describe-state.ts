@@ -32,7 +32,7 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
 }
 
 /** How an invocation has ended. Only `dev` knows it. Without it, a handler without a result is still running. */
-export type Ending = { readonly timedOut: boolean; readonly output: string }
+export type Ending = { readonly timedOut: boolean; readonly threwAfterCommit: boolean }
 
 const STATES = {
   'not started': 'waits',
@@ -71,7 +71,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
   switch (state) {
     case 'handled':
       if (isDeclined(row)) return result(' without a run, because `when` was false')
-      return result(threwAfterCommit(name, ending) ? ', but it threw after ctx.commit: this is not retried' : '')
+      return result(ending?.threwAfterCommit ? ', but it threw after ctx.commit: this is not retried' : '')
     case 'discarded':
     case 'forgotten':
     case 'moved':
@@ -152,10 +152,4 @@ export function stackOf(thrown: Thrown | undefined): readonly string[] {
   const consumer = thrown.frames.findIndex((frame) => CALLS_HANDLER.test(frame))
   const own = consumer > 0 ? thrown.frames.slice(0, consumer) : thrown.frames
   return [...own.map(at), ...causes]
-}
-
-/** Only the log of the consumer says so. In the ledger, the event is handled. */
-function threwAfterCommit(name: string, { output = '' }: Partial<Ending> = {}): boolean {
-  const isAbout = (line: string): boolean => line.includes('handler threw after') && line.includes(JSON.stringify(name))
-  return output.split('\n').some(isAbout)
 }

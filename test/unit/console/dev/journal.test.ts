@@ -100,3 +100,30 @@ it('drops the oldest invocations, and does not print their results again for a d
   for (const n of [2, 3, 1]) await invoke(async () => {}, sqsRecord({ body: bodyOf({ n }) }))
   expect([journal.runs(id), lines]).toEqual([[], ['shop/pay (0 ms): done']])
 })
+
+it('says that a handler threw after its commit without reading the log, and hides the log line of a failure', async () => {
+  const { send, sqs, consumerWith, newLedger, journal, lines, invoke } = open()
+  const handlers = [
+    on('order.placed', 'commit', async (_, ctx) => {
+      await ctx.commit([])
+      throw new Error('too late')
+    }),
+    on('order.placed', 'fail', () => Promise.reject('down')),
+  ]
+  await send({ n: 1 })
+  const [record] = sqs.queue.receive(1).map(({ body, handle = '' }) => sqsRecord({ body, receiptHandle: handle }))
+  const warn = vi.fn()
+  await invoke(({ event, report, requestId }) => {
+    warn.mockImplementation((message, fields) =>
+      journal.addOutput(`${JSON.stringify({ level: 'warn', message, ...fields })}\n`, requestId),
+    )
+    const consumer = consumerWith({ ledger: newLedger(), handlers, logger: { info: () => {}, warn, error: () => {} } })
+    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
+    return consumer(event, context)
+  }, record)
+  expect(warn).toHaveBeenCalledOnce()
+  expect(lines).toEqual([
+    'shop/commit (0 ms): done, but it threw after ctx.commit: this is not retried',
+    'shop/fail (0 ms): retrying, the last attempt failed: down',
+  ])
+})
