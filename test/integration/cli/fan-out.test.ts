@@ -66,3 +66,14 @@ it('discard --related exits with 1 after an error, and with 0 when it is repeate
   mayWrite = true
   expect(await type(line)).toEqual({ code: 0, words: expect.stringContaining('4 rows discarded') })
 })
+
+it('discard --related warns of scheduled events without a known handler, and keeps its exit code', async () => {
+  const events = [{ source: 'mail', type: 'mail', data: {}, deliverAt: new Date(Date.now() + 60 * MINUTE) }]
+  const handlers = [on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events }))]
+  const world = await openCommanded(engine.client, { shop: { handlers } })
+  await world.write({ key: 'spring' })
+  await world.run()
+  const line = 'discard shop spring --related --reason test --yes'
+  const { code, out } = await runCommand([...line.split(' '), ...world.where])
+  expect([code, out]).toEqual([0, expect.stringContaining('1 unfinished event has no known handler')])
+})

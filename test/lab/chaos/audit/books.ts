@@ -41,7 +41,7 @@ export type JournalLine =
   /** What an operator was told. */
   | { readonly kind: 'discarded'; readonly id: string; readonly handler: string }
   | { readonly kind: 'forgotten'; readonly id: string }
-  | { readonly kind: 'stopped'; readonly id: string; readonly rows: number }
+  | { readonly kind: 'stopped'; readonly id: string }
   | { readonly kind: 'paused' }
   /** An event was put behind a dead letter of its group. */
   | { readonly kind: 'parked'; readonly id: string }

@@ -74,9 +74,9 @@ async function stopFanOut(station: Station): Promise<void> {
   const root = events[0]?.id ?? ''
   await trueClock.sleep(trueClock.random() * STOP_WITHIN_MS)
   note({ kind: 'stopping', id: root })
-  const { stopped, rows } = await ops.discardRelated(system, ref, { by, reason: 'sent by mistake' })
+  const { stopped } = await ops.discardRelated(system, ref, { by, reason: 'sent by mistake' })
   if (!stopped) return
-  note({ kind: 'stopped', id: root, rows })
+  note({ kind: 'stopped', id: root })
   const { chain } = (await ops.showEvent(system, ref)) ?? {}
   for (const { id, type = '' } of chain?.events ?? [{ id: root, type: 'step' }])
     for (const handler of TYPES[type]?.handlers.filter((name) => COMMITTING.has(name)) ?? []) {
