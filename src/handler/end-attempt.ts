@@ -31,6 +31,7 @@ export type WaitResult = Pick<Failure, 'due' | 'reason'> & {
   readonly status: 'waits' | 'asked'
   /** The handler is also paused for all other events. */
   readonly pauseUntil?: number | undefined
+  readonly mayBePoll?: boolean
 }
 
 /** Stores the result of an attempt, counts it, and returns what to do with the event. It needs the token of the claim. */
@@ -109,8 +110,8 @@ async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt)
 async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wait: WaitResult): Promise<TaskOutcome> {
   const { ledger, telemetry } = dependencies
   const { claim, logger, time } = attempt
-  const { due, pauseUntil } = wait
-  const call = countFailedCall(dependencies, attempt, wait.status === 'asked')
+  const { due, pauseUntil, mayBePoll = false } = wait
+  const call = countFailedCall(dependencies, attempt, { isRequested: wait.status === 'asked', mayBePoll })
   const { reason } = wait.status === 'asked' ? allowedTexts(wait, await readBeforeTexts(dependencies, attempt)) : wait
   const written = await persist(dependencies, time.deadline, async () => {
     const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))

@@ -1,4 +1,4 @@
-import type { Failure } from '../ledger/decide-claim.ts'
+import type { Failure, LimitedCall } from '../ledger/decide-claim.ts'
 import { extendSeries, type Series } from '../ledger/series.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
 import { type AttemptDependencies, rateOf, type Task } from './task.ts'
@@ -10,17 +10,17 @@ import { type AttemptDependencies, rateOf, type Task } from './task.ts'
 
 const streaks = new WeakMap<CompleteLedger, Map<string, Series>>()
 
-/** Counts a failed call, and returns what to store with it: nothing without a rate limit. `isRequested`: it threw `retryLater`. */
+/** Counts a failed call, and returns what to store with it: nothing without a rate limit. */
 export function countFailedCall(
   { ledger, clock }: AttemptDependencies,
   { job }: Task,
-  isRequested = false,
+  how: Omit<LimitedCall, 'streak'> = { isRequested: false, mayBePoll: false },
 ): Pick<Failure, 'limitedCall'> {
   if (rateOf(job) === undefined) return {}
   const byHandler = streaks.get(ledger) ?? new Map<string, Series>()
   const streak = extendSeries(byHandler.get(job.name), clock.now())
   streaks.set(ledger, byHandler.set(job.name, streak))
-  return { limitedCall: { streak, isRequested } }
+  return { limitedCall: { streak, ...how } }
 }
 
 /** Call it after a successful call of the handler. */

@@ -55,6 +55,8 @@ type Wait = {
   /** Only with `all`. */
   readonly pauseUntil: number | undefined
   readonly reason: string
+  /** The handler has set `seconds`, and only for this event. That is what polling looks like. */
+  readonly mayBePoll: boolean
 }
 
 /** Plans the wait that a handler has asked for. Undefined if `thrown` does not come from {@link retryLater}. */
@@ -69,6 +71,7 @@ export function planWait(thrown: unknown, receiveCount: number, clock: Clock): W
     due: spread(Math.max(least, yieldSeconds(receiveCount)), clock),
     pauseUntil: all ? now + Math.ceil(least * 1000) : undefined,
     reason: failureReason(message),
+    mayBePoll: !all && secondsOf(seconds, now) !== undefined,
   }
 }
 

@@ -61,8 +61,11 @@ export type Failure = {
   /** What the handler threw. The row keeps it for the last attempts. */
   readonly thrown?: Thrown
   /** Set if the handler was called under a rate limit. The row keeps this for `status`. */
-  readonly limitedCall?: { readonly streak: Series; readonly isRequested: boolean }
+  readonly limitedCall?: LimitedCall
 }
+
+/** `isRequested`: the handler threw `retryLater`. `mayBePoll`: it did so with `seconds`, and without `all`. */
+export type LimitedCall = { readonly streak: Series; readonly isRequested: boolean; readonly mayBePoll: boolean }
 
 /**
  * A row whose attempts are used up. Its handler does not run again. The event is copied to the dead-letter queue, and

@@ -100,6 +100,8 @@ export type Deferral = Series & {
   readonly reason: string
   /** True for `retryLater`. False for a commit that DynamoDB denied or throttled, for example. */
   readonly isRequested: boolean
+  /** If the handler has chosen its own delays with `seconds`: their sum, in ms. */
+  readonly pollMs?: number
   readonly round: number
   readonly runs: number
 }

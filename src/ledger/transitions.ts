@@ -117,10 +117,11 @@ export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWr
 /** From `running` or `alone`, without using up an attempt. */
 export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
   if (wait.limitedCall === undefined) return givenBack(claim, wait, { waits: true }, times)
-  const { streak, isRequested } = wait.limitedCall
+  const { streak, isRequested, mayBePoll } = wait.limitedCall
   const { round, runs, row } = claim
   const deferral: Deferral = {
     ...extendSeries(deferralOf(row), times.now),
+    ...(mayBePoll && { pollMs: (deferralOf(row)?.pollMs ?? 0) + wait.due - times.now }),
     reason: wait.reason,
     isRequested,
     round,

@@ -10,7 +10,13 @@ import { runs, sweep } from './runs.ts'
 
 /* The model records every call of a handler, and compares the verdict of `status` with that record about once a minute. */
 
-type Call = { readonly shop: WiredShop; readonly ctx: HandlerContext; readonly key: number; readonly ageMs: number }
+type Call = {
+  readonly shop: WiredShop
+  readonly ctx: HandlerContext
+  readonly key: number
+  readonly ageMs: number
+  readonly earlierCalls: number
+}
 type Behavior = (call: Call) => unknown
 
 const reason = 'the provider is down'
@@ -33,6 +39,7 @@ const FAILURES = {
   throws: [() => Promise.reject(new Error(reason)), reason],
   'throws a permanent error': [() => Promise.reject(permanentError(reason)), reason],
   'calls retryLater': [() => later(), reason],
+  'calls retryLater for 2 s': [() => later({ seconds: 2 }), reason],
   'calls retryLater for 50 s': [() => later({ seconds: 50 }), reason],
   'calls retryLater for an hour': [() => later({ seconds: 3600 }), reason],
   'pauses itself': [() => later({ seconds: 20, all: true }), reason],
@@ -46,6 +53,7 @@ const FAILURES = {
 const SOUND = {
   succeeds: () => {},
   'polls a job that takes 20 s': ({ ageMs }) => ageMs < 20_000 && later({ seconds: 20 }),
+  'polls twice': ({ earlierCalls }) => earlierCalls < 2 && later({ seconds: 5 }),
   'gets a 429 for one event in five': ({ key, ageMs }) => key % 5 === 0 && ageMs === 0 && later({ seconds: 1 }),
 } satisfies Record<string, Behavior>
 
@@ -76,7 +84,7 @@ function optionsOf(option: Option, { perSeconds }: Plan): NonNullable<Parameters
 
 /** Yields what `status` says for a quarter of an hour. `isDown`: ten calls or more have all failed for ten minutes. */
 async function* observe(behave: Behavior, option: Option, plan: Plan) {
-  const firstCalls = new Map<string, number>()
+  const callTimes = new Map<string, readonly number[]>()
   let failedAt: number[] = []
   let calls = 0
   const options = optionsOf(option, plan)
@@ -88,9 +96,9 @@ async function* observe(behave: Behavior, option: Option, plan: Plan) {
       failedAt.push(now)
       if (option === 'pages' && ctx.cursor === undefined && Number(key) <= 3) await ctx.commit([], { next: 2 })
       else if (++calls > plan.healthyCalls) {
-        const first = firstCalls.get(id) ?? now
-        firstCalls.set(id, first)
-        await behave({ shop, ctx, key: Number(key), ageMs: now - first })
+        const earlier = callTimes.get(id) ?? []
+        callTimes.set(id, [...earlier, now])
+        await behave({ shop, ctx, key: Number(key), ageMs: now - (earlier[0] ?? now), earlierCalls: earlier.length })
         ctx.signal.throwIfAborted()
         await ctx.commit([])
       } else await ctx.commit([])
@@ -107,8 +115,8 @@ async function* observe(behave: Behavior, option: Option, plan: Plan) {
   }
   for (const end = shop.clock.now() + 15 * MINUTE; shop.clock.now() < end; ) {
     await shop.run(plan.everyMs)
-    // A handler with a small share of its limit is only recognized by a process that has made ten of the calls.
-    if (plan.coldStarts && !isShared) shop.deploy()
+    // A handler that uses a small part of its limit is only recognized by a process that has made ten of the calls.
+    if (plan.coldStarts && !isShared && behave !== FAILURES['pauses itself'][0]) shop.deploy()
     const isDown = failedAt.length >= 10 && shop.clock.now() - Math.min(...failedAt) >= 10 * MINUTE
     yield { isDown, read: () => verdictOf(shop) }
   }

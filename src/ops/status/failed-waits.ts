@@ -84,13 +84,14 @@ function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
 
 function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
   const events = eventsOf(handler)
+  if (!events.some(({ row }) => deferralOf(row) !== undefined)) return false
   const failed = events.filter(({ error, row }) => error !== undefined || deferralOf(row) !== undefined).map(callsOf)
   const perMs = callsPerMs(handler, now)
   const failedShare = (leastMs: number): number => {
     const ms = Math.max(leastMs, LEAST_CALLS / perMs)
     return failed.reduce((sum, calls) => sum + countSince(calls, now - ms), 0) / (ms * perMs)
   }
-  const since = events.reduce((first, { row }) => Math.min(first, deferralOf(row)?.since ?? now), now)
+  const since = failed.reduce((first, calls) => Math.min(first, calls.since), now)
   if (now - since <= OVERDUE_MS || failedShare(OVERDUE_MS) <= 0.5) return false
   return !mayBePolling(events) || (now - since >= OUTAGE_MS && failedShare(OUTAGE_MS) >= NEARLY_ALL)
 }
@@ -119,12 +120,16 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
 
 /**
  * A handler that polls with `retryLater` defers the first call for every event of a backlog, just as in an outage. The two
- * differ once an event is deferred again more than a minute later. Without a rate limit, that event would be overdue.
+ * differ once an event has been deferred for more than a minute, because it would then be overdue without a rate limit too.
+ * If the handler chooses its own delays, only these count, and not the time that the event has spent in the backlog.
  */
 function mayBePolling(events: readonly OpenEvent[]): boolean {
   const deferrals = events.flatMap(({ row }) => deferralOf(row) ?? [])
   const requested = deferrals.filter(({ isRequested }) => isRequested)
-  return requested.length > deferrals.length / 2 && requested.every(({ since, at }) => at - since <= OVERDUE_MS)
+  return (
+    requested.length > deferrals.length / 2 &&
+    requested.every(({ since, at, pollMs = at - since }) => pollMs <= OVERDUE_MS)
+  )
 }
 
 const eventsOf = ({ waits, retries }: LimitedHandler): readonly OpenEvent[] => [...waits, ...retries]

@@ -156,7 +156,7 @@ it.each([
   const { lambda } = await deploy(1)
   const instances = { PerExecutionEnvironmentMaxConcurrency: concurrency }
   lambda.settings = { CapacityProviderConfig: { LambdaManagedInstancesCapacityProviderConfig: instances } }
-  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl) }]
+  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
   const dead = {
     AlarmName: 'Dead',
     MetricName: 'ApproximateNumberOfMessagesVisible',
