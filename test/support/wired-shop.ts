@@ -25,7 +25,11 @@ export const DAY = 86_400_000
 export const ANN = { by: 'ann' }
 export const WHY = { ...ANN, reason: 'a test' }
 
+const CURRENT = { on, createConsumer, createLedger, createOutbox, createSqsQueue }
+
 type Deployment = Partial<ConsumerOptions> & {
+  /** The functions of a released version. Default: those of this checkout. */
+  readonly api?: typeof CURRENT
   /** The names of the handlers, unless `handlers` replaces them. Default: `pay`. */
   readonly names?: readonly string[]
   /** Default: one attempt. */
@@ -99,12 +103,12 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
   })
 
   const start = (deployment: Deployment) => {
-    const { names: handlerNames = ['pay'], handler, withoutLetters, each, ...options } = deployment
+    const { names: handlerNames = ['pay'], handler, withoutLetters, each, api = CURRENT, ...options } = deployment
     const crashed = Promise.withResolvers<undefined>()
     let isAlive = true
     const client = consumer.tap(dynamo, () => isAlive)
     const handlers = handlerNames.map((name) =>
-      on(
+      api.on(
         'order.placed',
         name,
         async (event, ctx) => {
@@ -116,15 +120,15 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
       ),
     )
     const functions = parts.map(({ name, urls, ledgerTable }) => {
-      const whole = createLedger({ client, tableName: ledgerTable, clock })
+      const whole = api.createLedger({ client, tableName: ledgerTable, clock })
       const { letters: _, ...released } = whole
-      return createConsumer({
+      return api.createConsumer({
         ...common,
         name,
         handlers,
-        outbox: createOutbox({ client, tableName: outboxTable, clock }),
+        outbox: api.createOutbox({ client, tableName: outboxTable, clock }),
         ledger: withoutLetters ? released : whole,
-        queue: createSqsQueue({ client: consumer.tap(sqs, () => isAlive), ...urls }),
+        queue: api.createSqsQueue({ client: consumer.tap(sqs, () => isAlive), ...urls }),
         ...options,
         ...each?.[name],
       })
