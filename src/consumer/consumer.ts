@@ -29,8 +29,8 @@ import { createMappingGuard } from './untrusted-mapping.ts'
 
 export type ConsumerOptions = ReadingOptions & {
   /**
-   * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it: a consumer with another name
-   * handles all events again.
+   * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Keep it stable, because the ledger deduplicates
+   * by this name. After a rename, past events are not sent again, but one that is redelivered runs a second time.
    */
   readonly name: string
   /** Remembers which events were handled. Default: `createLedger()`. */
