@@ -11,7 +11,7 @@ export function summarize(figures: DemoFigures): Block {
     section('Faults injected', [
       `${count(figures.dropped, 'DynamoDB Streams record')} dropped, others duplicated and reordered`,
       `SQS down for ${n('outageSeconds')} simulated seconds`,
-      'consumer killed with SIGKILL, also right after it had sent a mail',
+      'consumer killed with SIGKILL, sometimes right after sending a mail',
       'one mail rejected until its retries ran out',
     ]),
     section('Result', [

@@ -20,7 +20,7 @@ Written
 Faults injected
   150 DynamoDB Streams records dropped, others duplicated and reordered
   SQS down for 100 simulated seconds
-  consumer killed with SIGKILL, also right after it had sent a mail
+  consumer killed with SIGKILL, sometimes right after sending a mail
   one mail rejected until its retries ran out
 
 Result
