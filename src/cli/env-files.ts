@@ -17,7 +17,9 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
       throw usageError(`There is no file ${file}. Check --env-file.`)
     const { text, warning } = readTextFile(file)
     if (warning !== undefined) warnings.push(warning)
-    const added = Object.entries(parseEnv(text)).filter(([name]) => env[name] === undefined)
+    // Node drops carriage returns, which would join all lines of a file that has no line feeds.
+    const variables = parseEnv(text.includes('\n') ? text : text.replaceAll('\r', '\n'))
+    const added = Object.entries(variables).filter(([name]) => env[name] === undefined)
     Object.assign(env, Object.fromEntries(added))
     const unexpanded = added.filter(([, value = '']) => REFERENCE.test(value)).map(([name]) => name)
     if (unexpanded.length > 0)

@@ -1,5 +1,5 @@
 import { realpathSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import module, { createRequire } from 'node:module'
 import { dirname, extname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readTextFile } from '../../base/text-file.ts'
@@ -23,11 +23,12 @@ function findTsx(file: string): string | undefined {
   }
 }
 
-/** What to try after a file could not be loaded, if its encoding or a missing tsx may be the cause. */
+/** What to try after a file could not be loaded, if its encoding, a missing tsx or an old Node may be the cause. */
 export function loadAdvice(file: string): readonly string[] {
   if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
-  const needsTsx = isTypeScript(file) && findTsx(file) === undefined
-  return needsTsx ? ['If Node cannot load your TypeScript: npm install --save-dev tsx'] : []
+  if (!isTypeScript(file)) return []
+  if (findTsx(file) === undefined) return ['If Node cannot load your TypeScript: npm install --save-dev tsx']
+  return 'registerHooks' in module ? [] : ["For the path aliases of a monorepo's packages, use Node.js 22.15 or later."]
 }
 
 function isUtf16(file: string): boolean {

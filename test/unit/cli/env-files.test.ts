@@ -20,6 +20,7 @@ it.each([
   ['UTF-8', FIRST + SECOND],
   ['UTF-8 with a byte order mark', BOM + FIRST + SECOND],
   ['two concatenated parts with byte order marks', BOM + FIRST + BOM + SECOND],
+  ['UTF-8 with CR line endings', (FIRST + SECOND).replaceAll('\n', '')],
   ['UTF-16 LE', utf16(BOM + FIRST + SECOND)],
   ['UTF-16 BE', utf16(BOM + FIRST + SECOND).swap16()],
   ['UTF-16 LE without a byte order mark', utf16(FIRST + SECOND)],
