@@ -26,3 +26,15 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the tests of upgrades run released commits
       - run: bash .ci/run ${{ matrix.job }}
+
+  # A user's own audit cannot see the packages that we bundle, which are development dependencies here.
+  # This is not part of .ci/run, because a new advisory must not fail an unrelated pull request.
+  audit:
+    name: npm audit
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: npm audit --package-lock-only --include=dev

@@ -1,0 +1,19 @@
+# The CLI, the console and the Lambda functions bundle development dependencies, so users get their fixes only from a release.
+version: 2
+updates:
+  - package-ecosystem: npm
+    directory: /
+    schedule:
+      interval: weekly
+    # Keeps the wide ranges of the peer dependencies.
+    versioning-strategy: increase-if-necessary
+    groups:
+      minor-and-patch:
+        update-types: [minor, patch]
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
+    groups:
+      actions:
+        patterns: ["*"]
