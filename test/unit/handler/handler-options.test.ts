@@ -112,8 +112,8 @@ describe('`next`', () => {
 
   it.each([
     [new Date(0), ['Date', 'next']],
-    [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next.rows.0.at']],
-    [{ 'ann@example.com': new Date(0) }, ['Date', 'next.…']],
+    [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next[…][…][…]']],
+    [{ 'ann@example.com': new Date(0) }, ['Date', 'next[…]']],
     [{ bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' }, []],
   ])('names the class and the place of a value that comes back as text (%#)', (next, expected) => {
     const named: string[] = []
