@@ -4,7 +4,7 @@ import type { Rate } from '../../ledger/ledger-row.ts'
 import { countSince, meanGap, type Series } from '../../ledger/series.ts'
 import { deferralOf, isClaimed, lastDue } from '../../ledger/state.ts'
 import { failureKind } from '../failure-kind.ts'
-import { hasFailed, type OpenEvent, OVERDUE_MS, wasPutOff } from './open-events.ts'
+import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPutOff } from './open-events.ts'
 
 /*
  * Under a rate limit, a retry waits at the end of the backlog. So every call can fail for hours before any event is overdue.
@@ -93,7 +93,9 @@ function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
   }
   const since = failed.reduce((first, calls) => Math.min(first, calls.since), now)
   if (now - since <= OVERDUE_MS || failedShare(OVERDUE_MS) <= 0.5) return false
-  return !mayBePolling(events) || (now - since >= OUTAGE_MS && failedShare(OUTAGE_MS) >= NEARLY_ALL)
+  // The turns of a short backlog give a poor estimate of the call rate. There, the same events fail again and again.
+  const keepsFailing = failed.some((calls) => calls.count >= OVERDUE_ATTEMPTS && now - calls.since >= OUTAGE_MS)
+  return !mayBePolling(events) || keepsFailing || (now - since >= OUTAGE_MS && failedShare(OUTAGE_MS) >= NEARLY_ALL)
 }
 
 function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
