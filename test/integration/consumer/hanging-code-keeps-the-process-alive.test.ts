@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { nextImmediate, systemClock } from '../../../src/base/clock.ts'
+import { keepAlive } from '../../../src/base/keep-alive.ts'
 import { defineEvent } from '../../../src/event/define-event.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
@@ -52,6 +53,20 @@ it('a consumer leaves no timer when it returns or throws', async () => {
   await expect(kit.invoke(1, kit.consumerWith({ ledger: { ...kit.ledger, pauses } }))).rejects.toThrow('a bug')
   await nextImmediate()
   expect(vi.getTimerCount()).toBe(0)
+})
+
+it('the real timer keeps the event loop alive', async () => {
+  vi.useRealTimers()
+  const activeTimers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
+  const before = activeTimers()
+  const work = keepAlive(Promise.resolve(), FUNCTION_MS)
+  expect(activeTimers()).toBe(before + 1)
+  await work
+})
+
+it('the timer does not overflow if a context reports more time than setTimeout accepts', async () => {
+  void keepAlive(hang(), 2 ** 31)
+  expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(5_400_000)
 })
 
 const outbox = () => createOutbox({ tableName: 'outbox', region: 'us-east-1' })

@@ -66,3 +66,14 @@ describe("a user's own poller", () => {
     expect(kit.warnings()).toEqual([expect.stringMatching(/if it was redriven.*MessageAttributeNames/)])
   })
 })
+
+it('an event source mapping gets no warning about pollers for the duplicate of a dead letter', async () => {
+  const kit = setUp(undefined, () => {
+    throw permanentError('no address')
+  })
+  for (const _ of ['original', 'duplicate']) {
+    await kit.send({ n: 1 })
+    expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+  }
+  expect(kit.warnings()).toEqual([])
+})

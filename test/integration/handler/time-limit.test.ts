@@ -1,6 +1,7 @@
 import { mock } from 'node:test'
 import { afterEach, expect, it, vi } from 'vitest'
 import { nextImmediate, systemClock } from '../../../src/base/clock.ts'
+import { watchEventLoop } from '../../../src/handler/event-loop-lag.ts'
 import { type HandlerContext, on } from '../../../src/handler/handler.ts'
 import { createConsumerKit, START } from '../../support/consumer-kit.ts'
 
@@ -53,4 +54,12 @@ it('a timeout after a really blocked event loop uses up no attempt, and the warn
   await invoked
   expect(attempts()).toEqual([0, 0])
   expect(lines).toContainEqual(expect.objectContaining({ message: expect.stringMatching(/blocked.*memorySize/) }))
+})
+
+it('the event loop counts as blocked even before the overdue timer has fired', () => {
+  const stop = new AbortController()
+  const wasBlocked = watchEventLoop(systemClock, 100, stop.signal)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30)
+  expect(wasBlocked()).toBe(true)
+  stop.abort()
 })

@@ -153,12 +153,20 @@ describe('a conflict or a throttle', () => {
     ['an earlier response was lost', [ANSWER_LOST, CONFLICT, CONFLICT], {}],
     ['an earlier request is still in progress', [refused('TransactionInProgressException'), CONFLICT], {}],
     ['the SDK has retried the request', [conflictAfterSdkRetry, CONFLICT], {}],
+    ['the request was throttled without a cancellation', [THROTTLED], {}],
     ['the caller has passed a token', [CONFLICT], { token: 'mine' }],
     ['the caller has passed `send`', [CONFLICT], { send }],
   ])('keeps its token if %s', async (_, faults, options) => {
     shop.faults.next(WRITE, ...faults)
     await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event], ...options })
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
+  })
+
+  it('keeps its token if the SDK has retried the request, and a sequence number that was taken is free again', async () => {
+    const CancellationReasons = [{ Code: 'ConditionalCheckFailed', Item: { call: { S: 'another call' } } }]
+    shop.faults.next(WRITE, { before: Object.assign(transactionCanceled(), { CancellationReasons, $metadata }) })
+    await shop.outbox.transact({ events: [auto] })
+    expect(tokens()).toEqual(times(2, tokens()[0]))
   })
 
   it('is retried until the deadline if there is one', async () => {

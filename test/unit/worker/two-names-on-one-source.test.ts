@@ -48,3 +48,10 @@ describe('a claimer', () => {
     expect(await kit.answered(claimer.claim())).toHaveLength(1)
   })
 })
+
+it('two outbox tables that share a ledger keep separate worker names for the same source', async () => {
+  const { ledger } = openWiredWorkers()
+  await ledger.swapWorkerName?.('blue', 'shop', 'mail')
+  expect(await ledger.swapWorkerName?.('green', 'shop', 'billing')).toBeUndefined()
+  expect(await ledger.swapWorkerName?.('blue', 'shop', 'billing')).toBe('mail')
+})
