@@ -84,7 +84,7 @@ export function judgeDelivery(
   }
   const stored = new Set(traces.flatMap(({ row }) => row?.version ?? []))
   const took = [...stored].flatMap((version) => history.byVersion.get(version) ?? [])
-  const owed = takers(stored.size === 0 ? currentOf(versions) : took, event.type)
+  const owed = stored.size === 0 ? owedWithoutVersion(event, traces, versions) : takers(took, event.type)
   const lacksManifest = versions.current === undefined || [...stored].some((one) => !history.byVersion.has(one))
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
@@ -102,6 +102,25 @@ export function judgeDelivery(
   // A letter does not expire, so it can wait as long as it takes.
   const needsRow = open.length === 0 || open.some(({ hasLetter }) => !hasLetter)
   return needsRow && times.now >= event.expires - LAST_CALL_MS ? { ...verdict, status: 'unaccounted' } : verdict
+}
+
+/**
+ * If no row names a version, the current handlers owe the event. But the rows of a stopped fan-out have no version either,
+ * and a repair must not send those events to a handler that was added or renamed after the stop.
+ */
+function owedWithoutVersion(
+  { type, first }: SentEvent,
+  traces: readonly Trace[],
+  versions: Versions,
+): readonly string[] {
+  const current = takers(currentOf(versions), type)
+  const stopped = traces.filter(({ row }) => stateOf(row) === 'discarded')
+  if (stopped.length === 0) return current
+  const { handlers } = historyOf(versions).ofType(type)
+  const firstRun = (name: string): number => handlers.find((one) => one.name === name)?.from ?? 0
+  // A stopped handler may have first run after the stop. Handlers that were deployed with it were spared on purpose.
+  const knownUntil = Math.max(first, lastChange(stopped), ...stopped.map(({ name }) => firstRun(name)))
+  return current.filter((name) => firstRun(name) <= knownUntil)
 }
 
 /** For handlers that have not finished an event. They share one message, so if one of them waits, all do. */

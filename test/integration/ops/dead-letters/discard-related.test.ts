@@ -419,3 +419,30 @@ it('show works without totals if the role may not read them', async () => {
     expect.arrayContaining([expect.stringContaining('totals')]),
   ])
 })
+
+describe('verify after a stop', () => {
+  const ALL = { onEstimate: () => true }
+
+  it('does not send the stopped mails to a handler that is added or renamed later', async () => {
+    const { shop, start, stop, totals } = openFanOut()
+    const id = await start()
+    await stop(id)
+    await shop.run(DAY)
+    const sent: unknown[] = []
+    shop.deploy({ handlers: [on('mail.due', 'send-mail', ({ key }) => void sent.push(key))] })
+    await shop.write({ type: 'mail.due', key: 'reset' })
+    await shop.run(DAY)
+    const { events } = await verify(shop.direct, { ...ALL, repair: ANN })
+    await shop.run()
+    expect([sent, events, (await totals(id))?.unfinished]).toEqual([['reset'], [], 0])
+  })
+
+  it('still reports the lost events of a handler that was spared', async () => {
+    const { shop, start, stop } = openFanOut({ audit: true, pages: 1 })
+    await stop(await start(), { handler: 'c/send' })
+    await shop.relayPending()
+    shop.queue.purge()
+    shop.skip(DAY)
+    expect((await verify(shop.direct, ALL)).events.map(({ handlers }) => handlers)).toEqual(Array(5).fill(['c/audit']))
+  })
+})

@@ -38,3 +38,20 @@ function countReads(versions: number): number {
 it('checks an event with the same work after 300 versions of a consumer as after one', () => {
   expect(countReads(300)).toBe(countReads(1))
 })
+
+it.each([
+  ['before the stop', { audit: 1, send: 0, first: 0 }, ['c/audit']],
+  ['after the stop, but before the event was sent', { audit: 3, send: 0, first: 4 }, ['c/audit']],
+  ['after the stop, together with the stopped handler', { audit: 3, send: 3, first: 0 }, ['c/audit']],
+  ['after the stop, in a later deployment', { audit: 3, send: 0, first: 0 }, []],
+])('decides whether a handler owes a stopped event if it first ran %s', (_, { audit, send, first }, owed) => {
+  const version = (firstSeen: number, ...names: string[]): Manifest => {
+    const handlers = names.map((name) => ({ name, types: ['t'] }))
+    return { name: 'c', handlers, ignore: [], version: names.join(), keepSeconds: 60, firstSeen, lastSeen: NOW }
+  }
+  const manifests = [version(audit, 'send', 'audit'), version(send, 'send')]
+  const stopped = { name: 'c/send', row: { status: 'done', closed: 'discarded', round: 0, changed: 2 } as never }
+  const consumer = { manifests, current: manifests[0], names: ['c'], pauseEnds: [] }
+  const event = { type: 't', first, expires: Number.POSITIVE_INFINITY }
+  expect(judgeDelivery(event, [stopped], consumer, { now: NOW, afterMs: 0 }).handlers).toEqual(owed)
+})
