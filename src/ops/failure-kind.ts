@@ -24,7 +24,10 @@ const PROPERTY =
   /(?<=[{,]\s*)["']?([\w@$.-]+)["']?\s*:\s*(\[\s*)?(?:"((?:\\.|[^"\\])*)(?:"|\\?$)|'([^']*)'|(-?\d[\d.]*)\b(?!-))?/g
 /** The properties in which APIs say what went wrong. The values of all others are data. */
 const NAMES_CAUSE =
-  /(code|type|errors?|err|reason|status|message|msg|title|details?|description|kind|category|cause|issue|result|outcome)$/i
+  /(code|type|errors?|err|reason|status|message|msg|title|details?|description|kind|category|cause|issue|result|outcome|summary)$/i
+/** These end like the name of a cause, as `zipCode` does, but contain data. */
+const NAMES_DATA =
+  /^(zip|post|postal|country|currency|language|promo|coupon|product|item|job)[_-]?(code|type|title|description|category)$/i
 const NAMES_CODE = /^(error|err|status|http|response|result|reason|decline)?[_-]?(code|status|no)$/i
 /** For example `CARD_EXPIRED` or `ValidationError`. */
 const ERROR_NAME = /^([A-Z]+(_[A-Z]+)+|[A-Za-z]+(Error|Exception))$/
@@ -45,9 +48,10 @@ function kindOfText(text: string): string {
 }
 
 function kindOfValue(name: string, value: string): string {
-  if (NAMES_CODE.test(name) && /^[\w.-]{1,6}$/.test(value)) return value
+  if (NAMES_CODE.test(name) && /^[\w.-]{1,12}$/.test(value)) return value
   const isNested = value.startsWith('{')
-  return isNested || NAMES_CAUSE.test(name) || ERROR_NAME.test(value) ? kindOfText(value) : '…'
+  const namesCause = NAMES_CAUSE.test(name) && !NAMES_DATA.test(name)
+  return isNested || namesCause || ERROR_NAME.test(value) ? kindOfText(value) : '…'
 }
 
 /**

@@ -1,4 +1,5 @@
-import { AFTER_HANDLER } from '../base/stored-texts.ts'
+import { reasonWithCause } from '../base/errors.ts'
+import { AFTER_HANDLER, CAUSED_BY } from '../base/stored-texts.ts'
 import { withinTime } from '../base/within-time.ts'
 import type { Answer, Destination } from '../engine/run.ts'
 import { type DecodedBody, decodeRerun } from '../event/codec.ts'
@@ -205,7 +206,10 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
 
 /** Makes a row dead. The text of an error may contain data of the event, so it is stored and not logged. */
 export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): Answer {
-  return { status: 'refused', reason: handler + AFTER_HANDLER + failure, logged: `${handler} gave up` }
+  // The handler's name must not push the root cause out of the stored reason.
+  const [error = '', ...causes] = (handler + AFTER_HANDLER + failure).split(CAUSED_BY)
+  const reason = reasonWithCause(causes.length === 0 ? [error] : [error, causes.join(CAUSED_BY)])
+  return { status: 'refused', reason, logged: `${handler} gave up` }
 }
 
 async function postpone(worker: Worker, row: PendingRow, due: number): Promise<Answer> {

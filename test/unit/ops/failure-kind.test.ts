@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest'
+import { failureReason, thrownReason } from '../../../src/base/errors.ts'
 import { failureKind, listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { gaveUp } from '../../../src/worker/handle-row.ts'
 import { ANN, openWiredShop } from '../../support/wired-shop.ts'
 
 const NAMES = ['ann', 'bartholomew', 'çelik']
@@ -32,6 +34,9 @@ it.each<[string, readonly string[], Throw]>([
   ['JSON with a sentence', ['has expired', 'is blocked'], (why, name) => json({ message: `Card "${name}" ${why}` })],
   ['JSON with a numeric code', ['21211', '21610'], (code, name) => json({ code: Number(code), amount: name.length })],
   ['JSON with a list', CARD, (code, name) => json({ errors: [code], users: [name, name] })],
+  ['JSON with a long code', ['ERR_40001', 'ERR_40002'], (code, name) => json({ code, name })],
+  ['JSON with codes that are data', CARD, (code, name) => json({ code, promoCode: name, country_code: name })],
+  ['JSON with a summary', CARD, (code, name) => json({ error_summary: code, jobTitle: name })],
   ['JSON inside JSON', CARD, (code, name) => json({ body: JSON.stringify({ code, name }) })],
   ['JSON that is cut off', CARD, (code, name) => json({ code, trace: name.repeat(200) })],
   ['an inspected object', CARD, (code, name) => new Error(`{ code: '${code}', name: '${name}' }`)],
@@ -54,4 +59,13 @@ it('still selects dead letters by the kind that earlier releases printed', async
   const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
   expect(failure).toBe('Error: {…:…,…:…}')
   expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 6 })
+})
+
+it('keeps the cause in the dead row of a worker, whatever the length of the query', () => {
+  for (let length = 400; length < 600; length += 1) {
+    const answer = gaveUp('accounting/store-invoice', thrownReason(wrapped('q'.repeat(length), 'deadlock detected')))
+    expect('reason' in answer && failureReason(answer.reason)).toMatch(
+      /^accounting\/store-invoice: .*deadlock detected$/,
+    )
+  }
 })
