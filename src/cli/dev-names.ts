@@ -5,6 +5,7 @@ import { consumerPart } from '../ops/wiring/handler-names.ts'
 import { readDeployed } from '../ops/wiring/wiring.ts'
 import type { FoundSystem } from './find-system.ts'
 import type { Io } from './io.ts'
+import { consumerTitle } from './target.ts'
 
 /**
  * In a shell of `dev`, gives each consumer the name that it has in its code, as on the page. The shell's variables have
@@ -18,7 +19,11 @@ export async function withDevNames(found: FoundSystem, { env }: Io): Promise<Fou
   if (new Set(names).size < names.length) return found
   const renamed = new Map(system.consumers.map(({ name }, n) => [name, names[n] ?? name]))
   const consumers = system.consumers.map((one) => ({ ...one, name: renamed.get(one.name) ?? one.name }))
-  const title = target.system.replace(/(?<=consumer )[^,]+/g, (name) => renamed.get(name) ?? name)
+  const titles = new Map(Array.from(renamed, ([before, now]) => [consumerTitle(before), consumerTitle(now)]))
+  const title = target.system
+    .split(', ')
+    .map((part) => titles.get(part) ?? part)
+    .join(', ')
   return { ...found, system: { ...system, consumers }, target: { ...target, system: title } }
 }
 

@@ -11,7 +11,7 @@ import { covers, type OutboxSystem } from '../ops/system.ts'
 import { withTimeout } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
 import { askCloudWatch } from './oldest-message.ts'
-import type { Target } from './target.ts'
+import { consumerTitle, type Target } from './target.ts'
 
 export type SystemOptions = {
   readonly system?: string
@@ -156,7 +156,7 @@ async function findByName(
   const consumers = await Promise.all(consumer.map((spec) => findConsumer(sqs, spec)))
   const parts = [
     ...(outboxTable === undefined ? [] : [`table ${outboxTable}${table === undefined ? ' (from OUTBOX_TABLE)' : ''}`]),
-    ...consumers.map(({ name }) => `consumer ${name}`),
+    ...consumers.map(({ name }) => consumerTitle(name)),
   ]
   const named = given({ outboxTable })
   return {

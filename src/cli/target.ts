@@ -51,3 +51,6 @@ export function withTarget(result: object, target: Target, tally: Tally): object
 export function isLeftAlone({ leftAlone }: Target, handler: string): boolean {
   return leftAlone.some(({ name }) => name.toLowerCase() === handler.split('/', 1)[0]?.toLowerCase())
 }
+
+/** How the title of a system names a consumer. */
+export const consumerTitle = (name: string): string => `consumer ${name}`
