@@ -15,7 +15,7 @@ import {
   handlerNames,
   longestTimeLimit,
 } from '../../src/deployment/declaration.ts'
-import { declaredEmits, declaredTypes } from '../../src/deployment/declared-types.ts'
+import { declaredEmits, declaredHash, declaredTypes } from '../../src/deployment/declared-types.ts'
 import { type OwnParts, ownPartsOf } from '../../src/deployment/gaps.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
@@ -214,6 +214,7 @@ export class OutboxConsumer extends Construct {
       ...given({
         timeLimit: props.consumer && longestTimeLimit(props.consumer),
         takes: this.outline && declaredTypes(this.outline),
+        takesHash: this.outline && declaredHash(this.outline),
         decodeFirst: this.outline?.decodeFirst,
         emits: this.outline && declaredEmits(this.outline),
       }),

@@ -1,4 +1,5 @@
 import { isText } from '../base/options.ts'
+import { sha256 } from '../event/event.ts'
 import { type ConsumerOutline, handlerNames } from './declaration.ts'
 
 /** The types that each declared handler takes or emits, by its name: `{ 'shipping/ship': ['order.paid'] }`. */
@@ -16,7 +17,22 @@ export function declaredTypes(outline: ConsumerOutline): DeclaredTypes | undefin
   return fits([Object.keys(takes), takes]) ? takes : undefined
 }
 
-/** The same for `emits`, if there is room left. Undefined if no handler declares a type. */
+/** Longer names may leave no room in the parameter for the hash. */
+const MAX_NAME_BYTES_WITH_HASH = 3000
+
+/** Replaces types that do not fit into the parameter. With it, the CLI can tell whether the deployed version has run. */
+export function declaredHash(outline: ConsumerOutline): string | undefined {
+  const hasRoom = fits(handlerNames(outline), MAX_NAME_BYTES_WITH_HASH)
+  return hasRoom && declaredTypes(outline) === undefined ? hashOfTypes(outline) : undefined
+}
+
+/** A STORED FORMAT: deployed SSM parameters contain it. It does not depend on the order of handlers and types. */
+export function hashOfTypes(outline: ConsumerOutline): string {
+  const takes = byHandler(outline, ({ types }) => types)
+  return sha256(JSON.stringify(takes, Object.keys(takes).sort())).slice(0, 10)
+}
+
+/** Like {@link declaredTypes} for `emits`, if there is room left. Undefined if no handler declares a type. */
 export function declaredEmits(outline: ConsumerOutline): DeclaredTypes | undefined {
   const emits = byHandler(outline, ({ emits = [] }) => emits)
   return Object.keys(emits).length > 0 && fits([handlerNames(outline), declaredTypes(outline), emits])
@@ -36,9 +52,9 @@ function byHandler(
   return types
 }
 
-function fits(content: unknown): boolean {
+function fits(content: unknown, maxBytes = MAX_BYTES): boolean {
   const text = JSON.stringify(content)
-  return Buffer.byteLength(text) <= MAX_BYTES && !text.includes('{{')
+  return Buffer.byteLength(text) <= maxBytes && !text.includes('{{')
 }
 
 export function isDeclaredTypes(value: unknown): value is DeclaredTypes {

@@ -1,3 +1,4 @@
+import { isText } from '../base/options.ts'
 import { type DeclaredTimeLimit, isHandlerList, isTimeLimit } from './declaration.ts'
 import { type DeclaredTypes, isDeclaredTypes } from './declared-types.ts'
 
@@ -37,6 +38,7 @@ type ConsumerNames = {
   /** All its handlers, such as `shipping/ship`. Only if the construct has `consumer`. */
   readonly handlers?: readonly string[]
   readonly takes?: DeclaredTypes
+  readonly takesHash?: string
   readonly decodeFirst?: boolean
 }
 
@@ -134,9 +136,14 @@ export function operatedNames({
   deadLetterQueueUrl,
   handlers,
   takes,
+  takesHash,
   decodeFirst,
 }: ConsumerNames): ConsumerNames {
-  const declared = { ...(isDeclaredTypes(takes) && { takes }), ...(decodeFirst === true && { decodeFirst }) }
+  const declared = {
+    ...(isDeclaredTypes(takes) && { takes }),
+    ...(isText(takesHash) && { takesHash }),
+    ...(decodeFirst === true && { decodeFirst }),
+  }
   // A list that cannot be read must not hide the consumer.
   return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...(isHandlerList(handlers) && { handlers, ...declared }) }
 }

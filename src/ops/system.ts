@@ -19,6 +19,8 @@ export type ConsumerResources = {
   readonly handlers?: readonly string[]
   /** The types that each of `handlers` takes: `{ 'shipping/ship': ['order.paid'] }`. Default: those with which it last ran. */
   readonly takes?: Readonly<Record<string, readonly string[]>>
+  /** Replaces `takes` in the SSM parameter of a large consumer. Copy it from there, or omit it. */
+  readonly takesHash?: string
   /** Whether it is deployed with the option `decodeFirst`. Default: as it last ran. */
   readonly decodeFirst?: boolean
 }
@@ -30,6 +32,7 @@ const CONSUMER = {
   deadLetterQueueUrl: true,
   handlers: true,
   takes: true,
+  takesHash: true,
   decodeFirst: true,
 } satisfies Record<keyof ConsumerResources, true>
 

@@ -42,12 +42,12 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
       () => true,
       (send, request) => (isRough && luck() < 0.04 ? unanswered(send, request) : send()),
     )
-    const declares = (['types', 'names', 'nothing'] as const)[seed % 3] ?? 'types'
+    const declares = (['types', 'hash', 'names', 'nothing'] as const)[seed % 4] ?? 'types'
     const extra = (name: string, types: string[]) =>
       on(types, name, ({ key }) => void world.audited.push(`c/${name} ${key}`))
     const [logsOrders, logsMails] = [extra('log', ['order.placed']), extra('log', ['order.placed', 'mail.due'])]
-    // Only declared types reveal that a second handler has gained a type. The manual states this limit.
-    const versions = [[], [extra('text', ['mail.due'])], [logsOrders], ...(declares === 'types' ? [[logsMails]] : [])]
+    // Without a declaration, nothing reveals that a handler has gained a type. The manual states this limit.
+    const versions = [[], [extra('text', ['mail.due'])], [logsOrders], ...(declares === 'nothing' ? [] : [[logsMails]])]
     let system: OutboxSystem = shop.system
     let extras: readonly Handler[] = []
     const removed = new Set<string>()
@@ -110,6 +110,10 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     expect(world.audited.filter((run) => known.some((name) => run.startsWith(`${name} a`)))).toEqual([])
     expect([...sent].filter((key) => key.startsWith('b'))).toHaveLength(MAILS)
     expect([await shop.listed(), (await world.totals(id))?.unfinished ?? 0]).toEqual([[], 0])
+    // A handler that is deployed after the stop has not lost the stopped mails.
+    shop.deploy({ handlers: [...world.handlers, ...extras, extra('later', ['order.placed', 'mail.due'])] })
+    await shop.write({ type: 'mail.due', key: 'y' })
+    await shop.run(DAY)
     const { events, unchecked } = await verify(shop.direct, { onEstimate: () => true })
     expect(unchecked).toBeUndefined()
     // A deployment that removes a handler in the middle of an event does lose that event. Nothing else may.

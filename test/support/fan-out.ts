@@ -1,6 +1,6 @@
 import { given } from '../../src/base/options.ts'
 import { type ConsumerDeclaration, handlerNames, outlineOf } from '../../src/deployment/declaration.ts'
-import { declaredTypes } from '../../src/deployment/declared-types.ts'
+import { declaredTypes, hashOfTypes } from '../../src/deployment/declared-types.ts'
 import { operatedNames } from '../../src/deployment/deployed-names.ts'
 import type { NewEvent } from '../../src/event/event.ts'
 import { type HandlerOptions, on } from '../../src/handler/handler.ts'
@@ -64,20 +64,21 @@ export function openFanOut({ pages = 4, perPage = 5, send, audit, mail }: Option
   })
 }
 
-/** The system as the CLI reads it from SSM after these consumers were deployed. A large consumer declares only `names`. */
+/** The system as the CLI reads it from SSM after these consumers were deployed. A large consumer declares a `hash` of its types. */
 export function declared(
   system: OutboxSystem,
   deployed: readonly ConsumerDeclaration[],
-  declares: 'types' | 'names' | 'nothing' = 'types',
+  declares: 'types' | 'hash' | 'names' | 'nothing' = 'types',
 ): OutboxSystem {
   const consumers = system.consumers.map((consumer) => {
     const outline = deployed.map(outlineOf).find(({ name }) => name === consumer.name)
     if (outline === undefined || declares === 'nothing') return consumer
     const takes = declares === 'types' ? declaredTypes(outline) : undefined
+    const takesHash = declares === 'hash' ? hashOfTypes(outline) : undefined
     return operatedNames({
       ...consumer,
       handlers: handlerNames(outline),
-      ...given({ takes, decodeFirst: outline.decodeFirst }),
+      ...given({ takes, takesHash, decodeFirst: outline.decodeFirst }),
     })
   })
   return { ...system, consumers }

@@ -1,5 +1,5 @@
 import { deriveRoutes, handlerNames } from '../../deployment/declaration.ts'
-import { declaredEmits, declaredTypes } from '../../deployment/declared-types.ts'
+import { declaredEmits, declaredHash, declaredTypes } from '../../deployment/declared-types.ts'
 import { describeLargeParameter, environmentBytes, MAX_ENVIRONMENT_BYTES } from '../../deployment/deployed-sizes.ts'
 import { type RoutesFile, splitRoutes } from '../../deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
@@ -89,6 +89,7 @@ function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, s
     handlers: handlerNames(outline),
     timeLimit,
     takes: declaredTypes(outline),
+    takesHash: declaredHash(outline),
     decodeFirst: outline.decodeFirst,
     emits: declaredEmits(outline),
   }

@@ -48,7 +48,7 @@ const OPTIONS = {
 export type DiscardRelatedSummary = MaybeUnchecked & {
   /** The id of the event. */
   readonly id: string
-  /** No selected handler that is declared or has run before starts one of these events any more. In a dry run: nothing speaks against that. */
+  /** No selected handler that is declared, or has run with their type, starts one of these events any more. In a dry run: nothing speaks against that. */
   readonly stopped: boolean
   /** Why it is not `stopped`, and what to do. */
   readonly problems?: readonly string[]

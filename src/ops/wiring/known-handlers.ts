@@ -47,18 +47,14 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
     routes === undefined ||
     current.length === 0 ||
     routesInto(consumer, routes).some((route) => route.type?.includes(type) ?? true)
-  const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (mayHaveGained(one, type) && mayReceive(one))
+  // Without declared types, a deployment that only gives a handler a new type looks like the version that last ran.
+  const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (one.declared === undefined && mayReceive(one))
   return firstOfEach([
     ...current,
     ...ofConsumers('possible', (one) => (isPossible(one) ? (one.handlers ?? []) : [])),
     ...ofConsumers('former', ({ manifests }) => takers(manifests, type)),
     ...ofOthers('former', others),
   ])
-}
-
-/** Without declared types, a deployment that only gives a handler a new type looks like the version that last ran. */
-function mayHaveGained(consumer: Recipient, type: string): boolean {
-  return consumer.declared === undefined && takers(currentOf(consumer), type).length === 0
 }
 
 /** Keeps the first item of each name in each ledger. */

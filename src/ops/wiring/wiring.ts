@@ -1,4 +1,5 @@
 import { handlerNames } from '../../deployment/declaration.ts'
+import { hashOfTypes } from '../../deployment/declared-types.ts'
 import { type Manifest, readManifests } from '../../ledger/dynamo-manifests.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { isSameQueue } from '../../table/sent.ts'
@@ -14,9 +15,9 @@ export type WiredConsumer = ConsumerResources & {
   readonly manifests: readonly Manifest[] | undefined
   /** The newest manifest. If the deployment declares the handlers, the newest that has these, if one has run. */
   readonly current: Manifest | undefined
-  /** The version that the deployment declares with `handlers` and `takes`. It may not have run yet. */
+  /** The version that the deployment declares with `takes`, even if it has not run yet, or else the one with its `takesHash`. */
   readonly declared: Manifest | undefined
-  /** The deployment declares only the names of its handlers, and no version with these names has run. */
+  /** The deployment declares its handlers without their types, and no version that matches the declaration has run. */
   readonly hasUnknownTypes: boolean
   /** Its queue, and those that it had before: a deployment may have replaced one, and left its messages behind. */
   readonly queueUrls: readonly string[]
@@ -51,7 +52,7 @@ export async function readDeployed(system: CheckedSystem, unchecked: Unchecked):
     const queueUrls = [...new Set([consumer.queueUrl, ...(manifests ?? []).flatMap(({ queueUrl }) => queueUrl ?? [])])]
     const matching = manifests?.find((manifest) => isDeclared(consumer, manifest))
     const current = matching ?? manifests?.[0]
-    const declared = declaredVersion(consumer, current)
+    const declared = declaredVersion(consumer, current) ?? (consumer.takesHash === undefined ? undefined : matching)
     const hasUnknownTypes = consumer.handlers !== undefined && (declared ?? matching) === undefined
     const ledger = ledgerNamed(system, consumer.ledgerTable)
     return { ...consumer, ledger, manifests, current, declared, hasUnknownTypes, queueUrls }
@@ -83,8 +84,9 @@ function ownManifests(
   return all.filter((manifest) => isOn(manifest, consumer) || isFormer(manifest))
 }
 
-function isDeclared({ handlers }: ConsumerResources, manifest: Manifest): boolean {
-  return handlers?.toSorted().join() === handlerNames(manifest).sort().join()
+function isDeclared({ handlers, takesHash }: ConsumerResources, manifest: Manifest): boolean {
+  if (handlers?.toSorted().join() !== handlerNames(manifest).sort().join()) return false
+  return takesHash === undefined || takesHash === hashOfTypes(manifest)
 }
 
 const NEVER_RUN = { version: '', ignore: [], keepSeconds: 0, firstSeen: 0, lastSeen: 0 }

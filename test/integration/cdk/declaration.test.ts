@@ -281,3 +281,12 @@ describe('the order of a deployment', () => {
     expect(warningsOf(stack)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
   })
 })
+
+it('declares `decodeFirst`, and a hash if the types of 100 handlers do not fit into the SSM parameter', () => {
+  const { stack, add } = openStack()
+  const handlers = Array.from({ length: 100 }, (_, n) => ({ name: `send-reminder-${n}`, types: [`order.step${n}`] }))
+  add('Large', { consumer: { name: 'shipping', handlers: handlers.toReversed(), decodeFirst: true } })
+  const { takes, takesHash, decodeFirst } = parameterOf(resourcesIn(stack), 'OutboxLarge')
+  // Deployed parameters contain this hash, so it must not change.
+  expect([takes, takesHash, decodeFirst]).toEqual([undefined, '72508b4584', true])
+})

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { discardRelated, forget, pause, replay, showEvent, showMap } from '../../../../src/ops/index.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
-import { declared } from '../../../support/fan-out.ts'
+import { declared, openFanOut } from '../../../support/fan-out.ts'
 import { ANN, createRecorder, HOUR, openVerified } from '../../../support/verified.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
@@ -73,7 +73,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     ['scheduled mails before the new routes are stored', { isScheduled: true, hasOldRoutes: true }],
     ['queued mails', {}],
   ])('discardRelated stops %s, with or without declared types', async (_, options) => {
-    for (const declares of ['types', 'names'] as const) {
+    for (const declares of ['types', 'hash', 'names'] as const) {
       const { system, id, finish } = await openCampaign(change, { ...options, declares })
       const result = await discardRelated(system, { id }, ANN)
       expect(result, declares).toMatchObject({ stopped: true, counts: { 'mail/send': { 'not started': 3 } } })
@@ -137,5 +137,32 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
       },
     )
     expect(await finish()).toEqual(['send a', 'send b', 'send c'])
+  })
+})
+
+describe('a consumer whose types are not declared', () => {
+  it.each(['hash', 'names'] as const)('stops a second handler that has gained a type (%s)', async (declares) => {
+    const world = openFanOut()
+    const withLog = (...types: string[]) => [
+      ...world.handlers,
+      on(types, 'log', ({ key }) => void world.audited.push(`${key}`)),
+    ]
+    world.shop.deploy({ handlers: withLog('user.added') })
+    const id = await world.start()
+    const handlers = withLog('user.added', 'mail.due')
+    world.shop.deploy({ handlers })
+    const system = declared(world.shop.system, [{ name: 'c', handlers }], declares)
+    expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true })
+    await world.shop.run()
+    expect([world.started, world.audited]).toEqual([[], []])
+  })
+
+  it('closes no row for its 100 other handlers once the version with the declared hash has run', async () => {
+    const world = openFanOut()
+    const handlers = [...world.handlers, ...Array.from({ length: 100 }, (_, n) => on(`t${n}`, `h${n}`, () => {}))]
+    world.shop.deploy({ handlers })
+    const id = await world.start()
+    const system = declared(world.shop.system, [{ name: 'c', handlers }], 'hash')
+    expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true, rows: 20 })
   })
 })
