@@ -5,6 +5,7 @@ import { type Job, planJobs } from '../handler/jobs.ts'
 import { claimRequest } from '../handler/task.ts'
 import type { ClaimRequest } from '../ledger/decide-claim.ts'
 import { unavailable } from '../ledger/unavailable.ts'
+import { createEarlyClaims } from './early-claim.ts'
 import type { Message } from './message.ts'
 import { dueBeforeExpiry } from './retention.ts'
 import { type ConsumerDependencies, type Received, taskOf } from './run-job.ts'
@@ -110,12 +111,14 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
   const watch = watchGroups(dependencies, invocation, groups.length)
   await eachAtOnce(groups.entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
     const soFar = { progress: false, late: place >= MAX_CONCURRENT_GROUPS }
+    const early = createEarlyClaims(dependencies, group, lost)
     for (const [n, message] of group.entries()) {
       soFar.progress ||= n > 0
       const due = lost.has(message)
         ? clock.now()
-        : await runMessage(dependencies, { ...batch, message, soFar, isFirst: n === 0 })
+        : await runMessage(dependencies, { ...batch, message, soFar, isFirst: n === 0 }, early)
       if (due === undefined) continue
+      await early?.withdraw()
       const inTime = dueBeforeExpiry(dependencies, message, due)
       const rest = group.slice(n)
       kept.push(...rest)

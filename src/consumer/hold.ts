@@ -69,7 +69,7 @@ async function runHead(
   const message = parkedMessage(dependencies, received.message, row, letter)
   const planned = { ...planJob(message, dependencies.registry, name), holds: true }
   const job = givesUpEarly(own) ? givingUpEarly(planned, own.reason ?? '') : planned
-  return runJob(dependencies, { ...received, message, parked: row }, job)
+  return runJob(dependencies, { ...received, message, parked: row, earlyHooks: undefined }, job)
 }
 
 /** A parked event, as if the message in flight had brought it. That one is what waits, and what SQS may delete. */

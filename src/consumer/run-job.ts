@@ -41,6 +41,8 @@ export type Received = {
   }
   /** Only for an event at the head of a hold: its row. */
   readonly parked?: LedgerRow
+  /** Connects the job that runs now to the early claims of its group. */
+  readonly earlyHooks?: Pick<Task, 'onFinishing' | 'takeEarlyClaim'> | undefined
 }
 
 /** `due` is in ms since 1970. */
@@ -62,7 +64,7 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
     // Lambda would thaw the handler in a later invocation, beside the next event of its group.
     if (dependencies.exit !== undefined) invocation.stop()
   }
-  const task = { ...taskOf(received, job), onIgnored }
+  const task = { ...taskOf(received, job), ...received.earlyHooks, onIgnored }
   const begun = clock.now()
   const ran = await runBeforeRetention(dependencies, task, message)
   // As long as the handler runs, its message locks the group. So it stays, even if it is finished or has no attempt left.

@@ -6,6 +6,7 @@ import { reportUnavailable, waitForLedger } from '../handler/ledger-writes.ts'
 import { dueBetweenPages } from '../handler/pages.ts'
 import { dueAfterOutage } from '../handler/waits.ts'
 import { unavailable } from '../ledger/unavailable.ts'
+import type { EarlyClaims } from './early-claim.ts'
 import { runHolding } from './hold.ts'
 import { whyReceivesEnd } from './last-receive.ts'
 import { type Message, readMessage } from './message.ts'
@@ -24,7 +25,11 @@ import {
  * time. Returns when the next try is due, in ms since 1970. Undefined if all handlers are finished, so that the message can
  * be deleted. Never throws.
  */
-export async function runMessage(dependencies: ConsumerDependencies, received: Received): Promise<number | undefined> {
+export async function runMessage(
+  dependencies: ConsumerDependencies,
+  received: Received,
+  early: EarlyClaims | undefined,
+): Promise<number | undefined> {
   const { clock, logger, registry } = dependencies
   const { message } = received
   try {
@@ -32,7 +37,10 @@ export async function runMessage(dependencies: ConsumerDependencies, received: R
     const planAgain = (): readonly Job[] => planJobs(readMessage(message.envelope.sqs, registry), registry)
     const outcomes = new Map<string, JobOutcome>()
     for (let next = jobs; next.length > 0; next = dueBetweenPages(outcomes, clock.now(), planAgain))
-      for (const job of next) outcomes.set(job.name, await startJob(dependencies, received, job))
+      for (const job of next) {
+        const earlyHooks = early?.hooksFor(received, job, outcomes)
+        outcomes.set(job.name, await startJob(dependencies, { ...received, earlyHooks }, job))
+      }
     for (const job of jobs) {
       const reason = whyReceivesEnd(received, outcomes.get(job.name), clock.now())
       if (reason !== undefined)

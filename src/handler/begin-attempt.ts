@@ -48,9 +48,10 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
   const former = mayHaveLongId ? await lookUnderLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
+  const early = await task.takeEarlyClaim?.()
   const [claimed, read] = await Promise.all([
-    claimRow(dependencies, task, request),
-    readBeforeStart(dependencies, task, id),
+    early?.outcome ?? claimRow(dependencies, task, request),
+    early?.tombstone ?? readBeforeStart(dependencies, task, id),
     refreshed,
   ])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)

@@ -117,6 +117,7 @@ export function createCommitContext(
       const request = planRequest(dependencies, attempt, items, skipsEvents ? {} : options, cursor)
       await checkOthers()
       const deadline = limit?.end ?? attempt.time.deadline
+      if (cursor === undefined) attempt.onFinishing?.()
       outcome = await (outbox ?? ledger.committer).commit({ ...request, deadline })
     } catch (error) {
       state = { status: 'refused', error }

@@ -55,6 +55,7 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   if (result.status === 'paged') return nextPage(dependencies)
   if (result.status === 'succeeded' || result.status === 'declined') {
     const end = result.status === 'declined' ? 'decline' : 'complete'
+    attempt.onFinishing?.()
     const written = await persist(dependencies, attempt.time.deadline, () => ledger[end](attempt.claim))
     if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
   }

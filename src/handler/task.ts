@@ -2,8 +2,10 @@ import type { Clock } from '../base/clock.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { Event } from '../event/event.ts'
 import type { Claim, ClaimRequest, Exhausted } from '../ledger/decide-claim.ts'
+import type { ClaimOutcome } from '../ledger/ledger.ts'
 import { type LedgerRow, nameEvent } from '../ledger/ledger-row.ts'
 import type { Ordered } from '../ledger/open-index.ts'
+import type { Unavailable } from '../ledger/unavailable.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
 import type { HandlerContext } from './handler.ts'
@@ -53,7 +55,17 @@ export type Task = {
   readonly onTimeUsed?: () => void
   /** Called if the handler ignores its time limit. The attempt then ends, and the caller must deal with what still runs. */
   readonly onIgnored?: (running: Promise<unknown>) => void
+  /** Called right before each request that would mark the event as handled. A consumer then claims the next job early. */
+  readonly onFinishing?: () => void
+  /** Hands over the early claim of this task, once. Undefined if the row has to be claimed as usual. */
+  readonly takeEarlyClaim?: () => Promise<EarlyClaim | undefined>
 }
+
+/** Whether an event is forgotten. `denied`: the role may not read that. */
+export type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavailable
+
+/** The responses that a task got before its turn. Without `tombstone`, the attempt reads it. */
+export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: Tombstone }
 
 /** A task whose row this process has claimed. Every outcome must be stored with `endAttempt`. */
 export type Attempt = Task & {

@@ -1,12 +1,9 @@
 import type { Failure } from '../ledger/decide-claim.ts'
 import { type Unavailable, unavailable, wasDenied } from '../ledger/unavailable.ts'
 import { persist } from './ledger-writes.ts'
-import { type AttemptDependencies, givesUpEarly, type Task } from './task.ts'
+import { type AttemptDependencies, givesUpEarly, type Task, type Tombstone } from './task.ts'
 
 /* An attempt asks twice whether its event is forgotten: before the handler starts, and before its texts are stored. */
-
-/** `denied`: the role may not read that. */
-type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavailable
 
 const NONE = { status: 'none' } as const
 

@@ -23,13 +23,13 @@ import { marshalChange } from './dynamo-transactions.ts'
 import { createWorkerNames } from './dynamo-worker-names.ts'
 import { type FormerMembers, withFormerMembers } from './former-ledger.ts'
 import { type Item, type LedgerTable, rowKey } from './items.ts'
-import { createClaims, type Ledger } from './ledger.ts'
+import { createClaims, type EarlyClaimWrites, type Ledger } from './ledger.ts'
 import {
   type LedgerKey,
   type LedgerRow,
   type LedgerStore,
   type LedgerWrite,
-  parseLedgerRow,
+  parseStoredRow,
   type WriteAnswer,
 } from './ledger-row.ts'
 import { createLetters } from './letters.ts'
@@ -77,15 +77,32 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
   const chosen = chooseClient(options)
   // Users can call this committer themselves, so its outcomes have advice.
   const committer = committerOf(withAdvice(createSession(chosen)), clock)
-  return withFormerMembers({ ...openLedger(chosen, tableName, clock, options.keepDays), committer })
+  const [ledger, writes] = openLedger(chosen, tableName, clock, options.keepDays)
+  return allowEarlyClaims(withFormerMembers({ ...ledger, committer }), writes)
 }
 
 /** Like `createLedger({ clock })`. A consumer that uses it has no code for other options and clients in its bundle. */
 export function defaultLedger(clock: Clock): Ledger {
-  return withVariable(TABLE, (tableName) => openLedger(defaultClient(), tableName, clock))
+  return withVariable(TABLE, (tableName) => allowEarlyClaims(...openLedger(defaultClient(), tableName, clock)))
 }
 
-function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?: number): Ledger {
+/** The ledgers that this file has created, each with the properties that it had then. */
+const originals = new WeakMap<Ledger, { readonly properties: [string, unknown][]; readonly writes: EarlyClaimWrites }>()
+
+function allowEarlyClaims<Created extends Ledger>(ledger: Created, writes: EarlyClaimWrites): Created {
+  originals.set(ledger, { properties: Object.entries(ledger), writes })
+  return ledger
+}
+
+/** Undefined for a ledger that a user has written, copied, wrapped or patched: early claims would bypass its `claim`. */
+export function earlyClaimWritesOf(ledger: Ledger): EarlyClaimWrites | undefined {
+  const original = originals.get(ledger)
+  return original?.properties.every(([name, value]) => Reflect.get(ledger, name) === value)
+    ? original.writes
+    : undefined
+}
+
+function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?: number): [Ledger, EarlyClaimWrites] {
   if (typeof tableName !== 'string' || !TABLE_NAME.test(tableName))
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
   const keepDays = days ?? optionalNumber(expandSettings(), VARIABLES.ledgerKeepDays)
@@ -93,8 +110,12 @@ function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?
   const { client } = chosen
   const committer = committerOf(createSession(chosen), clock)
   const table = { client, tableName, clock }
-  const { awaitTurn, ...claims } = createClaims({ store: createDynamoStore(table), clock, keepSeconds })
-  return {
+  const { awaitTurn, claimNew, withdraw, ...claims } = createClaims({
+    store: createDynamoStore(table),
+    clock,
+    keepSeconds,
+  })
+  const ledger: Ledger = {
     tableName,
     ...claims,
     completion: (claim, events = [], lastDeliverAt) =>
@@ -107,6 +128,7 @@ function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?
     noteManifest: createManifests(table, keepSeconds),
     swapWorkerName: createWorkerNames(table),
   }
+  return [ledger, { claimNew, withdraw }]
 }
 
 /** The most statements in one `BatchExecuteStatement`. Each must be for another item. */
@@ -163,7 +185,7 @@ function toAnswer(
   }
   if (item === 'not-read') return { status: 'failed', reason: 'RowNotRead', retryable: false }
   if (item === undefined) return { status: 'refused', entry: undefined }
-  const entry = parseLedgerRow(item)
+  const entry = parseStoredRow(item)
   return entry === undefined
     ? { status: 'failed', reason: 'UnreadableRow', retryable: false }
     : { status: 'refused', entry }
@@ -180,7 +202,7 @@ function keyText({ id, name }: LedgerKey): string {
  * An INSERT fails with `DuplicateItem` if there is a row, even an expired one. An UPDATE fails with
  * `ConditionalCheckFailed` if the row has changed or is gone. It never creates a row.
  */
-function toStatement(tableName: string, { id, name, expect, set }: LedgerWrite): BatchStatementRequest {
+function toStatement(tableName: string, { id, name, expect, lacks, set }: LedgerWrite): BatchStatementRequest {
   const key = { pk: id, sk: name }
   const ReturnValuesOnConditionCheckFailure = 'ALL_OLD'
   if (expect === undefined) {
@@ -189,11 +211,12 @@ function toStatement(tableName: string, { id, name, expect, set }: LedgerWrite):
     const Statement = `INSERT INTO "${tableName}" VALUE {${fields.join(', ')}}`
     return { Statement, Parameters: Object.values(item), ReturnValuesOnConditionCheckFailure }
   }
-  const change = marshalChange({ set, expect: { token: expect.token, status: expect.status } })
+  const { token, status } = expect
+  const change = marshalChange({ set, expect: { token, status, ...(lacks && { [lacks]: undefined }) } })
   return { ...asStatement(tableName, marshalItem(key), change), ReturnValuesOnConditionCheckFailure }
 }
 
-/** Reads a row from DynamoDB. Undefined if this package did not write it. */
+/** Reads a row from DynamoDB, even a withdrawn one. Undefined if this package did not write it. */
 export function fromItem(item: Readonly<Record<string, AttributeValue>>): LedgerRow | undefined {
-  return parseLedgerRow(plainItem(item))
+  return parseStoredRow(plainItem(item))
 }

@@ -16,6 +16,8 @@ export type ItemChange = {
   readonly set: Item
   /** The condition: these attributes have these values. Undefined: the attribute does not exist. */
   readonly expect?: Item
+  /** The attributes of `expect` that may also be missing. */
+  readonly mayLack?: readonly string[]
 }
 
 /** Longer than a message can stay in a queue and its dead-letter queue together. */
@@ -77,12 +79,13 @@ export function toUpdate(tableName: string, { key, ...change }: ItemChange): Upd
 }
 
 /** Converts the values of a change to DynamoDB's own form. */
-export function marshalChange({ set, expect = {} }: Omit<ItemChange, 'key'>): Change {
+export function marshalChange({ set, expect = {}, mayLack = [] }: Omit<ItemChange, 'key'>): Change {
   const remove = Object.keys(set).filter((name) => set[name] === undefined)
   const stored = marshalItem(expect)
   return {
     set: marshalItem(set),
     remove,
+    mayLack,
     expect: Object.fromEntries(Object.keys(expect).map((name) => [name, stored[name]])),
   }
 }

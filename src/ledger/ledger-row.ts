@@ -58,7 +58,7 @@ type RowDetails = {
   readonly letter: number
   /** The name of the queue that the letter came from. */
   readonly queue: string
-  /** How long its consumer keeps a row, in seconds. Only stored if a letter or a timer keeps this one longer. */
+  /** How long its consumer keeps a row, in seconds. Only stored if this one may expire at another time. */
   readonly keep: number
   /** The handler has set a timer, and `forget` finds it by this row. So it stays until then, in seconds since 1970. */
   readonly keepUntil: number
@@ -175,9 +175,12 @@ export function nameEvent(event: Event): EventNames {
 /** The `expires` of an item that must stay: the end of the year 9999. */
 export const FOREVER = 253_402_300_799
 
+/** The token of a row whose early claim was withdrawn. Its handler never started, so the row counts as missing. */
+export const WITHDRAWN = 'withdrawn'
+
 /** Whether a row counts as missing. Older versions give a row with a letter an expiry, which does not count. */
 export function isExpired(row: LedgerRow, now: number): boolean {
-  return row.expires * 1000 <= now && row.letter === undefined
+  return row.token === WITHDRAWN || (row.expires * 1000 <= now && row.letter === undefined)
 }
 
 /** The `due` of a row after its last attempt. */
@@ -193,10 +196,15 @@ export type LedgerKey = {
 const STATUSES: ReadonlySet<unknown> = new Set<LedgerRow['status']>(['running', 'alone', 'failed', 'dead', 'done'])
 
 /**
- * Reads a row from plain values. Undefined if this package did not write it: such a row is left unchanged. Never
- * throws.
+ * Reads a row from plain values. Undefined if it is withdrawn, or if this package did not write it: a foreign row is left
+ * unchanged. Never throws.
  */
 export function parseLedgerRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
+  return row['token'] === WITHDRAWN ? undefined : parseStoredRow(row)
+}
+
+/** Also returns a withdrawn row. A claim has to know it, because an INSERT fails as long as the item exists. */
+export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
   const { pk: id, sk: name, status, token, failure } = row
   const { lease, attempts, runs, due, changed, round, expires } = withRound(row) as LedgerRow
   const numbers = { lease, attempts, runs, due, changed, round, expires }
@@ -277,6 +285,8 @@ export type LedgerWrite = LedgerKey & {
    * the status. So the two identify one version of the row. Undefined: only if there is no row.
    */
   readonly expect: Pick<LedgerRow, 'token' | 'status'> | undefined
+  /** A further condition: the row does not have this attribute. */
+  readonly lacks?: keyof RowDetails
   readonly set: Change
 }
 

@@ -43,6 +43,7 @@ import {
   toFailed,
   toHandled,
   toWaiting,
+  toWithdrawn,
 } from './transitions.ts'
 import { type Unavailable, unavailable } from './unavailable.ts'
 
@@ -130,12 +131,24 @@ const MAX_TRIES = 5
 
 type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
-type Claims = Required<
-  Pick<Ledger, 'look' | 'claim' | 'renew' | 'complete' | 'decline' | 'fail' | 'release' | 'markDead' | 'noteOutOfTime'>
-> & {
-  /** Gives the event back until its turn under a rate limit. It comes back at `due`. */
-  readonly awaitTurn: (claim: Claim, turn: Omit<Turn, 'token'>, due: number) => Promise<LedgerWriteOutcome>
+/** What a consumer needs to claim an event before its turn. It is not a part of `Ledger`, which users can implement. */
+export type EarlyClaimWrites = {
+  /** Like `claim`, but never changes an existing row. Undefined if there is one, unless it says that the event is done. */
+  readonly claimNew: (request: ClaimRequest) => Promise<ClaimOutcome | undefined>
+  /** Takes back a claim of `claimNew` whose handler has not started. */
+  readonly withdraw: (claim: Claim) => Promise<LedgerWriteOutcome>
 }
+
+type Claims = EarlyClaimWrites &
+  Required<
+    Pick<
+      Ledger,
+      'look' | 'claim' | 'renew' | 'complete' | 'decline' | 'fail' | 'release' | 'markDead' | 'noteOutOfTime'
+    >
+  > & {
+    /** Gives the event back until its turn under a rate limit. It comes back at `due`. */
+    readonly awaitTurn: (claim: Claim, turn: Omit<Turn, 'token'>, due: number) => Promise<LedgerWriteOutcome>
+  }
 
 type ClaimsOptions = {
   readonly store: LedgerStore
@@ -186,6 +199,21 @@ export function createClaims(options: ClaimsOptions): Claims {
     return { status: 'deferred', until: clock.now() + CONTENDED_MS }
   }
 
+  const claimNew: Claims['claimNew'] = async (request) => {
+    const outcome = await claimRow(undefined, request, clock.id())
+    if (outcome.status !== 'stale') return outcome
+    if (idBeside(outcome.entry, request, clock.now()) !== undefined) return undefined
+    const decision = decideClaim(outcome.entry, request, clock.now())
+    return decision.status === 'done' ? decision : undefined
+  }
+
+  const withdraw: Claims['withdraw'] = async (claim) => {
+    const outcome = await write(toWithdrawn(claim, times()))
+    const mustStay = outcome.status === 'stale' && outcome.entry?.token === claim.token
+    const wait = { due: clock.now(), reason: 'waits for an earlier event of its group' }
+    return mustStay ? write(toWaiting(claim, wait, times())) : outcome
+  }
+
   const claimRow = async (
     seen: LedgerRow | undefined,
     request: ClaimRequest,
@@ -195,8 +223,9 @@ export function createClaims(options: ClaimsOptions): Claims {
     const { id, name, lease, about } = request
     const beside = idBeside(seen, request, now)
     if (seen !== undefined && beside !== undefined) {
-      // The other event's row leads to ours, so it must not expire first.
-      const kept = await write({ id, name, expect: seen, set: { status: seen.status, expires: expiry(seen, times()) } })
+      // The other event's row leads to ours, so it must not expire first. `keep` also prevents its withdrawal.
+      const set = { status: seen.status, expires: expiry(seen, times()), keep: keepSeconds }
+      const kept = await write({ id, name, expect: seen, set })
       return kept.status === 'written' ? claim({ ...request, id: beside }) : kept
     }
     const decision = decideClaim(seen, request, now)
@@ -263,6 +292,8 @@ export function createClaims(options: ClaimsOptions): Claims {
   return {
     look,
     claim,
+    claimNew,
+    withdraw,
     renew: (claim, lease) => write(byOwner(claim, { status: claim.status, lease }, clock.now())),
     complete: (claim) => write(toHandled(claim, clock.now())),
     decline: (claim) => write(toDeclined(claim, clock.now())),

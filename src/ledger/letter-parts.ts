@@ -1,6 +1,6 @@
 import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts'
 import { type Item, partKey, rowKey, tombstoneKey } from './items.ts'
-import { FOREVER, type LedgerKey, type LedgerRow } from './ledger-row.ts'
+import { FOREVER, type LedgerKey, type LedgerRow, WITHDRAWN } from './ledger-row.ts'
 import { type Letter, packLetter } from './letter.ts'
 import { letterPlace, OPEN_KEYS, openKeys } from './open-index.ts'
 
@@ -21,7 +21,10 @@ function keepOf(row: LedgerRow | undefined): number {
 
 /** Changes a row if it is as it was read. A letter is stored without a new token, so the condition names it too. */
 export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
-  return { key: rowKey(key), set, expect: { token: row?.token, status: row?.status, letter: row?.letter } }
+  // A withdrawn row is read as missing, so the condition for a missing row must hold for it too.
+  const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
+  const mayLack = row === undefined ? ['token', 'status'] : []
+  return { key: rowKey(key), set, expect: { token, status, letter }, mayLack }
 }
 
 function emptyParts(found: Found, now: number): readonly ItemChange[] {

@@ -8,7 +8,7 @@ import { type Deferral, FOREVER, type LedgerRow, NEVER, type Turn } from './ledg
  */
 
 export type State =
-  /** There is no row. */
+  /** There is no row, or its early claim was withdrawn. */
   | 'none'
   /** Claimed, while the process may run other handlers too. */
   | 'running'
@@ -99,6 +99,11 @@ export function openState(row: Stored): OpenState {
 export function nextTry(row: LedgerRow | undefined): number | undefined {
   if (row === undefined || !isActive(row)) return undefined
   return isClaimed(row) ? row.lease : row.due
+}
+
+/** Whether the row has only its first claim. That can be an early claim, so its handler may never have started. */
+export function isFirstClaim(row: LedgerRow | undefined): boolean {
+  return stateOf(row) === 'running' && row?.runs === 1
 }
 
 /** The hold that an event is in, and its position there. Undefined if it is in none. */

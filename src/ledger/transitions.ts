@@ -17,6 +17,7 @@ import {
   NEVER,
   type NextPage,
   type Turn,
+  WITHDRAWN,
   type Written,
 } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
@@ -128,6 +129,19 @@ export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: 
     runs,
   }
   return givenBack(claim, wait, { waits: true, deferral, streak }, times)
+}
+
+/**
+ * From `running` back to `none`, for an early claim that was not used. A consumer's role may not allow Delete, so the row
+ * expires instead, and stays out of the index. Older versions claim it like any expired row.
+ *
+ * It is refused if the row has `keep`: then an event of another source with the same id is found through this row.
+ */
+export function toWithdrawn(claim: Claim, { now, keepSeconds }: Times): LedgerWrite {
+  // Older CLIs still see the row. Without `keep`, they would conclude that this ledger keeps its rows for no time.
+  const forOlderVersions = { waits: true, due: now, version: null, keep: keepSeconds }
+  const set = { status: 'failed', token: WITHDRAWN, runs: 0, expires: seconds(now), ...forOlderVersions } as const
+  return { ...byOwner(claim, set, now), lacks: 'keep' }
 }
 
 /** How long a suspect that waits for its turn keeps its lease at most, in ms. No handler runs under it, so a timeout may be longer. */

@@ -1,11 +1,12 @@
 import { once } from 'node:events'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Clock } from '../../src/base/clock.ts'
 import { OutboxError, permanentError } from '../../src/base/errors.ts'
 import { createConsumer, type HandlerContext, type HandlerOptions, on, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { writeTombstone } from '../../src/ledger/change-handling.ts'
 import * as ops from '../../src/ops/index.ts'
+import type { StoredMessage } from '../../src/testing/sqs/queue-state.ts'
 import { runWorker } from '../../src/worker/index.ts'
 import { peakOf } from '../support/starts.ts'
 import { sweep, volume } from './runs.ts'
@@ -162,9 +163,15 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     play: async (site) => {
       for (let n = 0; n < 1000; n += 1) site.write(`g${n % 10}-`)
       await site.pass(5000)
-      site.write()
-      expect(await site.until(() => site.mails().includes('k1'), 10 * MINUTE)).toBe(true)
-      expect(site.mails().length).toBeLessThan(250)
+      const { id } = site.write()
+      // A worker chooses its next group itself. Behind a queue, SQS does: there the event must not wait once it is delivered.
+      const hasQueue = site.queue.depth().visible > 0
+      const receive = vi.spyOn(site.queue, 'receive')
+      const isDelivered = () => receive.mock.results.at(-1)?.value.some(({ groupId }: StoredMessage) => groupId === id)
+      if (hasQueue) expect(await site.until(isDelivered, 30 * MINUTE)).toBe(true)
+      // Less than the 2 s that each event of the backlog takes.
+      expect(await site.until(() => site.mails().includes('k1'), hasQueue ? 1000 : 10 * MINUTE)).toBe(true)
+      if (!hasQueue) expect(site.mails().length).toBeLessThan(250)
     },
   },
   'waits out an outage with retryLater, in order and without using an attempt': {

@@ -1,6 +1,6 @@
 import { given, isFifo } from '../../base/options.ts'
 import { firstInHold, readRows } from '../../ledger/dynamo-reads.ts'
-import { hasWaited, isActive, isDone, openState, stateOf } from '../../ledger/state.ts'
+import { hasWaited, isActive, isDone, isFirstClaim, openState, stateOf } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
@@ -59,7 +59,7 @@ async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Pro
   return found
 }
 
-/** A consumer that has a row of the event has reached it. */
+/** A consumer that has a row of the event has reached it, unless that row is an early claim which a crash has left. */
 async function inQueues(
   system: CheckedSystem,
   { names, handlings }: FoundEvent,
@@ -71,7 +71,7 @@ async function inQueues(
   for (const ledger of ledgers(system)) {
     for await (const entry of openEntries(ledger, { list: 'retrying', group: { source, group } }, unchecked)) {
       const { id, name, event, row } = entry
-      const isReached = handlings.some((one) => covers(name.split('/', 1)[0] ?? '', one.name))
+      const isReached = handlings.some((one) => !isFirstClaim(one.row) && covers(name.split('/', 1)[0] ?? '', one.name))
       const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
       if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
         continue

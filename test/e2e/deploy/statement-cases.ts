@@ -5,7 +5,7 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { describeThrown } from '../../../src/base/thrown.ts'
 import { openLane, relayRows } from '../../../src/engine/relay-rows.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/decide-claim.ts'
-import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { createLedger, earlyClaimWritesOf } from '../../../src/ledger/dynamo-ledger.ts'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 import { FOREVER, NEVER } from '../../../src/ledger/ledger-row.ts'
 import { fireTimers } from '../../../src/relay/fire-timers.ts'
@@ -58,6 +58,7 @@ const complete = asOwner((ledger, own) => ledger.complete(own))
 const fail = asOwner((ledger, own) => ledger.fail(own, { ...failure, thrown: describeThrown(new Error('a check')) }))
 const giveUp = asOwner((ledger, own) => ledger.fail(own, { ...failure, due: NEVER }))
 const release = asOwner((ledger, own) => ledger.release(own, failure))
+const withdraw = asOwner((ledger, own) => earlyClaimWritesOf(ledger)?.withdraw(own) ?? assert.fail('no early claims'))
 const TURN = { name: 'check', runs: 5, perSeconds: 1, at: 1 }
 const awaitTurn = asOwner((ledger, own) => ledger.limits?.awaitTurn(own, TURN, 1) ?? assert.fail('no limits'))
 const expire: Step = async (handling) => {
@@ -123,6 +124,8 @@ export const STATEMENT_CASES: Readonly<Record<string, Prepare>> = {
   'complete an event after a retry': inLedger(claim(), fail, claim(), complete),
   'store a failure': inLedger(claim(), fail),
   'store a wait': inLedger(claim(), release),
+  'withdraw an early claim': inLedger(claim(), withdraw),
+  'claim an event after a withdrawal': inLedger(claim(), withdraw, claim()),
   'wait for a turn': inLedger(claim(), awaitTurn),
   'store a failure after a wait': inLedger(claim(), release, claim(), fail),
   'give up after a wait': inLedger(claim(), release, claim(), giveUp),

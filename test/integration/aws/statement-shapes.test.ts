@@ -81,6 +81,8 @@ async function walkLedger(): Promise<void> {
     const calls = {
       claim,
       markDead: claim,
+      claimNew: () => ledger.claimNew(request()),
+      withdraw: () => own && own.row === undefined && ledger.withdraw(own),
       look: () => ledger.look([request()]),
       renew: () => own && ledger.renew(own, now + 1),
       complete: () => own && ledger.complete(own),

@@ -3,9 +3,11 @@ import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/decide-claim.ts'
-import { createLedger, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
+import { createLedger, earlyClaimWritesOf, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
+import { transact } from '../../../src/ledger/dynamo-transactions.ts'
 import type { ClaimOutcome } from '../../../src/ledger/ledger.ts'
 import { type LedgerKey, NEVER } from '../../../src/ledger/ledger-row.ts'
+import { toClosed } from '../../../src/ledger/transitions.ts'
 import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
@@ -64,6 +66,37 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
         expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
       },
     )
+
+    it('lets one of many claim a withdrawn row, and rejects further writes of its former owner', async () => {
+      const { ledger, request, claimed } = await setup()
+      const early = await claimed()
+      const withdraw = () => earlyClaimWritesOf(ledger)?.withdraw(early)
+      expect([await withdraw(), await ledger.complete(early)]).toMatchObject([
+        { status: 'written' },
+        { status: 'stale' },
+      ])
+      const outcomes = await Promise.all(Array.from({ length: 4 }, () => ledger.claim(request())))
+      expect(outcomes.filter(({ status }) => status === 'claimed')).toMatchObject([{ claim: { attempts: 0, runs: 1 } }])
+      expect(await withdraw()).toMatchObject({ status: 'stale' })
+    })
+
+    it('applies a write for a missing row to a withdrawn row, but not to a claimed one', async () => {
+      const { ledger, claimed, clock, key } = await setup()
+      const discardMissing = () => transact({ ...table, clock }, toClosed(key, { as: 'discarded', now: clock.now() }))
+      const early = await claimed()
+      expect(await discardMissing()).toBe(false)
+      await earlyClaimWritesOf(ledger)?.withdraw(early)
+      expect([await discardMissing(), await discardMissing()]).toEqual([true, false])
+    })
+
+    it('does not let a withdrawal expire the row that leads to an event of another source', async () => {
+      const { ledger, request, key, read } = await setup()
+      const claimFrom = (source: string) => ledger.claim(request({ about: { event: { source, type: 't' } } }))
+      const early = claimOf(await claimFrom('shop'))
+      await ledger.complete(claimOf(await claimFrom('other')))
+      await earlyClaimWritesOf(ledger)?.withdraw(early)
+      expect([await claimFrom('other'), await read(key)]).toMatchObject([{ status: 'done' }, { waits: true }])
+    })
 
     it('sets an expiry in seconds, counted from the claim', proves('ttl-unit'), async () => {
       const { claimed, clock, key, read } = await setup()

@@ -33,7 +33,7 @@ const FULL: Shape = {
 }
 const SHAPES: readonly Shape[] = [
   FULL,
-  { key: 'oneGroupCpuVsPowertools', label: 'ten of one group', messages: 10, groups: 1, batches: 2, atMost: 1.2 },
+  { key: 'oneGroupCpuVsPowertools', label: 'ten of one group', messages: 10, groups: 1, batches: 2, atMost: 0.9 },
   { key: 'singleCpuVsPowertools', label: 'a single event', messages: 1, groups: 1, batches: 20, atMost: 1.7 },
 ]
 

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
-import { FOREVER, type LedgerRow, NEVER } from '../../../src/ledger/ledger-row.ts'
-import { isDead, isGivenUp } from '../../../src/ledger/state.ts'
+import { FOREVER, type LedgerRow, NEVER, WITHDRAWN } from '../../../src/ledger/ledger-row.ts'
+import { isDead, isFirstClaim, isGivenUp } from '../../../src/ledger/state.ts'
 import type { Table } from '../stage/dynamo.ts'
 import { type Books, count, roundKey } from './books.ts'
 import { MAX_ATTEMPTS } from './plan.ts'
@@ -36,6 +36,12 @@ export function watchLedger(table: Table, books: Books, { skew, nameOf }: Ledger
       return void books.displaced.add(`${after.id} ${after.name}`)
     const wrong = (text: string): void =>
       books.breach(`ledger ${nameOf(after.id)} ${after.name}: ${text} (${stateOf(before)} → ${stateOf(after)})`)
+    if (after.token === WITHDRAWN) {
+      const isOwn = before !== undefined && isFirstClaim(before) && by?.owns(before.token)
+      if (!isOwn || after.attempts > 0) wrong('withdrawn, although it was not the first claim of this process')
+      if (after.openKey !== undefined || after.expires * 1000 > at + skew) wrong('withdrawn, but listed or not expired')
+      return
+    }
     const isClaim = after.token !== before?.token
     const fault = isClaim ? faultOfClaim(before, after, at, skew) : faultOfEnd(before, after)
     const isLastCrash =
@@ -70,7 +76,8 @@ function isRedriveMark(before: LedgerRow | undefined, after: LedgerRow): boolean
 function faultOfClaim(before: LedgerRow | undefined, after: LedgerRow, at: number, skew: number): string | undefined {
   const lapsed = (time: number): boolean => time <= at + skew
   const isAnew = after.status === 'running' && after.attempts === 0
-  if (before === undefined || before.expires * 1000 <= at - skew) return isAnew ? undefined : 'not begun anew'
+  if (before === undefined || before.token === WITHDRAWN || before.expires * 1000 <= at - skew)
+    return isAnew ? undefined : 'not begun anew'
   const later = after.round > before.round
   if (after.round < before.round) return 'an older round'
   switch (before.status) {
@@ -107,6 +114,8 @@ function faultOfEnd(before: LedgerRow | undefined, after: LedgerRow): string | u
   // The owner may note that its function's time has run out, and nothing else.
   if (from === 'alone' && isDeepStrictEqual({ ...before, outOfTime: after.token, changed: after.changed }, after))
     return undefined
+  // The owner of an early claim may confirm it, which changes only the time of the last write.
+  if (isFirstClaim(before) && isDeepStrictEqual({ ...before, changed: after.changed }, after)) return undefined
   if (after.status !== 'failed') return 'changed in mid-run'
   if (after.due !== NEVER && after.attempts >= MAX_ATTEMPTS) return 'to run again after its last attempt'
   return more === 0 || more === 1 ? undefined : 'attempts miscounted'

@@ -1,7 +1,7 @@
 import { PRICES } from '../bill.ts'
 import type { Figure, Part } from '../figure.ts'
 import { perMillion, perMonth } from './dollars.ts'
-import { busyGroup, groupLimits, timerLateness, writers } from './speed.ts'
+import { batchRequests, busyGroup, groupLimits, timerLateness, writers } from './speed.ts'
 import { readWiring } from './wiring.ts'
 
 /** What a user on AWS waits for and pays, in virtual time. docs/reference/performance.md says what is assumed. */
@@ -9,7 +9,12 @@ export const measureScenarios: Part = async (say) => {
   const ours = { wiring: readWiring() }
   const peer = { ...ours, peer: true }
   const figures: Figure[] = []
-  const add = (key: string, label: string, value: number, more: { peer?: number; atMost?: number } = {}): void => {
+  const add = (
+    key: string,
+    label: string,
+    value: number,
+    more: { peer?: number; atMost?: number; atLeast?: number } = {},
+  ): void => {
     const sides = more.peer === undefined ? {} : { sides: { unit: '', ours: value, peer: more.peer } }
     figures.push({
       key,
@@ -17,6 +22,7 @@ export const measureScenarios: Part = async (say) => {
       value,
       ...sides,
       ...(more.atMost === undefined ? {} : { bound: { atMost: more.atMost } }),
+      ...(more.atLeast === undefined ? {} : { bound: { atLeast: more.atLeast } }),
     })
   }
 
@@ -32,12 +38,33 @@ export const measureScenarios: Part = async (say) => {
   say('the limits of one group')
   const [limits, peerLimits] = [await groupLimits(ours), await groupLimits(peer)]
   add('groupRelayPerSecond', 'one group: events a second, relay', limits.relay, { peer: peerLimits.relay })
-  add('groupConsumerPerSecond', 'one group: events a second, consumer', limits.consumer, { peer: peerLimits.consumer })
+  add('groupConsumerPerSecond', 'one group: events a second, consumer', limits.consumer, {
+    peer: peerLimits.consumer,
+    atLeast: 95,
+  })
   add(
     'groupCommitPerSecond',
     'one group: events a second, with ctx.commit',
     (await groupLimits({ ...ours, commits: true })).consumer,
+    { atLeast: 50 },
   )
+  const three = { ...ours, handlers: 3 }
+  add(
+    'groupThreeHandlersPerSecond',
+    'one group: events a second, with three handlers',
+    (await groupLimits(three)).consumer,
+    { atLeast: 43 },
+  )
+  add('groupRequests', 'one group: requests for ten events', await batchRequests(ours, 10), {
+    peer: await batchRequests(peer, 10),
+    atMost: 12,
+  })
+  add('groupCommitRequests', '  with ctx.commit', await batchRequests({ ...ours, commits: true }, 10), { atMost: 21 })
+  add('groupBacklogRequests', '  in an old backlog', await batchRequests(ours, 10, 60_000), { atMost: 22 })
+  add('groupThreeHandlersRequests', '  with three handlers', await batchRequests(three, 10), { atMost: 32 })
+  add('threeHandlersRequests', 'requests for one event with three handlers', await batchRequests(three, 1), {
+    atMost: 5,
+  })
 
   say('writers of one group')
   const [parallel, peerParallel] = [await writers(ours, { atOnce: 500 }), await writers(peer, { atOnce: 500 })]

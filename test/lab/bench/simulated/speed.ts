@@ -1,5 +1,7 @@
+import { sqsRecord } from '../../../model/stage/sqs-record.ts'
 import { SOURCE } from '../events.ts'
 import { type Setup, type System, simulate } from './system.ts'
+import { consumerQueues } from './wiring.ts'
 
 const HOT = { group: 'hot' }
 const BURST = 1000
@@ -53,6 +55,32 @@ export function groupLimits(setup: Setup) {
       relay: perSecond(system.sent.map(({ at }) => at)),
       consumer: perSecond(system.events.map(({ started }) => started)),
     }
+  })
+}
+
+/** The requests of a warm consumer for one batch of one group, whose messages have waited `ageMs` in the queue. */
+export function batchRequests(setup: Setup, size: number, ageMs = 0): Promise<number> {
+  return simulate(setup, async (system) => {
+    system.start('relay')
+    await system.writer()(...Array(1 + size).fill(HOT))
+    await system.until(() => system.sent.length > size)
+    await system.clock.sleep(ageMs)
+    const queue = system.queue(consumerQueues(setup.wiring)[0])
+    let requests = 0
+    const consume = system.side.start(
+      'consumer',
+      system.clients(() => (requests += 1)),
+      queue.name,
+    )
+    // The first batch also stores the manifest and reads the pauses.
+    for (const count of [1, size]) {
+      requests = 0
+      const Records = queue.receive(count).map((message) => sqsRecord(message, queue.arn))
+      await consume({ Records } as never, { getRemainingTimeInMillis: () => 30_000 })
+      for (const { receiptHandle } of Records) queue.delete(receiptHandle)
+    }
+    await system.allHandled()
+    return requests
   })
 }
 

@@ -1,0 +1,15 @@
+import { it } from 'vitest'
+import { killAtEachRequest } from '../../support/ordered-group.ts'
+import { load, since } from '../../support/released.ts'
+import { HOUR } from '../../support/wired-shop.ts'
+
+it.for(since('a141603'))(
+  'a consumer of %s finishes the early and withdrawn claims of a killed process',
+  async (release) => {
+    const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')
+    await killAtEachRequest((shop) => {
+      shop.deploy({ api })
+      return shop.run(HOUR)
+    })
+  },
+)

@@ -1,0 +1,302 @@
+import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { createLedger, type Ledger, on } from '../../../src/consumer/index.ts'
+import { discard, discardRelated, forget, listRetries, pause, showEvent, verify } from '../../../src/ops/index.ts'
+import { COMMIT, killAtEachRequest, type OrderedGroup, openOrderedGroup } from '../../support/ordered-group.ts'
+import { asks, followedBy, precededBy, refused, unanswered } from '../../support/wire.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, WHY } from '../../support/wired-shop.ts'
+
+const RETRIES = { handler: { maxAttempts: 100 } }
+const SECOND = { source: 'shop', key: '2' }
+const WITHDRAWAL = asks('BatchExecuteStatement', 'withdrawn')
+const claimOf = (shop: OrderedGroup, key: number) => asks('BatchExecuteStatement', 'INSERT', shop.id(key))
+const rowOf = (shop: OrderedGroup, key: number) => shop.rows.get(shop.id(key), 'c/pay')
+
+/** The verbs of each PartiQL request so far, such as `INSERT+UPDATE`. */
+const statements = ({ consumer }: OrderedGroup): string[] =>
+  consumer.requests.flatMap(
+    ({ input }) =>
+      (input as BatchExecuteStatementInput).Statements?.map(({ Statement }) => Statement?.slice(0, 6)).join('+') ?? [],
+  )
+
+/** The first event's commit keeps failing, so the early claim of the second one is not used. */
+async function openBlocked(): Promise<OrderedGroup> {
+  const shop = await openOrderedGroup(2, RETRIES)
+  shop.handle = (run) => shop.commit(run, run.event.key === '1')
+  return shop
+}
+
+describe('the next job of a group', () => {
+  it.for([
+    [3, ['pay']],
+    [1, ['pay', 'ship', 'mail']],
+  ] as const)('is claimed in the request that finishes the last one, for %i events and %j', async ([count, names]) => {
+    const shop = await openOrderedGroup(count, { names })
+    shop.fix()
+    await shop.run()
+    expect(statements(shop)).toEqual(['INSERT', 'INSERT+UPDATE', 'INSERT+UPDATE', 'UPDATE'])
+    expect(shop.done).toHaveLength(3)
+  })
+
+  it('is claimed beside a commit, and does not start while the outcome of that commit is unknown', async () => {
+    const shop = await openOrderedGroup(2)
+    shop.consumer.always(COMMIT, refused())
+    await shop.deliver()
+    expect([shop.runs, shop.consumer.requests.filter(claimOf(shop, 2)).length]).toEqual([['pay 1'], 1])
+  })
+})
+
+describe.for([
+  ['discarded', (shop: OrderedGroup) => discardRelated(shop.system, SECOND, WHY)],
+  ['forgotten', (shop: OrderedGroup) => forget(shop.system, SECOND, { ...ANN, undelivered: true })],
+] as const)('an event that is %s does not run', ([, close]) => {
+  it('if its early claim is older than 250 ms', async () => {
+    const shop = await openOrderedGroup(3)
+    shop.consumer.once(
+      claimOf(shop, 2),
+      followedBy(() => close(shop).then(() => shop.skip(251))),
+    )
+    await shop.run()
+    expect(shop.runs).toEqual(['pay 1', 'pay 3'])
+  })
+
+  it('if the response to its early claim was lost', async () => {
+    const shop = await openOrderedGroup(3)
+    shop.consumer.once(claimOf(shop, 2), (send, request) =>
+      unanswered(() => send().then((): unknown => close(shop)), request),
+    )
+    await shop.run()
+    expect(shop.runs).toEqual(['pay 1', 'pay 3'])
+  })
+
+  it('if its early claim was withdrawn before', async () => {
+    const shop = await openBlocked()
+    await shop.deliver()
+    await close(shop)
+    shop.fix()
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('if its early claim is withdrawn between the read and the write of the operator', async () => {
+    const shop = await openBlocked()
+    const [isRead, isWithdrawn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    let closing: Promise<unknown> | undefined
+    shop.operator.once(
+      asks('TransactWriteItems', 'c/pay'),
+      precededBy(() => {
+        isRead.resolve()
+        return isWithdrawn.promise
+      }),
+    )
+    shop.consumer.once(
+      WITHDRAWAL,
+      precededBy(() => {
+        closing = close(shop)
+        return isRead.promise
+      }),
+    )
+    await shop.deliver()
+    isWithdrawn.resolve()
+    await closing
+    shop.fix()
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1'])
+  })
+})
+
+it('reads the tombstone with an early claim, so that a forgotten event in a backlog does not run', async () => {
+  const shop = await openOrderedGroup(3)
+  await forget(shop.direct, SECOND, { ...ANN, undelivered: true })
+  shop.skip(MINUTE)
+  await shop.run()
+  expect(shop.runs).toEqual(['pay 1', 'pay 3'])
+})
+
+it.for([
+  ['was applied', unanswered],
+  ['was not applied', refused()],
+] as const)('continues in the same batch after an early claim without a response that %s', async ([, trouble]) => {
+  const shop = await openOrderedGroup(2)
+  shop.consumer.once(claimOf(shop, 2), trouble)
+  await shop.deliver()
+  expect(shop.effects).toEqual(['pay 1', 'pay 2'])
+})
+
+describe('an early claim that is not used', () => {
+  it.for(['arrived', 'was lost'])(
+    'does not make its group wait for the lease, if its response %s',
+    async (response) => {
+      const shop = await openBlocked()
+      if (response === 'was lost') shop.consumer.once(claimOf(shop, 2), unanswered)
+      await shop.deliver()
+      expect(shop.consumer.requests.at(-1)?.action).toBe('ChangeMessageVisibilityBatch')
+      shop.handle = shop.commit
+      await shop.run(6000)
+      expect(shop.effects).toEqual(['pay 1', 'pay 2'])
+      expect(rowOf(shop, 2)).toMatchObject({
+        attempts: { N: '0' },
+        runs: { N: '1' },
+        version: rowOf(shop, 1)?.['version'],
+      })
+      expect(Number(rowOf(shop, 2)?.['expires']?.N) * 1000).toBeGreaterThan(shop.clock.now() + 29 * DAY)
+    },
+  )
+
+  it('expires at once and is not listed, so that discarding the retries spares its event', async () => {
+    const shop = await openBlocked()
+    await shop.deliver()
+    expect(Number(rowOf(shop, 2)?.['expires']?.N) * 1000).toBeLessThanOrEqual(shop.clock.now())
+    expect((await listRetries(shop.direct)).items).toMatchObject([{ id: shop.id(1) }])
+    await discard(shop.direct, { ...WHY, select: { all: true }, retrying: true })
+    await shop.run(MINUTE)
+    expect(shop.effects).toEqual(['pay 2'])
+  })
+
+  it('is no loss for verify after its handler was renamed', async () => {
+    const shop = await openBlocked()
+    await shop.deliver()
+    await discard(shop.direct, { ...WHY, select: { all: true }, retrying: true })
+    shop.deploy({ names: ['charge'] })
+    shop.fix()
+    await shop.run(DAY)
+    expect(await verify(shop.direct, { onEstimate: () => true })).toMatchObject({
+      checked: 2,
+      unaccounted: 0,
+      waiting: 0,
+    })
+  })
+
+  it('counts as not started for show and forget', async () => {
+    const shop = await openBlocked()
+    await shop.deliver()
+    expect(await showEvent(shop.direct, SECOND)).toMatchObject({
+      handlers: [],
+      owedBy: [{ state: 'not started' }],
+      waitsBehind: [{ id: shop.id(1) }],
+    })
+    await forget(shop.direct, SECOND, ANN)
+    expect(shop.inTables('secret-2')).toEqual([])
+  })
+
+  it('has its blocker in show, and is no loss for verify, if a crash has left it', async () => {
+    const shop = await openBlocked()
+    shop.consumer.once(WITHDRAWAL, shop.crash)
+    await shop.run(7 * HOUR)
+    expect(await showEvent(shop.direct, SECOND)).toMatchObject({ waitsBehind: [{ id: shop.id(1) }] })
+    expect(await verify(shop.direct, { onEstimate: () => true })).toMatchObject({ unaccounted: 0, waiting: 2 })
+  })
+
+  it('keeps its row if an event of another source has the same id, so that this one is handled once', async () => {
+    const shop = await openBlocked()
+    const deliverOther = (): Promise<unknown> => {
+      shop.deploy()
+      shop.send(JSON.stringify({ specversion: '1.0', id: shop.id(2), source: 'other', type: 'order.placed', data: 1 }))
+      return shop.deliver()
+    }
+    shop.consumer.once(WITHDRAWAL, precededBy(deliverOther))
+    await shop.deliver()
+    await deliverOther()
+    shop.handle = shop.commit
+    await shop.run(6000)
+    expect(shop.effects).toEqual(['pay undefined', 'pay 1', 'pay 2'])
+  })
+})
+
+describe('an event that may have a row', () => {
+  it('is not claimed early when its message is received again', async () => {
+    const shop = await openBlocked()
+    await shop.run(MINUTE)
+    expect(shop.runs.length).toBeGreaterThan(2)
+    expect(shop.consumer.requests.filter(claimOf(shop, 2))).toHaveLength(1)
+  })
+
+  it('keeps the row of its retry when a duplicate arrives', async () => {
+    const shop = await openOrderedGroup(1, RETRIES)
+    shop.handle = (run) => shop.commit(run, true)
+    await shop.deliver()
+    const before = rowOf(shop, 1)
+    shop.queue.purge()
+    shop.skip(MINUTE)
+    await shop.write({ key: '2', group: 'g' })
+    await shop.relayPending()
+    shop.duplicate(shop.id(1))
+    await shop.deliver()
+    expect([shop.runs, rowOf(shop, 1)]).toEqual([['pay 1', 'pay 2'], before])
+  })
+
+  it('costs one write as a duplicate, and is not claimed beside its own commit', async () => {
+    const shop = await openOrderedGroup(2)
+    shop.duplicate(shop.id(1))
+    const third = await shop.write({ key: '3', group: 'g' })
+    await shop.relayPending()
+    shop.duplicate(third)
+    shop.fix()
+    await shop.deliver()
+    expect(statements(shop)).toEqual(['INSERT', 'INSERT+UPDATE', 'INSERT+UPDATE', 'INSERT', 'UPDATE', 'INSERT'])
+    expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
+  })
+})
+
+it.for<[string, (shop: OrderedGroup) => unknown]>([
+  ['for a handler that holds its group', (shop) => shop.deploy({ handler: { onDeadLetter: 'hold' } })],
+  [
+    'for a paused handler',
+    (shop) => {
+      shop.deploy({ names: ['pay', 'ship'] })
+      return pause(shop.direct, { ...ANN, name: 'c/ship' })
+    },
+  ],
+  [
+    'for a message whose receipt handle SQS has rejected',
+    (shop) =>
+      shop.consumer.once(asks('ChangeMessageVisibilityBatch'), async () => ({
+        Successful: [{ Id: '0' }],
+        Failed: [{ Id: '1', Code: 'ReceiptHandleIsInvalid', SenderFault: true }],
+      })),
+  ],
+  [
+    'behind a handler that has failed',
+    (shop) => {
+      shop.deploy({ names: ['ship', 'pay'], ...RETRIES })
+      shop.handle = (run) => run.handler === 'ship' && fail(run)
+    },
+  ],
+  [
+    'without the time to run it',
+    (shop) => {
+      shop.handle = () => shop.skip(30_000)
+    },
+  ],
+])('claims nothing early %s', async ([, prepare]) => {
+  const shop = await openOrderedGroup(2)
+  shop.fix()
+  await prepare(shop)
+  await shop.deliver()
+  expect(shop.done).toContain('pay 1')
+  expect(statements(shop)).not.toContain('INSERT+UPDATE')
+})
+
+it.for<[string, (ledger: Ledger, own: Pick<Ledger, 'claim' | 'complete'>) => Ledger]>([
+  ['copied', (ledger, own) => ({ ...ledger, ...own })],
+  ['extended', (ledger, own) => Object.assign(Object.create(ledger), own)],
+  ['proxied', (ledger, own) => new Proxy(ledger, { get: (_, name) => Reflect.get(name in own ? own : ledger, name) })],
+  ['patched', (ledger, own) => Object.assign(ledger, own)],
+])('a ledger that a user has %s gets each claim after the last completion', async ([, wrap]) => {
+  const shop = await openOrderedGroup(2)
+  const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
+  const { claim, complete } = ledger
+  const calls: string[] = []
+  shop.deploy({
+    handlers: [on('order.placed', 'pay', () => void calls.push('run'))],
+    ledger: wrap(ledger, {
+      claim: (request) => claim(request).finally(() => calls.push('claim')),
+      complete: (own) => complete(own).finally(() => calls.push('complete')),
+    }),
+  })
+  await shop.deliver()
+  expect(calls).toEqual(['claim', 'run', 'complete', 'claim', 'run', 'complete'])
+})
+
+it('keeps the order, commits once and uses up no attempt if the process is killed at any request', () =>
+  killAtEachRequest((shop) => shop.run(HOUR)))
