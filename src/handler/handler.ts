@@ -26,7 +26,7 @@ export type Handler = {
   readonly types: readonly string[]
   /** @deprecated Use `types`. */
   readonly type?: string | undefined
-  /** Never change it: a handler with another name gets all events again. */
+  /** The name under which the ledger records the events that this handler has finished. Keep it stable. */
   readonly name: string
   readonly maxAttempts: number
   readonly backoff: Backoff
@@ -99,8 +99,8 @@ export type HandleFunction<Handling extends Event = Event> = (event: Handling, c
 
 /**
  * Creates a handler for one or more types of events: `on(type, name, handle, options)`. If you pass a definition of
- * `defineEvent` as the type, the data is checked first. Never change the name: a handler with another name gets all
- * events again.
+ * `defineEvent` as the type, the data is checked first. Keep the name stable, because the ledger deduplicates by it.
+ * After a rename, past events are not sent again, but one that is redelivered runs a second time.
  */
 export function on<const What extends Handled>(
   events: What | readonly What[],

@@ -189,7 +189,7 @@ export const NEVER = Number.MAX_SAFE_INTEGER
 export type LedgerKey = {
   /** The event id, or the SQS message id of a foreign message. */
   readonly id: string
-  /** `consumer/handler`. Never change these names: a handler with another name gets all events again. */
+  /** `consumer/handler`. A renamed handler has no rows, so it cannot recognize duplicates of earlier events. */
   readonly name: string
 }
 
