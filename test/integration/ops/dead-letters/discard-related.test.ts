@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
+import { manifestKey } from '../../../../src/ledger/items.ts'
 import { walkAllEffects } from '../../../../src/ops/find/effects.ts'
 import {
   discard,
@@ -14,7 +15,7 @@ import { readEverywhere } from '../../../../src/ops/store/read-event.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
 import { TRIES_ALL } from '../../../model/runs.ts'
-import { openFanOut } from '../../../support/fan-out.ts'
+import { declared, openFanOut } from '../../../support/fan-out.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
 import { ANN, DAY, HOUR, openWiredShop, WHY } from '../../../support/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/wired-workers.ts'
@@ -289,6 +290,47 @@ describe('discardRelated', () => {
     await world.drain()
     await worker.stop()
     expect(started).toEqual([1])
+  })
+
+  it('is not stopped if an older relay has not stored the destinations', async () => {
+    const { shop, start, stop } = openFanOut({ pages: 1 })
+    const id = await start()
+    await shop.relayPending()
+    for (const { sent: _, ...row } of shop.outboxRows.items()) shop.outboxRows.put(row)
+    expect(await stop(id)).toMatchObject({ stopped: false, rows: 5 })
+  })
+
+  it('is not stopped if no worker is known for the event', async () => {
+    const world = openWiredWorkers()
+    await world.write({ key: 'a' })
+    const result = await world.answered(discardRelated(world.system, { source: 'shop', key: 'a' }, WHY))
+    expect(result).toMatchObject({ stopped: false, rows: 0 })
+  })
+
+  it('is not stopped if IAM denies reading the handlers of a consumer, even if no route is known to reach it', async () => {
+    const shop = openWiredShop({
+      consumers: ['c', 'other'],
+      each: { other: { ignore: ['order.placed'], handlers: [on('user.added', 'greet', () => {})] } },
+    })
+    await shop.order(['first'])
+    await shop.write({ key: 'a' })
+    const { consumers } = declared(shop.system, [{ name: 'other', handlers: [on('user.added', 'greet', () => {})] }])
+    shop.operator.always(asks('Query', 'ledger-other', manifestKey('').pk), refused('AccessDeniedException'))
+    const result = await discardRelated({ ...shop.system, consumers }, { source: 'shop', key: 'a' }, WHY)
+    expect(result).toMatchObject({ stopped: false, rows: 1 })
+  })
+
+  it('stops a new handler from running a handled mail that SQS delivers again', async () => {
+    const { shop, start, handlers: before } = openFanOut({ pages: 1, mail: () => ({ group: 'g' }) })
+    const id = await start()
+    await shop.run()
+    const texted: unknown[] = []
+    const handlers = [...before, on('mail.due', 'text', ({ key }) => void texted.push(key))]
+    shop.deploy({ handlers })
+    const result = await discardRelated(declared(shop.system, [{ name: 'c', handlers }]), { id }, WHY)
+    for (const row of shop.outboxRows.items()) if (row['body'] !== undefined) shop.send(row['body'].S ?? '')
+    await shop.run()
+    expect([result.stopped, result.rows, texted]).toEqual([true, 5, []])
   })
 
   it('is not stopped if the fifth pass still finds something', async () => {

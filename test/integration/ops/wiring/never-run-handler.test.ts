@@ -15,19 +15,22 @@ type Options = {
   /** No sweeper has run since the deployment. */
   readonly hasOldRoutes?: boolean
   readonly decodeFirst?: boolean
+  /** The consumer `shop` takes the mails too. */
+  readonly isShared?: boolean
 }
 
 /** After a deployment, `mail/send` takes `mail.due`, but has had no message. Another consumer has written three mails. */
 async function openCampaign(
   change: (typeof CHANGES)[number],
-  { declares, isScheduled, hasOldRoutes, decodeFirst = false }: Options = {},
+  { declares, isScheduled, hasOldRoutes, isShared, decodeFirst = false }: Options = {},
 ) {
   const { runs, handler } = createRecorder()
   const before = handler(change === 'a new type' ? 'send' : 'welcome', 'user.added')
   const when = isScheduled && { deliverAt: new Date(Date.now() + HOUR) }
   const events = ['a', 'b', 'c'].map((key) => ({ source: 'mail', type: 'mail.due', key, data: {}, ...when }))
   const plan = on('order.placed', 'plan', (_, ctx) => ctx.commit([], { events }))
-  const world = await openVerified({ mail: { handlers: [before] }, shop: { handlers: [plan] } })
+  const ofShop = isShared ? [plan, handler('audit', 'mail.due')] : [plan]
+  const world = await openVerified({ mail: { handlers: [before] }, shop: { handlers: ofShop } })
   const { dynamo: client, outboxTable: tableName } = world.system
   const sweep = () =>
     createSweeper({ client, tableName, clock: world.clock, routes: world.routes(), logger: QUIET })(
@@ -51,7 +54,7 @@ async function openCampaign(
       world.system,
       [
         { name: 'mail', handlers, decodeFirst },
-        { name: 'shop', handlers: [plan] },
+        { name: 'shop', handlers: ofShop },
       ],
       declares,
     ),
@@ -83,6 +86,20 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
       expect(await finish(), declares).toEqual([])
     }
   })
+
+  it.each(['types', 'hash'] as const)(
+    'discardRelated does not trust old routes that send the type only to another consumer (%s)',
+    async (declares) => {
+      const { system, id, finish } = await openCampaign(change, {
+        declares,
+        isScheduled: true,
+        hasOldRoutes: true,
+        isShared: true,
+      })
+      expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true })
+      expect(await finish()).toEqual([])
+    },
+  )
 
   it('discardRelated stops only the selected handler, although the types of the writer are not declared', async () => {
     const { system, id, finish } = await openCampaign(change, { declares: 'names', isScheduled: true })
