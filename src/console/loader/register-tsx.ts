@@ -11,10 +11,8 @@ import { tmpdir } from 'node:os'
 import { dirname, isAbsolute, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { isFileIncluded, resolvePathAlias, type TsconfigResult } from 'get-tsconfig'
+import { mergeTsconfigs } from './merge-tsconfigs.ts'
 import { isTypeScript, tsconfigOf } from './tsconfig-of.ts'
-
-/** The compiler options that decide how decorators, class fields and JSX are compiled. */
-const SYNTAX_OPTION = /^(experimentalDecorators|useDefineForClassFields|target|jsx\w*)$/
 
 const { file = '', tsx = '' } = Object.fromEntries(new URL(import.meta.url).searchParams)
 const root = tsconfigOf(process.cwd())
@@ -26,21 +24,6 @@ function packageTsconfigOf(path: string): TsconfigResult | undefined {
   if (!tsconfigs.has(folder)) tsconfigs.set(folder, tsconfigOf(folder))
   const nearest = tsconfigs.get(folder)
   return nearest?.path === root?.path ? undefined : nearest
-}
-
-/** The root's settings, with the syntax options of the package on top. */
-function mergeWithRoot(own: TsconfigResult): object {
-  const syntax = Object.entries(own.config.compilerOptions ?? {}).filter(([name]) => SYNTAX_OPTION.test(name))
-  const isInRoot = root !== undefined && isFileIncluded(root, file)
-  return {
-    extends: root?.path,
-    // A package outside the root's `include` may import types without `import type`.
-    compilerOptions: { ...(!isInRoot && { verbatimModuleSyntax: false }), ...Object.fromEntries(syntax) },
-    include: [dirname(own.path), root ? dirname(root.path) : process.cwd()].map(
-      (folder) => `${folder.replaceAll('\\', '/')}/**/*`,
-    ),
-    exclude: [],
-  }
 }
 
 /** tsx takes its settings only from a file, which it reads while it is imported. */
@@ -86,6 +69,7 @@ const resolve: ResolveHookSync = (specifier, context, next) => {
 }
 
 const own = packageTsconfigOf(file)
-await (own === undefined ? import(tsx) : importTsxWith(mergeWithRoot(own)))
+const merged = own && mergeTsconfigs(file, own, root)
+await (merged === undefined ? import(tsx) : importTsxWith(merged))
 // Node has these hooks since 22.15.
 module.registerHooks?.({ resolve })
