@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
+import { errorName } from '../../base/errors.ts'
 import { readTextFile } from '../../base/text-file.ts'
 import type { AppTable, AppTables } from '../../testing/dynamodb/app-tables.ts'
 import { createCommand } from '../command.ts'
@@ -46,7 +47,7 @@ export function devCommand(io: Io): Command {
     // They count as variables of the shell, so `dev` replaces their credentials, profile and endpoints too.
     for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
     const { startDev } = await import('../../console/dev/start-dev.ts')
-    const running = await startDev(settings).catch(refusePort)
+    const running = await startDev(settings).catch(refusePort).catch(refuseExistingTable)
     tell(io, REDIRECTED)
     return untilInterrupted(running, { io, options, path: '/' })
   })
@@ -63,6 +64,11 @@ export function devCommand(io: Io): Command {
 
 const REDIRECTED =
   'dev: only DynamoDB and SQS run on this machine. Clients of other services still call AWS, with dummy credentials that replace those of your shell and env files. To use real ones, pass `credentials` to that client in your code.'
+
+/** The test kit has written this error's message, which names the table and says what to do. */
+function refuseExistingTable(error: Error): never {
+  throw errorName(error) === 'ResourceInUseException' ? usageError(error.message) : error
+}
 
 function parseQueues({ queue = [] }: DevFlags): readonly string[] {
   if (queue.every((name) => /^([\w-]{1,80}|[\w-]{1,75}\.fifo)$/.test(name))) return [...new Set(queue)]

@@ -1,5 +1,5 @@
 import { CreateTableCommand, DeleteTableCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { errorName, OutboxError } from '../../base/errors.ts'
+import { errorName } from '../../base/errors.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import { type AppTables, tableInputs } from './app-tables.ts'
 
@@ -14,13 +14,13 @@ type OwnTables = {
 
 /**
  * Creates all tables of a local AWS, and returns their names. The database may be the user's own. So after a failure, this
- * deletes the tables that it has created, and no others. Throws `INVALID_SETTING` if a table of the app already exists.
+ * deletes the tables that it has created, and no others. Throws `ResourceInUseException` if a table of the app exists.
  */
 export async function createOwnTables(client: DynamoDBClient, tables: OwnTables): Promise<readonly string[]> {
   const { outboxTable, ledgerTable, appTables, setting } = tables
   const inputs = tableInputs(appTables)
   const created = [outboxTable, ledgerTable]
-  const existing: string[] = []
+  const existing = new Map<string, Error>()
   // Wait for every request, because one that is still in flight would create its table after the cleanup.
   const results = await Promise.allSettled([
     createTables({ client, outboxTable }),
@@ -30,7 +30,7 @@ export async function createOwnTables(client: DynamoDBClient, tables: OwnTables)
         await client.send(new CreateTableCommand(input))
         created.push(String(input.TableName))
       } catch (error) {
-        if (errorName(error) === 'ResourceInUseException') existing.push(String(input.TableName))
+        if (errorName(error) === 'ResourceInUseException') existing.set(String(input.TableName), error as Error)
         throw error
       }
     }),
@@ -39,14 +39,14 @@ export async function createOwnTables(client: DynamoDBClient, tables: OwnTables)
   if (failure === undefined) return created
   // If the database is down, the cleanup fails too. The first error says more.
   await deleteTables(client, created).catch(() => {})
-  if (existing.length === 0) throw failure.reason
-  throw new OutboxError(
-    'INVALID_SETTING',
-    `The database at ${setting} already has ${existing.length === 1 ? 'the table' : 'the tables'} ${existing.sort().join(', ')}. ` +
-      'To use an existing table, leave it out of --table, or out of `tables` in a test. ' +
-      `To start with an empty database instead, remove ${setting} or set it to an empty string.`,
-    { cause: failure.reason },
-  )
+  const [inUse] = existing.values()
+  if (inUse === undefined) throw failure.reason
+  // Programs catch the SDK's error by its name or class, so only its message is replaced.
+  const message =
+    `The database at ${setting} already has ${existing.size === 1 ? 'the table' : 'the tables'} ${[...existing.keys()].sort().join(', ')}. ` +
+    'To use an existing table, leave it out of --table, or out of `tables` in a test. ' +
+    `To start with an empty database instead, remove ${setting} or set it to an empty string.`
+  throw Object.assign(inUse, { message, stack: inUse.stack?.replace(inUse.message, message) })
 }
 
 /** Deletes those of the tables that exist. */

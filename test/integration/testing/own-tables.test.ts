@@ -1,4 +1,4 @@
-import { DeleteTableCommand, ListTablesCommand } from '@aws-sdk/client-dynamodb'
+import { DeleteTableCommand, ListTablesCommand, ResourceInUseException } from '@aws-sdk/client-dynamodb'
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/index.ts'
@@ -34,6 +34,14 @@ it.each([
   ['DynamoDB rejects a name', { fresh: ['pk'], 'a b': ['pk'] }, /tableName/i],
 ])('startLocalAws leaves the database as it was if %s', async (_, tables, message) => {
   await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
+  expect(await listTables()).toEqual(before)
+})
+
+it("a program can catch the SDK's error for an existing table, and start without that table", async () => {
+  const error = await startLocalAws({ dynamoEndpoint, tables: { shop: ['pk'] } }).catch((thrown) => thrown)
+  expect(error).toBeInstanceOf(ResourceInUseException)
+  expect(error.stack).toMatch(/^ResourceInUseException: .* already has the table shop/)
+  await (await startLocalAws({ dynamoEndpoint })).stop()
   expect(await listTables()).toEqual(before)
 })
 
