@@ -208,6 +208,11 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
   ],
   ['a file that prints why it exits', 'console.error("Set MAIL_FROM"); process.exit(1)', 'It printed:\nSet MAIL_FROM'],
   [
+    'a file that prints control characters',
+    String.raw`console.error('\x1b[31mSet \u202eMAIL\b'); process.exit(1)`,
+    'It printed:\nSet \\u202eMAIL?',
+  ],
+  [
     'an error with causes',
     'throw new Error("no config", { cause: new AggregateError([{ missing: 1 }]) })',
     'no config\nCaused by: AggregateError\nCaused by: { missing: 1 }',

@@ -47,7 +47,10 @@ it('dev runs an app with threads, child processes, queues and settings of its ow
   for (const [name, text] of Object.entries(FILES)) await writeFile(join(cwd, name), text)
   const flags = '--port 0 --queue jobs slow-jobs.fifo --env-file .env --env-file .env.local'.split(' ')
   const argv = [source('cli/bin.ts'), 'dev', 'ship.mjs', ...flags, '--', process.execPath, 'app.mjs']
-  const dev = spawn(process.execPath, argv, { cwd, env: { ...process.env, OF_SHELL: 'shell' } })
+  const dev = spawn(process.execPath, argv, {
+    cwd,
+    env: { ...process.env, OF_SHELL: 'shell', AWS_ACCESS_KEY_ID: 'shell' },
+  })
   const ended = once(dev, 'exit')
   onTestFinished(async () => void (dev.kill() && (await ended)))
   let [out, err] = ['', '']
@@ -66,6 +69,7 @@ it('dev runs an app with threads, child processes, queues and settings of its ow
   await waitFor(() => expected.every((line) => line.test(out)), { timeoutMs: 100_000, describe })
   expect(err).toContain('.env.local: the $ references in MAIL are not expanded')
   expect(err).toContain('only DynamoDB and SQS run on this machine')
+  expect(err.replace(/\s+/g, ' ')).toContain('dummy credentials that replace those of your shell and env files')
 })
 
 it.each([
