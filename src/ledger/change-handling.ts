@@ -107,8 +107,6 @@ export async function stopHandlings(
     const last = await changeHandling(one, (found) =>
       isOpen(found) ? toStopped({ ...one, ...found }, act, one.ledger.clock.now()) : [],
     )
-    // The row was an early claim, and has been withdrawn since it was read. Its message is still in the queue.
-    if (last === undefined && one.row !== undefined) return stopOne({ ...one, ...noHandling(one.ledger, one) })
     return { last: last ?? one, isClosed: last !== undefined && (isOpen(last) || stateOf(last.row) === 'discarded') }
   }
   const stopTogether = async (some: readonly Unfinished[]): Promise<readonly Stopped[]> => {
