@@ -46,7 +46,8 @@ const EFFECT_MARKS = [Symbol.for('effect/Effect'), '~effect/Effect']
 function isLazy(value: unknown): boolean {
   // Effect's finished results, such as Exit and Either, have the same mark, and a `_tag`.
   const isEffect = EFFECT_MARKS.some((mark) => mark in Object(value)) && memberOf(value, '_tag') === undefined
-  return isEffect || typeof memberOf(value, 'subscribe') === 'function'
+  // An entity or a client can have a method `subscribe` too.
+  return isEffect || ['subscribe', 'pipe'].every((name) => typeof memberOf(value, name) === 'function')
 }
 
 /** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */
@@ -76,6 +77,7 @@ function saysFailure(value: unknown): boolean {
     (member('ok') ?? member('success')) === false ||
     (typeof status === 'number' ? status >= 400 && status < 600 : status === 'rejected' && 'reason' in Object(value)) ||
     member('_tag') === 'Left' ||
+    member('_tag') === 'Failure' ||
     FAILURES.some((name) => hasContent(member(name)))
   )
 }

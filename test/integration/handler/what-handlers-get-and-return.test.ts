@@ -48,6 +48,7 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
       new Error('SECRET'),
       { ok: false },
       { success: false },
+      { [Symbol.for('effect/Effect')]: {}, _tag: 'Failure' },
       { data: null, error: { message: 'SECRET' } },
       new Response('', { status: 503 }),
       { statusCode: 500 },
@@ -68,8 +69,8 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
   })
 
   it.each([
-    [{ subscribe() {} }],
-    [[{ subscribe() {} }]],
+    [{ subscribe() {}, pipe() {} }],
+    [[{ subscribe() {}, pipe() {} }]],
     [{ [Symbol.for('effect/Effect')]: {} }],
     [{ '~effect/Effect': {} }],
   ])('an Observable or an Effect, it is handled with one warning: %#', async (result) => {
@@ -91,7 +92,7 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
       { status: 'rejected' },
       [1, 2],
       odd,
-      { subscribe: true },
+      { subscribe() {} },
       { [Symbol.for('effect/Effect')]: {}, _tag: 'Success' },
       () => {},
     ])
