@@ -50,8 +50,8 @@ export function planRequest(
 function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logger: Logger): NewEvent {
   const dropped: string[] = []
   const copy = snapshotEvent(event)
-  // Only names that look like code are logged. Others could be data.
-  const caused = causedBy(handled, copy, (name) => dropped.push(/^[\w-]{1,40}$/.test(name) ? name : '…'))
+  // A name with digits or other characters may be data, such as a phone number.
+  const caused = causedBy(handled, copy, (name) => dropped.push(/^[A-Za-z_-]{1,40}$/.test(name) ? name : '…'))
   if (dropped.length > 0)
     logger.warn('copied headers are left out, because a new event cannot have them', { headers: dropped.slice(0, 10) })
   // Headers of another program may have been the reason why the event could not be copied.

@@ -165,6 +165,11 @@ describe('a follow-up event', () => {
     expect((await follow(sent, () => ({}))).headers).toEqual({})
   })
 
+  it('does not log the name of a dropped header if it may be data', async () => {
+    const { lines } = await follow({ 'seen-15555550123': 'a', 'ann@example.com': 'a' }, copy)
+    expect(lines).toMatchObject([{ fields: { headers: ['…', '…'] } }])
+  })
+
   it('leaves out copied headers that CloudEvents does not allow or that are reserved, and says so', async () => {
     const sent = { 'X-Request-Id': 'secret', note: 'a\nb', partitionkey: 'secret', sequence: '7', tenant: 'blue' }
     const { headers, lines, reasons } = await follow(sent, copy)
