@@ -103,7 +103,9 @@ async function read(file: string, signal: AbortSignal, wanted: Exports): Promise
 
 /** Validators of the environment list the missing variables in a message of many lines, or print them and then exit. */
 function describeLoadError(file: string, error: string, stderr = ''): string {
-  const cause = stderr === '' ? error : `${error}\nIt printed:\n${stripVTControlCharacters(stderr)}`
+  const text = stderr === '' ? error : `${error}\nIt printed:\n${stderr}`
+  // The CLI would print the control characters of colors, tabs and Windows line endings as question marks.
+  const cause = stripVTControlCharacters(text).replaceAll('\r\n', '\n').replaceAll('\t', '  ')
   const advice = [
     'If it has start-up code, set the variables that this needs, or export the options from a file of their own.',
     ...decoratorWarnings(file),

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
-import { afterEach, beforeAll, expect, inject, it, vi } from 'vitest'
+import { afterEach, beforeAll, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { ensureTemplates, statementsIn, textOf } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { gapsIn } from '../../support/gaps.ts'
@@ -155,6 +155,17 @@ it.each<[string, (json: string) => string | Buffer, RegExp]>([
   expect((await write([await source('mail.mjs', `export default ${options('mail')}`)], target)).err).toMatch(warning)
 })
 
+it('ends even if the file has started a process that keeps its standard error open', async () => {
+  const code = `import { spawn } from 'node:child_process'
+    import { writeFileSync } from 'node:fs'
+    const { pid } = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { stdio: 'inherit' })
+    writeFileSync(import.meta.filename + '.pid', String(pid))
+    export default ${options('mail')}`
+  const file = await source('starts-a-process.mjs', code)
+  onTestFinished(async () => void process.kill(Number(await readFile(`${file}.pid`, 'utf8'))))
+  expect(deployedRoutes((await write([file])).resources)).toEqual([{ type: ['a'], to: ['Mail'] }])
+})
+
 it('names the path if it cannot write there', async () => {
   const { err } = await runCommand(['template', '--out', await source('not-a-folder', '')])
   expect(err).toMatch(/EEXIST.*not-a-folder.*Check this path/)
@@ -212,6 +223,7 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
     String.raw`console.error('\x1b[31mSet \u202eMAIL\b'); process.exit(1)`,
     'It printed:\nSet \\u202eMAIL?',
   ],
+  ['an error with colors and tabs', String.raw`throw '\x1b[31mSet\r\n\tMAIL'`, 'loaded: Set\n  MAIL'],
   [
     'an error with causes',
     'throw new Error("no config", { cause: new AggregateError([{ missing: 1 }]) })',
