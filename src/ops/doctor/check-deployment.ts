@@ -174,7 +174,7 @@ function checkSweeps({ names, sweptAt, now }: Deployment): readonly Finding[] {
       property: 'TransactionalOutbox (its schedule)',
       ...inShell(
         'aws scheduler list-schedules --query "Schedules[].[Name,State]"',
-        'after a first deployment, wait two minutes. Otherwise deploy the stack again if its schedule is missing from',
+        'after a first deployment, wait two minutes. Otherwise recreate its schedule if that is missing from',
       ),
     },
   ]

@@ -132,7 +132,7 @@ function noStreamMapping(relay: string, stream: string, mappings: readonly Mappi
     property: 'TransactionalOutbox.table',
     ...inShell(
       `aws lambda create-event-source-mapping --function-name ${relay} --event-source-arn ${stream} --starting-position TRIM_HORIZON`,
-      'deploy the stack again, or',
+      'deploy the stack with the current stream. If that changes nothing',
     ),
   }
 }
@@ -148,7 +148,7 @@ function checkStart(resource: string, { id, startingPosition }: MappingFacts): r
       property: 'startingPosition',
       ...inShell(
         `aws lambda delete-event-source-mapping --uuid ${id}`,
-        'this cannot be changed in place. Delete the mapping, then deploy the stack again. Until then, only the sweeper delivers',
+        'this cannot be changed in place. Delete the mapping, set its starting position to TRIM_HORIZON in your stack, and deploy that. Until then, only the sweeper delivers',
       ),
     },
   ]

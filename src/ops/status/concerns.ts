@@ -236,7 +236,10 @@ function drainsInTime({ planned = [], ageMs = 0, retentionMs = LONGEST_RETENTION
 function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<Concern> {
   for (const { name, queueUrl, ageMs = 0, retentionMs } of backlogs.filter((one) => !drainsInTime(one))) {
     const orEarlier = isFifo(queueUrl) ? '' : ', or earlier'
-    const end = retentionMs === undefined ? '' : `. SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
+    const end =
+      retentionMs === undefined
+        ? ''
+        : `. If the consumer does not receive it again, SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
     if (ageMs > OLD_MESSAGE_MS)
       yield {
         kind: 'queue',
