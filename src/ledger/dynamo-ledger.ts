@@ -89,7 +89,8 @@ export function defaultLedger(clock: Clock): Ledger {
 /** The ledgers that this file has created, each with the properties that it had then. */
 const originals = new WeakMap<Ledger, { readonly properties: [string, unknown][]; readonly writes: EarlyClaimWrites }>()
 
-function allowEarlyClaims<Created extends Ledger>(ledger: Created, writes: EarlyClaimWrites): Created {
+/** Lets consumers claim early with exactly this object. */
+export function allowEarlyClaims<Created extends Ledger>(ledger: Created, writes: EarlyClaimWrites): Created {
   originals.set(ledger, { properties: Object.entries(ledger), writes })
   return ledger
 }

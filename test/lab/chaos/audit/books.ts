@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb'
 import { decodeBody } from '../../../../src/index.ts'
-import { type LedgerRow, parseLedgerRow } from '../../../../src/ledger/ledger-row.ts'
+import { type LedgerRow, parseStoredRow } from '../../../../src/ledger/ledger-row.ts'
 import { type RowState, rowState, unpackBody } from '../../../../src/table/row.ts'
 import type { LocalAws } from '../../../../src/testing/index.ts'
 import { EFFECTS_TABLE, type EventData, SECRET } from '../plan.ts'
@@ -159,7 +159,7 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
   const entries = ledger
     .filter(({ sk }) => !String(sk).startsWith('! '))
     .map((item): StoredEntry => {
-      const entry = parseLedgerRow(item)
+      const entry = parseStoredRow(item)
       if (entry === undefined) throw new Error('the ledger holds a row that cannot be read')
       return { ...entry, handler: entry.name }
     })

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import {
   createConsumer,
   createLedger,
@@ -8,6 +9,7 @@ import {
   retryLater,
 } from '../../../../src/consumer/index.ts'
 import { type DocumentWrite, type Event, isOutboxError, type NewEvent, permanentError } from '../../../../src/index.ts'
+import { allowEarlyClaims, earlyClaimWritesOf } from '../../../../src/ledger/dynamo-ledger.ts'
 import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import { runWorker } from '../../../../src/worker/index.ts'
@@ -70,6 +72,8 @@ export function functionOf(station: Station): AnyFunction | undefined {
     queue: createSqsQueue({ client: sqs, ...queues[name] }),
     ledger: notingHolds(station, shared.ledger, () => invocation),
   })
+  // A wrapped ledger gets no early claims, so the test would not cover them.
+  allowEarlyClaims(ledger, earlyClaimWritesOf(shared.ledger) ?? assert.fail('the ledger allows no early claims'))
   const consumer = createConsumer({ ...shared, ledger, name, queue, handlers: handlersOf(station, name) })
   return (event, context) => {
     invocation = context.awsRequestId
