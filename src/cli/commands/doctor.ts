@@ -82,7 +82,7 @@ function describeFinding(finding: Finding): Block {
   const { severity, advice, note, resource, wrong, effect, property, shell, fix, ownFunction } = finding
   const sentence = [fix && '`doctor` with --fix, or:', sentenceOf(finding)].filter(Boolean).join(' ')
   return [
-    `${severity === 'error' ? '✗' : '!'} ${resource} ${wrong}${note ? ' (note)' : advice ? ' (advice)' : ''}`,
+    `${severity === 'error' ? '✗' : '!'} ${finding.label ?? resource} ${wrong}${note ? ' (note)' : advice ? ' (advice)' : ''}`,
     fields([
       ['  effect', effect],
       [ownFunction ? '  setting' : '  in CDK ', property],

@@ -91,8 +91,8 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
     {
       severity: 'warning',
       advice: true,
-      // The command below lists their names.
-      resource: silent.length === 1 ? `alarm ${silent[0]}` : `${silent.length} alarms`,
+      resource: `${silent.length === 1 ? 'alarm' : 'alarms'} ${silent.join(', ')}`,
+      ...(silent.length > 1 && { label: `${silent.length} alarms` }),
       wrong: `${silent.length === 1 ? 'notifies' : 'notify'} no one: there is no action, or actions are disabled`,
       effect: UNHEARD,
       property: 'alarms: { topic } of TransactionalOutbox and OutboxConsumer',

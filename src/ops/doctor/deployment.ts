@@ -139,6 +139,8 @@ export type Finding = {
   /** Advice that no change of a setting resolves, so `--strict` ignores it. */
   readonly note?: true
   readonly resource: string
+  /** Printed instead of `resource`, if that lists names which the command repeats. */
+  readonly label?: string
   readonly wrong: string
   /** What happens because of it. */
   readonly effect: string

@@ -58,13 +58,6 @@ describe('alarms', () => {
     expect(await findings(given)).toEqual([expect.stringContaining(text)])
   })
 
-  it('are each named once if several notify no one', () => {
-    const alarms = ['First', 'Second'].map((name) => ({ name, metric: name, of: ['q'], actions: [] }))
-    expect(checkAlarms({ names: {}, consumers: [], alarms } as never)).toMatchObject([
-      { resource: '2 alarms', shell: expect.stringMatching(/--alarm-names First Second$/) },
-    ])
-  })
-
   it.each([
     ['has no subscription', true, { SubscriptionsConfirmed: '0' }],
     ['refuses CloudWatch', false, { Policy: policy('Deny', '*') }],

@@ -250,6 +250,16 @@ it('says that the next deployment of another tool undoes a fix of its mapping', 
   ])
 })
 
+it('prints each alarm that notifies no one once, and lists all in the JSON field `resource`', async () => {
+  await deploy(1)
+  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl) }]
+  const MetricAlarms = ['First', 'Second'].map((name) => ({ AlarmName: name, MetricName: name, Dimensions }))
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
+  expect((await doctor()).out.match(/2 alarms|First|Second/g)).toEqual(['2 alarms', 'First', 'Second'])
+  const { findings } = JSON.parse((await doctor('--json')).out)
+  expect(findings).toContainEqual(expect.objectContaining({ resource: 'alarms First, Second' }))
+})
+
 it('sees an alarm with metric math, and names it once', async () => {
   const { consumers } = await deploy(1)
   const Dimensions = [{ Value: queueName(consumers[0]?.deadLetterQueueUrl ?? '') }]
