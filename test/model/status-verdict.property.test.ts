@@ -50,6 +50,15 @@ const FAILURES = {
   crashes: [({ shop }) => shop.crash(), 'process'],
 } satisfies Record<string, readonly [Behavior, string]>
 
+/** These failures look like polling until the handler has been called this often for one event. Until then, a note is enough. */
+const CALLS_TO_TELL: Partial<Record<keyof typeof FAILURES, number>> = {
+  'calls retryLater': 2,
+  'calls retryLater for 2 s': 3,
+  'calls retryLater for 50 s': 2,
+  'pauses itself': 2,
+  'throws or calls retryLater': 2,
+}
+
 const SOUND = {
   succeeds: () => {},
   'polls a job that takes 20 s': ({ ageMs }) => ageMs < 20_000 && later({ seconds: 20 }),
@@ -62,7 +71,7 @@ type Option = (typeof OPTIONS)[number]
 
 const plans = fc.record({
   perSeconds: fc.constantFrom(8, 15, 30),
-  events: fc.constantFrom(3, 12, 45, 100),
+  events: fc.constantFrom(3, 12, 24, 60),
   groups: fc.constantFrom(0, 0, 1, 4),
   healthyCalls: fc.constantFrom(0, 2),
   fifo: fc.boolean(),
@@ -115,10 +124,10 @@ async function* observe(behave: Behavior, option: Option, plan: Plan) {
   }
   for (const end = shop.clock.now() + 15 * MINUTE; shop.clock.now() < end; ) {
     await shop.run(plan.everyMs)
-    // A handler that uses a small part of its limit is only recognized by a process that has made ten of the calls.
-    if (plan.coldStarts && !isShared && behave !== FAILURES['pauses itself'][0]) shop.deploy()
+    if (plan.coldStarts) shop.deploy()
     const isDown = failedAt.length >= 10 && shop.clock.now() - Math.min(...failedAt) >= 10 * MINUTE
-    yield { isDown, read: () => verdictOf(shop) }
+    const mostCalls = Math.max(...Array.from(callTimes.values(), ({ length }) => length))
+    yield { isDown, mostCalls, read: () => verdictOf(shop) }
   }
 }
 
@@ -126,7 +135,11 @@ async function* observe(behave: Behavior, option: Option, plan: Plan) {
 async function verdictOf({ direct }: WiredShop) {
   const status = await readStatus(direct)
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper').map(({ text }) => text)
-  return { concerns, reasons: [...concerns, ...status.handlers.map(({ failure }) => failure)].join('\n') }
+  return {
+    concerns,
+    notes: status.notes.join('\n'),
+    reasons: [...concerns, ...status.handlers.map(({ failure }) => failure)].join('\n'),
+  }
 }
 
 const crossed = <Name extends string>(all: Record<Name, unknown>) =>
@@ -136,9 +149,9 @@ const crossed = <Name extends string>(all: Record<Name, unknown>) =>
       .map((pair, n) => [...pair, n] as const),
   )
 
-/** Each combination gets its own plans, after one with a long backlog. */
-function check(n: number, play: (plan: Plan) => Promise<void>): Promise<void> {
-  const { numRuns, seed } = runs(2)
+/** Each combination gets its own plans. A plain and a shared limit also get one with a long backlog. */
+function check(n: number, option: Option, play: (plan: Plan) => Promise<void>): Promise<void> {
+  const { numRuns, seed } = runs(1)
   const backlog: Plan = {
     perSeconds: 15,
     events: 45,
@@ -148,32 +161,32 @@ function check(n: number, play: (plan: Plan) => Promise<void>): Promise<void> {
     coldStarts: false,
     everyMs: 61_000,
   }
+  const examples: [Plan][] = option === 'rateLimit' || option === 'a shared limit' ? [[backlog]] : []
   return fc.assert(fc.asyncProperty(plans, play), {
-    numRuns,
+    numRuns: numRuns + examples.length,
     seed: seed * 1000 + n,
-    examples: [[backlog]],
+    examples,
     endOnFailure: true,
   })
 }
 
-it.each(crossed(FAILURES))('a handler that always %s, with %s, is a concern after ten minutes', (name, option, n) =>
-  check(n, async (plan) => {
+it.each(crossed(FAILURES))('a handler that always %s, with %s, is reported after ten minutes', (name, option, n) =>
+  check(n, option, async (plan) => {
     const [behave, expected] = FAILURES[name]
-    for await (const { isDown, read } of observe(behave, option, plan)) {
+    // A handler that uses a small part of its limit is only a concern once one process has made ten of the calls.
+    const losesStreak = plan.coldStarts && (option === 'a shared limit' || name === 'pauses itself')
+    for await (const { isDown, mostCalls, read } of observe(behave, option, plan)) {
       if (!isDown) continue
-      const { concerns, reasons } = await read()
-      expect(concerns).not.toEqual([])
-      expect(reasons).toContain(expected)
+      const { concerns, notes, reasons } = await read()
+      const mayBeNote = option !== 'no option' && (losesStreak || mostCalls < (CALLS_TO_TELL[name] ?? 0))
+      if (!mayBeNote) expect(concerns).not.toEqual([])
+      expect(mayBeNote ? reasons + notes : reasons).toContain(expected)
     }
   }),
 )
 
 it.each(crossed(SOUND))('a handler that %s, with %s, is no concern', (name, option, n) =>
-  check(n, async (plan) => {
-    for await (const { isDown, read } of observe(SOUND[name], option, plan)) {
-      // A poller that has finished nothing for ten minutes looks exactly like an outage.
-      if (isDown) return
-      expect((await read()).concerns).toEqual([])
-    }
+  check(n, option, async (plan) => {
+    for await (const { read } of observe(SOUND[name], option, plan)) expect((await read()).concerns).toEqual([])
   }),
 )

@@ -1,6 +1,6 @@
 import { given } from '../../base/options.ts'
 import { stepOf } from '../../ledger/dynamo-limits.ts'
-import type { Rate } from '../../ledger/ledger-row.ts'
+import type { Deferral, Rate } from '../../ledger/ledger-row.ts'
 import { countSince, meanGap, type Series } from '../../ledger/series.ts'
 import { deferralOf, isClaimed, lastDue } from '../../ledger/state.ts'
 import { failureKind } from '../failure-kind.ts'
@@ -14,6 +14,8 @@ import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPutOff } fr
  * 2. So are deferrals: calls that failed without using up an attempt, as with `retryLater` or a denied commit.
  * 3. A process has stored a long streak of failed calls. This also finds a handler that uses only a small part of its limit.
  * 4. A crash ends that streak, so crashes are compared with the handler's own turns.
+ *
+ * Rules 2 and 3 do not apply to a handler that may only be polling.
  */
 
 /** Events whose last call failed, and whose retry waits for its turn. */
@@ -26,7 +28,7 @@ export type FailedWaits = {
   /** The most frequent error, and an event that has it. */
   readonly failure: string
   readonly example: string
-  /** More than half of the recent calls have failed. */
+  /** More than half of the recent calls have failed, and polling with `retryLater` does not explain that. */
   readonly isMost: boolean
 }
 
@@ -43,10 +45,8 @@ export type LimitedHandler = {
 
 const LEAST_FAILED_ATTEMPTS = 5
 const LEAST_CALLS = 10
-/** A handler whose calls have all failed for this long needs attention, even if it may only be polling. */
+/** How far back the rules look where one minute has too few calls. */
 const OUTAGE_MS = 600_000
-/** The number of calls is an estimate, so this share of it counts as all. */
-const NEARLY_ALL = 0.85
 /** So many turns show how fast a slow line moves. */
 const LEAST_TURNS = 50
 
@@ -56,15 +56,15 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
   const kinds = [...Map.groupBy(failed, ({ error = '' }) => failureKind(error)).values()]
   const main = kinds.sort((a, b) => b.length - a.length)[0]?.[0]
   if (main?.error === undefined) return undefined
+  const rules = [mostAttemptsFail, mostCallsCrash]
+  if (!mayBePolling(handler, now)) rules.push(mostCallsAreDeferred, hasFailureStreak)
   return {
     count: failed.length,
     ...given({ putOff: failed.filter(({ row }) => wasPutOff(row, now)).length || undefined }),
     since: failed.reduce((first, one) => Math.min(first, one.row.errors?.[0]?.at ?? callsOf(one).since), now),
     failure: main.error,
     example: main.entry.id,
-    isMost: [mostAttemptsFail, mostCallsAreDeferred, hasFailureStreak, mostCallsCrash].some((rule) =>
-      rule(handler, now),
-    ),
+    isMost: rules.some((rule) => rule(handler, now)),
   }
 }
 
@@ -87,27 +87,19 @@ function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
   if (!events.some(({ row }) => deferralOf(row) !== undefined)) return false
   const failed = events.filter(({ error, row }) => error !== undefined || deferralOf(row) !== undefined).map(callsOf)
   const perMs = callsPerMs(handler, now)
-  const failedShare = (leastMs: number): number => {
-    const ms = Math.max(leastMs, LEAST_CALLS / perMs)
-    return failed.reduce((sum, calls) => sum + countSince(calls, now - ms), 0) / (ms * perMs)
-  }
-  const since = failed.reduce((first, calls) => Math.min(first, calls.since), now)
-  if (now - since <= OVERDUE_MS || failedShare(OVERDUE_MS) <= 0.5) return false
-  // The turns of a short backlog give a poor estimate of the call rate. There, the same events fail again and again.
-  const keepsFailing = failed.some((calls) => calls.count >= OVERDUE_ATTEMPTS && now - calls.since >= OUTAGE_MS)
-  return !mayBePolling(events) || keepsFailing || (now - since >= OUTAGE_MS && failedShare(OUTAGE_MS) >= NEARLY_ALL)
+  const windowMs = Math.max(OVERDUE_MS, LEAST_CALLS / perMs)
+  const recent = failed.reduce((sum, calls) => sum + countSince(calls, now - windowMs), 0)
+  return failed.some(({ since }) => now - since > OVERDUE_MS) && recent > (windowMs * perMs) / 2
 }
 
 function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
-  const events = eventsOf(handler)
-  const leastMs = mayBePolling(events) ? OUTAGE_MS : OVERDUE_MS
   const nextCallAt = handler.waits.reduce((first, { row }) => Math.min(first, lastDue(row)), Number.POSITIVE_INFINITY)
-  return events.some(({ row: { streak } }) => {
+  return eventsOf(handler).some(({ row: { streak } }) => {
     if (streak === undefined || streak.count < LEAST_CALLS) return false
     // A success ends a streak without a trace. So it counts while it grows, or while other handlers have all the turns.
     const quietMs = Math.max(OVERDUE_MS, 3 * meanGap(streak))
     const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
-    return isCurrent && streak.at - streak.since > OVERDUE_MS && now - streak.since >= leastMs
+    return isCurrent && streak.at - streak.since > OVERDUE_MS
   })
 }
 
@@ -124,14 +116,14 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
  * A handler that polls with `retryLater` defers the first call for every event of a backlog, just as in an outage. The two
  * differ once an event has been deferred for more than a minute, because it would then be overdue without a rate limit too.
  * If the handler chooses its own delays, only these count, and not the time that the event has spent in the backlog.
+ * From its third deferral on, an event is overdue during each delay. After ten minutes, that also holds between the delays.
  */
-function mayBePolling(events: readonly OpenEvent[]): boolean {
-  const deferrals = events.flatMap(({ row }) => deferralOf(row) ?? [])
-  const requested = deferrals.filter(({ isRequested }) => isRequested)
-  return (
-    requested.length > deferrals.length / 2 &&
-    requested.every(({ since, at, pollMs = at - since }) => pollMs <= OVERDUE_MS)
-  )
+function mayBePolling(handler: LimitedHandler, now: number): boolean {
+  const deferrals = eventsOf(handler).flatMap(({ row }) => deferralOf(row) ?? [])
+  const polls = deferrals.filter(({ isRequested }) => isRequested)
+  const isOverdue = ({ count, since, at, pollMs = at - since }: Deferral): boolean =>
+    pollMs > OVERDUE_MS || (count >= OVERDUE_ATTEMPTS && now - since >= OUTAGE_MS)
+  return polls.length > deferrals.length / 2 && !polls.some(isOverdue)
 }
 
 const eventsOf = ({ waits, retries }: LimitedHandler): readonly OpenEvent[] => [...waits, ...retries]

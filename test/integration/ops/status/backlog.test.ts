@@ -115,14 +115,14 @@ describe('calls that fail behind a backlog', () => {
     expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
   })
 
-  test('are a note for ten minutes if the handler asks to retry later', async () => {
+  test('are a note if the handler asks to retry later, until it does so twice for one event', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = () => Promise.reject(retryLater())
     await shop.order(upTo(20))
-    await shop.run(9.9 * MINUTE)
+    await shop.run(10 * MINUTE)
     expect((await statusOf(shop)).text).toMatch(/None is overdue yet.\nc\/pay has put off 10 events/)
-    await shop.run(0.2 * MINUTE)
-    expect(await statusOf(shop)).toMatchObject({ concerns: [{ kind: 'retrying' }], planned: [{ putOff: 10 }] })
+    await shop.run(11 * MINUTE)
+    expect(await statusOf(shop)).toMatchObject({ concerns: [{ kind: 'retrying' }] })
   })
 })
 

@@ -52,6 +52,37 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     expect(verdicts).toEqual([concerns, concerns])
   })
 
+  test.each([undefined, 20])('are no concern in a long backlog of polls with seconds: %s', async (seconds) => {
+    const shop = limited(1, 60)
+    shop.handle = () => shop.runs.length <= 14 && Promise.reject(retryLater({ seconds }))
+    await shop.order(upTo(14))
+    for (const _ of upTo(10)) {
+      await shop.run(3 * MINUTE)
+      expect(await concernsOf(shop)).toEqual([])
+    }
+    expect(shop.done).toHaveLength(14)
+  })
+
+  test.each([
+    [2, 3],
+    [40, 2],
+  ])('with a delay of %i s are a concern from call %i for one event', async (seconds, calls) => {
+    const shop = limited(1, 60)
+    shop.handle = () => Promise.reject(retryLater({ seconds }))
+    await shop.order(upTo(11))
+    await shop.run((11 * (calls - 1) - 0.1) * MINUTE)
+    expect(await concernsOf(shop)).toEqual([])
+    await shop.run(3 * MINUTE)
+    expect(await concernsOf(shop)).toContainEqual(expect.stringMatching(/^most calls/))
+  })
+
+  test('store no reason if the event is forgotten during the call', async () => {
+    const shop = limited(1, 60)
+    shop.handle = ({ event: { id } }) => forget(shop.system, { id }, { ...WHY, undelivered: true }).then(down)
+    await shop.order([1])
+    expect([shop.runs.length, shop.inTables('HTTP 503')]).toEqual([1, []])
+  })
+
   test('name a denied commit in status, list and show, and keep the released fields', async () => {
     const shop = limited(1, 5)
     shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('AccessDeniedException'))
