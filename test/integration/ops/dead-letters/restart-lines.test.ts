@@ -47,3 +47,10 @@ test('a repeated stop restarts the line if the first one failed to', async () =>
   expect(await stop(id)).toMatchObject({ stopped: true, rows: 0 })
   await expectShortWait()
 })
+
+test('a stop succeeds under a limit with a key, and creates no turn counter', async () => {
+  const { shop, stop } = openFanOut({ pages: 1, send: { rateLimit: { runs: 1, perSeconds: 60, key: () => 'tenant' } } })
+  const [id] = await shop.order(['a'])
+  expect(await stop(id)).toMatchObject({ stopped: true })
+  expect(shop.rows.items().filter(({ pk }) => pk?.S?.startsWith('line '))).toHaveLength(1)
+})

@@ -3,7 +3,7 @@ import { describeEvent } from '../../../../src/cli/render-event.ts'
 import { render } from '../../../../src/cli/report.ts'
 import { findCauses } from '../../../../src/console/views/causes.ts'
 import { foldRetries } from '../../../../src/console/views/fold.ts'
-import { retryLater } from '../../../../src/consumer/index.ts'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { forget, listRetries, type OutboxSystem, redrive, showEvent } from '../../../../src/ops/index.ts'
 import { readNotedStatus } from '../../../../src/ops/status/status.ts'
 import { simulateLimited } from '../../../lab/bench/simulated/limited-consumer.ts'
@@ -131,4 +131,20 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
       { pages: 1, reason: expect.stringMatching(/^waits for its turn/) },
     ])
   })
+})
+
+test.each([
+  ['all calls fail', 1, [expect.stringMatching(/^most calls of c\/pay fail/)]],
+  ['one call in two fails', 2, []],
+])('under a shared limit, only a streak of failures is a concern: %s', async (_, every, expected) => {
+  const options = { rateLimit: { name: 'provider', runs: 1, perSeconds: 10 } }
+  let calls = 0
+  const pay = on('order.placed', 'pay', () => ++calls % every === 0 && Promise.reject(new Error('down')), options)
+  const shop = openWiredShop({ handlers: [pay, on('order.seen', 'mail', () => {}, options)] })
+  for (const n of upTo(75)) {
+    await shop.write({ type: n % 3 === 0 ? 'order.placed' : 'order.seen' })
+    await shop.run()
+  }
+  await shop.run(12 * MINUTE)
+  expect(await concernsOf(shop)).toEqual(expected)
 })
