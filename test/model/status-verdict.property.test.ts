@@ -71,7 +71,7 @@ type Option = (typeof OPTIONS)[number]
 
 const plans = fc.record({
   perSeconds: fc.constantFrom(8, 15, 30),
-  events: fc.constantFrom(3, 12, 24, 60),
+  events: fc.constantFrom(3, 12, 45, 100),
   groups: fc.constantFrom(0, 0, 1, 4),
   healthyCalls: fc.constantFrom(0, 2),
   fifo: fc.boolean(),

@@ -252,7 +252,7 @@ it('says that the next deployment of another tool undoes a fix of its mapping', 
 
 it('prints each alarm that notifies no one once, and lists all in the JSON field `resource`', async () => {
   await deploy(1)
-  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl) }]
+  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
   const MetricAlarms = ['First', 'Second'].map((name) => ({ AlarmName: name, MetricName: name, Dimensions }))
   vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({ MetricAlarms }))
   expect((await doctor()).out.match(/2 alarms|First|Second/g)).toEqual(['2 alarms', 'First', 'Second'])
