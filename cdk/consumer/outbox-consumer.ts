@@ -15,7 +15,7 @@ import {
   handlerNames,
   longestTimeLimit,
 } from '../../src/deployment/declaration.ts'
-import { declaredEmits, declaredHash, declaredTypes } from '../../src/deployment/declared-types.ts'
+import { declaredDecodeFirst, declaredEmits, declaredHash, declaredTypes } from '../../src/deployment/declared-types.ts'
 import { type OwnParts, ownPartsOf } from '../../src/deployment/gaps.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
@@ -215,7 +215,7 @@ export class OutboxConsumer extends Construct {
         timeLimit: props.consumer && longestTimeLimit(props.consumer),
         takes: this.outline && declaredTypes(this.outline),
         takesHash: this.outline && declaredHash(this.outline),
-        decodeFirst: this.outline?.decodeFirst,
+        decodeFirst: this.outline && declaredDecodeFirst(this.outline),
         emits: this.outline && declaredEmits(this.outline),
       }),
     })

@@ -17,13 +17,19 @@ export function declaredTypes(outline: ConsumerOutline): DeclaredTypes | undefin
   return fits([Object.keys(takes), takes]) ? takes : undefined
 }
 
-/** Longer names may leave no room in the parameter for the hash. */
-const MAX_NAME_BYTES_WITH_HASH = 3000
+/** Longer names may leave no room in the parameter for optional fields, which must never make a deployment fail. */
+const MAX_NAME_BYTES_WITH_EXTRAS = 3000
+
+const hasRoom = (outline: ConsumerOutline): boolean => fits(handlerNames(outline), MAX_NAME_BYTES_WITH_EXTRAS)
+
+/** The consumer's `decodeFirst` option for its SSM parameter. Undefined if the parameter may have no room for it. */
+export function declaredDecodeFirst(outline: ConsumerOutline): boolean | undefined {
+  return hasRoom(outline) ? outline.decodeFirst : undefined
+}
 
 /** Replaces types that do not fit into the parameter. With it, the CLI can tell whether the deployed version has run. */
 export function declaredHash(outline: ConsumerOutline): string | undefined {
-  const hasRoom = fits(handlerNames(outline), MAX_NAME_BYTES_WITH_HASH)
-  return hasRoom && declaredTypes(outline) === undefined ? hashOfTypes(outline) : undefined
+  return hasRoom(outline) && declaredTypes(outline) === undefined ? hashOfTypes(outline) : undefined
 }
 
 /** A STORED FORMAT: deployed SSM parameters contain it. It does not depend on the order of handlers and types. */

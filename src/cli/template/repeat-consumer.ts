@@ -1,5 +1,5 @@
 import { deriveRoutes, handlerNames } from '../../deployment/declaration.ts'
-import { declaredEmits, declaredHash, declaredTypes } from '../../deployment/declared-types.ts'
+import { declaredDecodeFirst, declaredEmits, declaredHash, declaredTypes } from '../../deployment/declared-types.ts'
 import { describeLargeParameter, environmentBytes, MAX_ENVIRONMENT_BYTES } from '../../deployment/deployed-sizes.ts'
 import { type RoutesFile, splitRoutes } from '../../deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
@@ -90,7 +90,7 @@ function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, s
     timeLimit,
     takes: declaredTypes(outline),
     takesHash: declaredHash(outline),
-    decodeFirst: outline.decodeFirst,
+    decodeFirst: declaredDecodeFirst(outline),
     emits: declaredEmits(outline),
   }
   return { ...resource, Properties: { ...Properties, Value: parameterValue('consumer', content) } }

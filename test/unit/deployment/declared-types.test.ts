@@ -1,0 +1,13 @@
+import { expect, it } from 'vitest'
+import { declaredDecodeFirst, declaredHash } from '../../../src/deployment/declared-types.ts'
+
+function optionalFields(length: number) {
+  const handlers = Array.from({ length }, (_, n) => ({ name: `handler-number-${n}`, types: ['order.placed'] }))
+  const outline = { name: 'shop', handlers, ignore: [], decodeFirst: true as const }
+  return [declaredDecodeFirst(outline), declaredHash(outline)]
+}
+
+it('omits the optional fields of an SSM parameter that the handler names nearly fill', () => {
+  expect(optionalFields(100)).toEqual([true, expect.any(String)])
+  expect(optionalFields(140)).toEqual([undefined, undefined])
+})
