@@ -5,7 +5,7 @@ import { RESULT_LOGS } from '../../handler/result-logs.ts'
 import { readEvent } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { stateOf } from '../../ledger/state.ts'
+import { isFirstClaim, stateOf } from '../../ledger/state.ts'
 import { readDeadLetter } from '../../ops/letters/read-copy.ts'
 import { nameOfRow } from '../../ops/planned-waits.ts'
 import type { Invocation, Run } from '../../testing/lambda/function.ts'
@@ -120,8 +120,12 @@ export function createJournal(
     const commits = new Map<string, Committed>()
     const times = new Map<string, number>()
     const threw = new Set<string>()
+    /** The handler that has sent a commit and is still running. */
+    let committer: string | undefined
     const report = (said: Report): void => {
       onReport?.(said)
+      if ('sent' in said) committer = said.handler
+      if ('ms' in said) committer = undefined
       // A handler that holds its group also runs parked events in this invocation.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
       if ('threwAfterCommit' in said && said.id === eventId) threw.add(said.handler)
@@ -142,7 +146,9 @@ export function createJournal(
         0,
         [...times.values()].reduce((left, used) => left - used, ms),
       )
-      const handlers = (await changedRows(requestId, request, hasAnswered)).map((row) => {
+      // The next handler is claimed beside a commit. It has not started, so it did not cause the crash.
+      const hasStarted = (row: LedgerRow): boolean => !isFirstClaim(row) || row.name === (committer ?? row.name)
+      const handlers = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).map((row) => {
         const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })
         const failure = result.failure && withHint(result.failure)
         const own = (times.get(row.name) ?? 0) + (nameOfRow(row) === 'running' ? rest : 0)

@@ -91,6 +91,31 @@ it('terminal and page give each handler its own time, also beside a crash', asyn
   expect(story.handlers.map(({ steps }) => steps.map(({ ms }) => ms))).toEqual([[700], [0], [5000]])
 })
 
+it.for([
+  ['first', ['shop/first (0 ms): done']],
+  ['second', ['shop/first (0 ms): done', 'shop/second (0 ms): retrying after a minute, its process crashed']],
+] as const)('blames no handler that has not started if the %s one crashes after a commit', async ([culprit, told]) => {
+  const { send, sqs, consumerWith, newLedger, table, key, lines, invoke } = open()
+  const crashed = Promise.withResolvers<never>()
+  const handlers = ['first', 'second'].map((name) =>
+    on('order.placed', name, async (_, ctx) => {
+      if (name === 'first') await ctx.commit([])
+      if (name !== culprit) return
+      await expect.poll(async () => (await readEvent(table, key({ n: 1 }).id)).handlings).toHaveLength(2)
+      crashed.reject(new Error('SIGKILL'))
+      await new Promise(() => {})
+    }),
+  )
+  await send({ n: 1 })
+  const [record] = sqs.queue.receive(1).map(({ body, handle = '' }) => sqsRecord({ body, receiptHandle: handle }))
+  const invoked = invoke(({ event, report }) => {
+    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
+    return Promise.race([consumerWith({ ledger: newLedger(), handlers })(event, context), crashed.promise])
+  }, record)
+  await expect(invoked).rejects.toThrow('SIGKILL')
+  expect(lines).toEqual(told)
+})
+
 it('drops the oldest invocations, and does not print their results again for a duplicate message', async () => {
   const { clock, ledger, lines, journal, key, claim, invoke } = open(2)
   const { id } = key({ n: 1 })
