@@ -94,8 +94,14 @@ async function findSuspect(
     return { looked: false }
   }
   let suspect: Message | undefined
-  for (const [n, { message }] of asked.entries())
-    if (decisions[n]?.status === 'suspect' && message.receiveCount > (suspect?.receiveCount ?? 0)) suspect = message
+  // A crash can leave an early claim behind an unfinished message. It cannot run yet, so no other group makes room for it.
+  const firstUnfinished = new Map<string, Message>()
+  for (const [n, { message }] of asked.entries()) {
+    if ((firstUnfinished.get(message.group) ?? message) !== message) continue
+    const status = decisions[n]?.status
+    if (status === 'free' || status === 'deferred') firstUnfinished.set(message.group, message)
+    if (status === 'suspect' && message.receiveCount > (suspect?.receiveCount ?? 0)) suspect = message
+  }
   return { suspect, looked: true }
 }
 

@@ -1,0 +1,196 @@
+import { describe, expect, it } from 'vitest'
+import { hashedId } from '../../../src/event/life.ts'
+import { forget, listRetries, pause, resume } from '../../../src/ops/index.ts'
+import { COMMIT, type OrderedGroup, openOrderedGroup } from '../../support/ordered-group.ts'
+import { asks, followedBy, type Match, precededBy, refused, unanswered } from '../../support/wire.ts'
+import { ANN, HOUR, MINUTE } from '../../support/wired-shop.ts'
+
+const RETRIES = { handler: { maxAttempts: 100 } }
+const WITHDRAWAL = asks('BatchExecuteStatement', 'withdrawn')
+const claimOfSecond = (shop: OrderedGroup): Match => asks('BatchExecuteStatement', 'INSERT', shop.id(2))
+const secondRow = (shop: OrderedGroup) => shop.rows.get(shop.id(2), 'c/pay')
+
+/** The first event's handler goes on with `rest` after its commit, while the second event is claimed early. */
+function afterFirstCommit(shop: OrderedGroup, rest: () => unknown): void {
+  const claimed = Promise.withResolvers<void>()
+  shop.consumer.once(claimOfSecond(shop), followedBy(claimed.resolve))
+  shop.handle = async (run) => {
+    await shop.commit(run)
+    if (run.event.key === '1') await claimed.promise.then(rest)
+  }
+}
+
+async function expectBothHandled(shop: OrderedGroup, withinMs: number): Promise<void> {
+  await shop.run(withinMs)
+  expect([shop.effects, secondRow(shop)?.['attempts']?.N]).toEqual([['pay 1', 'pay 2'], '0'])
+}
+
+describe('an event that was claimed early', () => {
+  it('does not start if its claim cannot be confirmed, and does not wait for the lease', async () => {
+    const shop = await openOrderedGroup(2)
+    afterFirstCommit(shop, () => shop.skip(251))
+    shop.consumer.once(asks('BatchExecuteStatement', 'UPDATE', shop.id(2)), refused())
+    await shop.deliver()
+    expect(shop.runs).toEqual(['pay 1'])
+    await expectBothHandled(shop, 30_000)
+  })
+
+  it('does not start if it is forgotten and its tombstone cannot be read', async () => {
+    const shop = await openOrderedGroup(2)
+    await forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
+    shop.skip(MINUTE)
+    shop.consumer.once(asks('BatchGetItem', shop.id(2)), refused())
+    await shop.run(HOUR)
+    expect(shop.runs).toEqual(['pay 1'])
+  })
+
+  it('does not start if it was forgotten in a backlog, even after its claim is confirmed', async () => {
+    const shop = await openOrderedGroup(2)
+    await forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
+    shop.skip(MINUTE)
+    afterFirstCommit(shop, () => shop.skip(251))
+    await shop.run(HOUR)
+    expect(shop.runs).toEqual(['pay 1'])
+  })
+
+  it('waits for a pause that begins before its turn', async () => {
+    const shop = await openOrderedGroup(2)
+    afterFirstCommit(shop, () => pause(shop.direct, { ...ANN, name: 'c' }).then(() => shop.skip(11_000)))
+    await shop.run(MINUTE)
+    expect(shop.runs).toEqual(['pay 1'])
+    await resume(shop.direct, { name: 'c' })
+    await expectBothHandled(shop, HOUR)
+  })
+
+  it('runs in the next invocation at once if the time runs out before its turn', async () => {
+    const shop = await openOrderedGroup(2)
+    afterFirstCommit(shop, () => shop.skip(30_000))
+    await shop.deliver()
+    expect([shop.runs, (await listRetries(shop.direct)).items]).toEqual([['pay 1'], []])
+    await expectBothHandled(shop, 1000)
+  })
+
+  it('stays handled when a frozen process wakes up after another one has taken over', async () => {
+    const shop = await openOrderedGroup(2)
+    afterFirstCommit(shop, () => {
+      shop.deploy()
+      return expectBothHandled(shop, HOUR)
+    })
+    await shop.deliver()
+    shop.duplicate(shop.id(2))
+    await expectBothHandled(shop, HOUR)
+  })
+
+  it('is claimed once, and runs last, if the handler before it commits again and then writes pages', async () => {
+    const shop = await openOrderedGroup(2)
+    shop.handle = async (run) => {
+      if (shop.runs.length > 1) return shop.commit(run)
+      for (const _ of [1, 2]) await shop.commit(run, true).catch(() => {})
+      return run.ctx.commit([], { next: 2 })
+    }
+    await shop.deliver()
+    expect([shop.runs, shop.effects]).toEqual([
+      ['pay 1', 'pay 1', 'pay 2'],
+      ['pay 1', 'pay 2'],
+    ])
+    expect(shop.consumer.requests.filter(claimOfSecond(shop))).toHaveLength(1)
+  })
+
+  it('is parked after its withdrawal if a deployment makes its handler hold the group', async () => {
+    const shop = await openOrderedGroup(2, RETRIES)
+    shop.handle = (run) => shop.commit(run, true)
+    await shop.deliver()
+    shop.deploy({ handler: { maxAttempts: 2, onDeadLetter: 'hold' } })
+    await shop.run(HOUR)
+    expect([shop.runs, await shop.listed()]).toEqual([
+      ['pay 1', 'pay 1'],
+      ['1 dead', '2 parked'],
+    ])
+  })
+})
+
+describe('a withdrawal', () => {
+  async function openFailingOnce(): Promise<OrderedGroup> {
+    const shop = await openOrderedGroup(2, RETRIES)
+    shop.handle = (run) => shop.commit(run, shop.runs.length === 1)
+    return shop
+  }
+
+  it.for([
+    ['fails', refused()],
+    ['gets no response', unanswered],
+  ] as const)('is retried if it %s', async ([, trouble]) => {
+    const shop = await openFailingOnce()
+    shop.consumer.once(WITHDRAWAL, trouble)
+    await expectBothHandled(shop, 6000)
+  })
+
+  it('is logged and left to the lease if it keeps failing', async () => {
+    const shop = await openFailingOnce()
+    const start = shop.clock.now()
+    shop.consumer.always(WITHDRAWAL, refused())
+    await shop.deliver()
+    expect(shop.clock.now() - start).toBeLessThan(6000)
+    expect(shop.logs).toContainEqual(expect.objectContaining({ message: 'ledger unavailable', eventId: shop.id(2) }))
+    await expectBothHandled(shop, 2 * MINUTE)
+  })
+})
+
+it('claims nothing early beside a page that is not the last', async () => {
+  const shop = await openOrderedGroup(2, RETRIES)
+  shop.handle = ({ ctx }) => (shop.runs.length === 1 ? ctx.commit([], { next: 2 }) : Promise.reject(new Error('down')))
+  await shop.deliver()
+  expect([shop.runs, secondRow(shop)]).toEqual([['pay 1', 'pay 1'], undefined])
+})
+
+it('does not give an early claim to another handler if its own handler is skipped', async () => {
+  const shop = await openOrderedGroup(1, { names: ['pay', 'ship', 'mail'] })
+  const pauseShip = () => pause(shop.direct, { ...ANN, name: 'c/ship' })
+  const readPauses = async (): Promise<void> => {
+    await pauseShip()
+    shop.skip(11_000)
+    // Another invocation of the same process reads the pause.
+    await shop.order(['other'])
+  }
+  shop.consumer.once(COMMIT, precededBy(readPauses))
+  await shop.deliver()
+  await resume(shop.direct, { name: 'c/ship' })
+  await shop.run(HOUR)
+  expect(shop.effects.filter((effect) => effect.endsWith(' 1'))).toEqual(['pay 1', 'mail 1', 'ship 1'])
+})
+
+it('runs an event whose id an event of another source has used', async () => {
+  const shop = await openOrderedGroup(2)
+  const [first, second] = [shop.id(1), shop.id(2)]
+  shop.queue.purge()
+  shop.send(JSON.stringify({ specversion: '1.0', id: second, source: 'other', type: 'order.placed', data: 1 }))
+  await shop.deliver()
+  for (const id of [first, second]) shop.duplicate(id)
+  await shop.deliver()
+  expect(shop.effects).toEqual(['pay undefined', 'pay 1', 'pay 2'])
+})
+
+it('claims no event with a hashed id early, because its row may have another key', async () => {
+  const shop = await openOrderedGroup(0, { names: ['pay', 'ship'] })
+  const event = { id: hashedId('shop', ''), source: 'shop', type: 'order.placed', life: '1', data: 1 }
+  shop.send(JSON.stringify({ specversion: '1.0', ...event }))
+  shop.fix()
+  await shop.deliver()
+  expect(shop.done).toHaveLength(2)
+  expect(shop.consumer.requests.filter(asks('BatchExecuteStatement', 'INSERT', 'UPDATE'))).toEqual([])
+})
+
+it('does not delay other groups for an early claim that a crash has left behind a failing event', async () => {
+  const shop = await openOrderedGroup(2, RETRIES)
+  shop.handle = (run) => shop.commit(run, run.event.key === '1')
+  shop.consumer.once(WITHDRAWAL, shop.crash)
+  await shop.deliver()
+  shop.skip(HOUR)
+  await shop.write({ key: 'other', group: 'h' })
+  await shop.relayPending()
+  await shop.deliver()
+  expect(shop.effects).toEqual(['pay other'])
+  shop.handle = shop.commit
+  await shop.run(MINUTE)
+  expect(shop.effects).toEqual(['pay other', 'pay 1', 'pay 2'])
+})
