@@ -40,8 +40,9 @@ const plans = fc.record({
       group: fc.constantFrom('g', 'g', 'g', 'h'),
       a: script,
       b: script,
-      /** What an operator does as soon as the event has its first row. */
-      act: fc.constantFrom(undefined, undefined, undefined, 'discard', 'forget', 'pause'),
+      /** What an operator does as soon as the event has its first row, or with `afterWithdrawal` a withdrawn one. */
+      act: fc.constantFrom(undefined, undefined, 'discard', 'discard', 'forget', 'pause'),
+      afterWithdrawal: fc.boolean(),
     }),
     { minLength: 2, maxLength: 6, size: 'max' },
   ),
@@ -111,7 +112,11 @@ async function play(plan: Plan): Promise<Site> {
 
   const operate = async (system: OutboxSystem, { act, name, names }: (typeof events)[number]): Promise<unknown> => {
     if (act === 'discard' || act === 'forget') givenUp.add(name)
-    if (act === 'discard') return discardRelated(system, names as EventRef, { by, reason: 'a test' })
+    if (act === 'discard') {
+      const { stopped } = await discardRelated(system, names as EventRef, { by, reason: 'a test' })
+      if (stopped && !done.has(`a ${name}`)) site.breach(`untrue: ${name} is reported as stopped, but can still run`)
+      return
+    }
     if (act === 'forget') return forget(system, names as EventRef, { by, undelivered: true })
     if (act === undefined || hasPaused) return
     hasPaused = true
@@ -131,9 +136,11 @@ async function play(plan: Plan): Promise<Site> {
       if (before?.token?.S === WITHDRAWN) seen.add('closed after its withdrawal')
       if (before?.status?.S === 'running' && !started.has(job)) seen.add('closed before its run')
     }
-    if (before !== undefined || after?.sk?.S !== 'c/a') return
+    const isMoment = event.afterWithdrawal ? after?.token?.S === WITHDRAWN : before === undefined
+    if (!isMoment || after?.sk?.S !== 'c/a') return
     const operator = site.spawn('operator')
-    operate(site.systemOf(operator), event).catch((error) => {
+    // In a source of workers, a relayed event without a ledger row would count as finished.
+    operate({ ...site.systemOf(operator), workerSources: [] }, event).catch((error) => {
       // A command may also give up if another transaction holds its items.
       if (site.wire.met(operator).length === 0 && !/TransactionConflict/.test(String(error)))
         site.breach(`${event.act} threw ${error}`)
