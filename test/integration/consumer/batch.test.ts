@@ -179,8 +179,12 @@ describe('a crash', () => {
     // The queue now has an event that has not run, followed by a second copy of the suspect.
     kit.sqs.queue.delete(kit.handleOf(1))
     await kit.send(...group('a', 2))
-    kit.sqs.queue.receive(2, 0)
     await kit.clock.advance(HELD_MS)
+    await kit.invoke(2, (event, context) => {
+      // Only a redelivered message is checked for a crash.
+      Object.assign(event.Records[1]?.attributes ?? {}, { ApproximateReceiveCount: '2' })
+      return kit.consumer(event, context)
+    })
     await kit.drain()
     expect(runs).toEqual([2, 1, 2])
   })
